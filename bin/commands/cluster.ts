@@ -327,13 +327,13 @@ export async function listTokens({ json, ...options }: NodeOptions): Promise<voi
     for (const item of items) await printJson(item);
     return;
   }
-  const rows = items.map(({ id, name, mode, prefixes, expiresMs, isRevoked }) => [
+  const rows = items.map(({ id, name, mode, prefixes, expiresMs, isRevoked, isEnded }) => [
     id,
     oneLine(name),
     mode,
     prefixes.map((prefix) => oneLine(prefix === '' ? '(all keys)' : prefix)).join(' '),
     expiresMs === null ? 'never' : new Date(expiresMs).toISOString(),
-    isRevoked ? 'revoked' : expiresMs !== null && expiresMs <= Date.now() ? 'expired' : 'valid',
+    isRevoked ? 'revoked' : expiresMs !== null && expiresMs <= Date.now() ? 'expired' : isEnded ? 'ended' : 'valid',
   ]);
   const head = ['ID', 'NAME', 'MODE', 'PREFIXES', 'EXPIRES', 'STATE'];
   for (const line of isTerminal ? table(head, rows) : rows.map((row) => row.join('\t'))) await print(line);
@@ -351,7 +351,9 @@ export async function revokeToken(argument: string, { json, ...options }: NodeOp
 async function idOfToken(client: Client, argument: string): Promise<string> {
   const isMatch = ({ id, name }: ListedToken): boolean =>
     name === argument || (argument.length >= PREFIX_MIN && id.startsWith(argument));
-  const matches = (await client.tokens()).filter((token) => !token.isRevoked && isMatch(token));
+  const all = (await client.tokens()).filter((token) => !token.isRevoked && isMatch(token));
+  // The successor of an ended token usually has the same name.
+  const matches = all.every(({ isEnded }) => isEnded) ? all : all.filter(({ isEnded }) => !isEnded);
   const [token, ...others] = matches;
   if (token !== undefined && others.length === 0) return token.id;
   if (token === undefined) {

@@ -225,7 +225,8 @@ class LocalStore implements StoreBackend {
     const { node } = this.space;
     this.space.checkOpen();
     const token = this.#services.issuer.createToken({ mode, prefixes, expiresMs });
-    node.change((replica, at) => replica.admin.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at));
+    const key = this.space.config.keyring?.current.id;
+    node.change((replica, at) => replica.admin.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at, key));
     await node.flush();
     return token.text();
   }
@@ -247,7 +248,7 @@ class LocalStore implements StoreBackend {
   }
 
   tokens(): ListedToken[] {
-    return this.space.node.tokens();
+    return this.space.node.tokens(this.space.config.keyring?.ids);
   }
 
   async revokeToken(id: string): Promise<void> {

@@ -203,7 +203,7 @@ export interface Rights {
 }
 
 export interface ListedToken
-  extends Pick<StoreToken, 'id' | 'name' | 'prefixes' | 'expiresMs' | 'createdMs' | 'isRevoked'> {
+  extends Pick<StoreToken, 'id' | 'name' | 'prefixes' | 'expiresMs' | 'createdMs' | 'isRevoked' | 'isEnded'> {
   readonly mode: TokenMode;
 }
 

@@ -12,11 +12,12 @@
  */
 import type { Edit, Engine } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../crdts/path.ts';
+import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import type { StoredRecord } from '../../../crdts/record.ts';
 import { decodeValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import type { Grant } from './grants.ts';
 import { REVOCATION_MS, REVOKED } from './revocations.ts';
+import { addTokenKeys, hasTokenEnded, TOKEN_KEYS } from './token-keys.ts';
 
 export { REVOKED };
 export const CREATED_TOKENS: Path = `${SYSTEM}T`;
@@ -35,6 +36,8 @@ export interface TokenEntry extends Grant {
 
 export interface ListedToken extends TokenEntry {
   readonly isRevoked: boolean;
+  /** Present if the token's cluster key was retired or replaced, and the token was not exchanged before. */
+  readonly isEnded?: boolean;
 }
 
 export class Tokens {
@@ -56,8 +59,8 @@ export class Tokens {
     if (!this.isRevoked(id)) apply(setRegister(REVOKED + id, [atMs], id.length > 16 ? atMs + REVOCATION_MS : 0));
   }
 
-  /** Adds a newly created token to the list. Throws `InvalidToken`, `TooManyTokens`. */
-  note(token: TokenEntry, apply: (edit: Edit) => void, wallMs: number): void {
+  /** Adds a newly created token to the list. `key` is the id of its key. Throws `InvalidToken`, `TooManyTokens`. */
+  note(token: TokenEntry, apply: (edit: Edit) => void, wallMs: number, key?: string): void {
     const { id, name, mode, prefixes, expiresMs, createdMs } = token;
     checkId(id);
     if (name.length > NAME_CHARS_MAX)
@@ -66,22 +69,26 @@ export class Tokens {
     for (const { id: old, expiresMs: endMs } of tokens) {
       if (endMs === null || endMs + KEPT_MS > wallMs) continue;
       apply(removeRecord(CREATED_TOKENS + old));
+      if (isLive(this.#engine.read(TOKEN_KEYS + old))) apply(removeRecord(TOKEN_KEYS + old));
       if (this.isRevoked(old)) apply(removeRecord(REVOKED + old));
     }
     if (tokens.length >= TOKENS_MAX) {
       const text = `The limit of ${TOKENS_MAX} tokens is reached. Tokens with an expiry are dropped 30 days after it.`;
       throw new HearsayError('TooManyTokens', text, { limit: TOKENS_MAX });
     }
+    if (key !== undefined) for (const edit of addTokenKeys(this.#engine, id, [key], false)) apply(edit);
     apply(setRegister(CREATED_TOKENS + id, [name, mode, [...prefixes], expiresMs, Math.floor(createdMs)], 0));
   }
 
-  /** Returns the tokens, oldest first. */
-  list(): ListedToken[] {
+  /** Returns the tokens, oldest first. `held` are the ids of the keys that this member accepts. */
+  list(held: readonly string[] = []): ListedToken[] {
     const tokens: ListedToken[] = [];
-    for (const [path, row] of this.#engine.storedRows(CREATED_TOKENS, endOfPrefix(CREATED_TOKENS))) {
+    for (const [path, row] of this.#engine.storedRows(CREATED_TOKENS, TOKEN_KEYS)) {
       const id = path.slice(CREATED_TOKENS.length);
       const token = row === null ? null : readToken(id, row);
-      if (token !== null) tokens.push({ ...token, isRevoked: this.isRevoked(id) });
+      if (token === null) continue;
+      const isEnded = hasTokenEnded(this.#engine, id, held);
+      tokens.push({ ...token, isRevoked: this.isRevoked(id), ...(isEnded && { isEnded }) });
     }
     return tokens.toSorted((a, b) => a.createdMs - b.createdMs);
   }

@@ -405,8 +405,10 @@ export interface ReplicaAdmin {
   isRevoked(token: string): boolean;
   /** Revokes a token and closes the links of leaves that use it. Throws `InvalidToken`. */
   revoke(token: string, now: Now): void;
-  /** Adds an issued token to the token list. Throws `InvalidToken` or `TooManyTokens`. */
-  noteToken(token: TokenEntry, now: Now): void;
-  /** The issued tokens, oldest first. */
-  tokens(): ListedToken[];
+  /** Adds an issued token to the token list, with the id of its key. Throws `InvalidToken` or `TooManyTokens`. */
+  noteToken(token: TokenEntry, now: Now, key?: string): void;
+  /** Applies edits from cluster/token-keys.ts. */
+  noteTokenKeys(edits: readonly Edit[], now: Now): void;
+  /** The issued tokens, oldest first. `held` are the ids of the keys that this member accepts. */
+  tokens(held?: readonly string[]): ListedToken[];
 }

@@ -26,6 +26,8 @@ interface Keys {
   readonly current: ClusterKey;
   readonly uses: TokenUses;
   has(id: string): boolean;
+  onToken(claims: TokenClaims, key: string, isSeen: boolean): void;
+  proved(claims: TokenClaims, key: string): void;
 }
 
 export class KeyConnections {
@@ -65,9 +67,14 @@ export class KeyConnections {
     // With this code, every kind of peer dials again. It then succeeds, or learns `WrongKey`.
     if (!this.#keys.has(id)) return connection.close('Lost', 'the cluster key of this connection has ended');
     const { proven, session } = connection;
-    if (proven.kind !== 'leaf' || !mayExchange || ring.keys[0]?.id === ring.current) return;
+    if (proven.kind !== 'leaf' || !mayExchange) return;
+    this.#keys.proved(proven.claims, id);
+    if (ring.keys[0]?.id === ring.current) return;
     uses.note('device', proven.claims, isOld(ring, id));
-    if (isOld(ring, id) && session.hasNotices) connection.sendNotice(secretFor(current, proven.claims));
+    if (!isOld(ring, id) || !session.hasNotices) return;
+    // The device may save the secret even if its confirmation is lost.
+    this.#keys.onToken(proven.claims, current.id, false);
+    connection.sendNotice(secretFor(current, proven.claims));
   }
 
   #kept(connection: SealedConnection, claims: TokenClaims, secret: Uint8Array): void {
@@ -76,6 +83,7 @@ export class KeyConnections {
     if (!nodePrimitives.isEqual(secret, secretFor(current, claims))) return;
     this.#open.set(connection, current.id);
     uses.note('device', claims, false);
+    this.#keys.proved(claims, current.id);
   }
 
   /** Notes the connected devices that cannot exchange a token, so that another device with the same token does not hide them. */

@@ -28,12 +28,15 @@ import { TokenUses } from './token-uses.ts';
 export class Keyring {
   readonly uses: TokenUses = new TokenUses();
   readonly connections: KeyConnections = new KeyConnections(this);
+  /** Called when a token is handed out with this key, or when its holder has proved the key (`isSeen`). */
+  onToken: (claims: TokenClaims, key: string, isSeen: boolean) => void = () => {};
   readonly #logger: Logger;
   readonly #listeners = new Set<(isReplaced: boolean) => void>();
   /** The id of the key with which `verify` has accepted these claims. */
   readonly #verified = new WeakMap<object, string>();
   #saved: SavedRing;
   #dir: string | null = null;
+  #previous: readonly string[] = [];
 
   constructor(key: ClusterKey, logger: Logger) {
     this.#logger = logger;
@@ -63,6 +66,20 @@ export class Keyring {
 
   get ring(): Ring {
     return this.#saved.ring;
+  }
+
+  /** The ids of the accepted keys. */
+  get ids(): string[] {
+    return [...this.#saved.secrets.keys()];
+  }
+
+  /** `ids` before the latest change. Empty if there was none since the start. */
+  get previous(): readonly string[] {
+    return this.#previous;
+  }
+
+  get dropped(): readonly string[] {
+    return this.#saved.dropped;
   }
 
   get sinceMs(): number {
@@ -120,6 +137,7 @@ export class Keyring {
     const sinceMs = isSwitch ? Date.now() : before.sinceMs;
     const saved = { ring, secrets, dropped: withDropped(before.dropped, gone), sinceMs };
     if (this.#dir !== null) saveRing(this.#dir, saved);
+    this.#previous = this.ids;
     this.#saved = saved;
     this.#logger.info({ current: ring.current, accepted: [...secrets.keys()] }, 'cluster keys changed');
     if (isSwitch) {
@@ -148,7 +166,13 @@ export class Keyring {
     const claims = verifyToken(text, key, check);
     this.#verified.set(claims, key.id);
     if (ring.keys[0]?.id !== ring.current) this.uses.note('http', claims, isOld(ring, key.id));
+    this.proved(claims, key.id);
     return claims;
+  }
+
+  /** Reports that a token's holder has proved this key. It costs nothing on a member whose key has never changed. */
+  proved(claims: TokenClaims, key: string): void {
+    if (key === this.ring.current && this.sinceMs > 0) this.onToken(claims, key, true);
   }
 
   /** Whether `verify` has returned these claims, and their key has been dropped since. */
@@ -160,6 +184,8 @@ export class Keyring {
   /** Returns the token for claims from `verify`, made with the current key or a later one. Undefined if their key has ended. */
   exchange(claims: TokenClaims): Token | undefined {
     const key = this.get(this.#verified.get(claims) ?? '');
-    return key && createToken(isOld(this.ring, key.id) ? this.current : key, claims, claims.id);
+    if (key === undefined || !isOld(this.ring, key.id)) return key && createToken(key, claims, claims.id);
+    this.onToken(claims, this.current.id, false);
+    return createToken(this.current, claims, claims.id);
   }
 }

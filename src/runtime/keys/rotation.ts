@@ -12,9 +12,11 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { firstStep, newestOf, nextStep, type Phase, phaseOf, type Ring } from '../../core/cluster/key-rotation.ts';
 import { isCurrent, type MemberEntry } from '../../core/cluster/membership.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
+import { keysOfToken } from '../../core/cluster/token-keys.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { refusalOf } from '../../platform/auth/issuer.ts';
 import { generateKey, parseKey } from '../../platform/auth/key.ts';
+import type { Token, TokenClaims } from '../../platform/auth/token.ts';
 import type { Connection, DialOnce } from '../../platform/transport/contract.ts';
 import type { SealedConnection } from '../../platform/transport/sealed.ts';
 import { syncUrls } from '../../platform/transport/sync-url.ts';
@@ -141,6 +143,13 @@ export class KeyRotation {
     return { key: this.#keyring.current.id, isChanged };
   }
 
+  /** See `Keyring.exchange`. Resolves once the token's note is on disk. */
+  async exchange(claims: TokenClaims): Promise<Token | undefined> {
+    const token = this.#keyring.exchange(claims);
+    await this.#node.flush();
+    return token;
+  }
+
   #checkSaved(): void {
     if (!this.#keyring.isSaved) throw refused('This member has no directory in which to keep a new key.');
   }
@@ -170,12 +179,14 @@ export class KeyRotation {
     const answers = answersOf(replies);
     const phase = phaseOf(ringsOf(replies));
     const { engine } = this.#node.subject();
+    const key = newestOf(ringsOf(replies)).id;
     const lockedOut =
       phase === 'switched'
         ? lockedOutOf(
             uses,
-            this.#node.tokens(),
+            this.#node.tokens(this.#keyring.ids),
             Math.max(...answers.map(({ sinceMs }) => sinceMs)),
+            ({ id, isEnded }) => !isEnded && !keysOfToken(engine, id).seen.includes(key),
             (token) => !refusalOf(token, { isRevoked: () => isRevoked(engine, token), nowMs: Date.now() }),
           )
         : [];
@@ -187,7 +198,7 @@ export class KeyRotation {
       isSaved: answer?.isSaved ?? null,
       problem: problem ?? answer?.error ?? null,
     }));
-    return { phase, key: newestOf(ringsOf(replies)).id, members, lockedOut };
+    return { phase, key, members, lockedOut };
   }
 
   /** Adds a member's pages to `uses`. The member counts as silent if one of them fails. */

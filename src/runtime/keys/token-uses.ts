@@ -2,7 +2,7 @@
  * Which tokens a member has seen with an old key and with the new one, from the switch until the old key is retired. The
  * operator thereby learns whom retiring would lock out.
  *
- * Limitation: it is kept in memory. After a restart, a listed token counts as unseen until it is used again.
+ * It is kept in memory. Only that a listed token was seen with the new key outlasts a restart (token-notes.ts).
  */
 import type { Revocable } from '../../core/cluster/revocations.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
@@ -34,7 +34,7 @@ export interface UsesPage {
 export interface LockedOut {
   /**
    * - `device`, `http`: its latest connection or request had a token of the old key.
-   * - `unseen`: a listed token that no member has seen since the switch or its own start.
+   * - `unseen`: a listed token that no member has seen with the new key, nor with the old one since the switch or its own start.
    * - `backend`: a program has issued this user token with the old key after the switch.
    */
   readonly kind: 'device' | 'http' | 'unseen' | 'backend';
@@ -88,6 +88,7 @@ export function lockedOutOf(
   uses: readonly TokenUse[],
   listed: readonly ListedToken[],
   switchedMs: number,
+  needsOldKey: (token: ListedToken) => boolean,
   isValid: (token: Revocable & Pick<TokenClaims, 'expiresMs'>) => boolean,
 ): LockedOut[] {
   const latest = new Map(uses.toSorted((a, b) => a.atMs - b.atMs).map((use) => [nameOf(use), use]));
@@ -96,6 +97,8 @@ export function lockedOutOf(
     .filter((use) => use.isOld && (use.way !== 'backend' || use.atMs > switchedMs) && isValid(use))
     .map(({ way, id, user, atMs }) => ({ kind: way, id, name: user ?? names.get(id) ?? '', atMs }));
   const seen = new Set(uses.map(({ id }) => id));
-  const unseen = listed.filter((token) => token.createdMs <= switchedMs && !seen.has(token.id) && isValid(token));
+  const unseen = listed.filter(
+    (token) => token.createdMs <= switchedMs && !seen.has(token.id) && needsOldKey(token) && isValid(token),
+  );
   return [...old, ...unseen.map(({ id, name }) => ({ kind: 'unseen' as const, id, name, atMs: null }))];
 }

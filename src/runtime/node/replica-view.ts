@@ -45,9 +45,9 @@ export class ReplicaView {
     return this.#replica.markSync();
   }
 
-  /** The tokens that were created, oldest first. */
-  tokens(): ListedToken[] {
-    return this.#replica.admin.tokens();
+  /** The tokens that were created, oldest first. `held` are the ids of the keys that this member accepts. */
+  tokens(held?: readonly string[]): ListedToken[] {
+    return this.#replica.admin.tokens(held);
   }
 
   /** Whether clocks have been compared with a connected member. */

@@ -99,9 +99,9 @@ function keysOf({ store }: Call): NonNullable<RunningNode['keys']> {
   throw new HearsayError('KeyMissing', 'This node has no cluster key. Use a running member that has one.');
 }
 
-function exchange(call: Call): Answer {
-  const { keyring } = keysOf(call);
-  const token = call.caller.token && keyring.exchange(call.caller.token);
+async function exchange(call: Call): Promise<Answer> {
+  const { rotation } = keysOf(call);
+  const token = call.caller.token && (await rotation.exchange(call.caller.token));
   if (token) return { json: { token: token.text() } };
   throw new HearsayError('TokenRequired', 'Send the token to exchange, with --token-file or the header authorization.');
 }

@@ -256,6 +256,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
             expiresMs: orNull(NUMBER),
             createdMs: NUMBER,
             isRevoked: BOOLEAN,
+            'isEnded?': { ...BOOLEAN, description: 'Its cluster key was retired or replaced.' },
           }),
         ),
       }),

@@ -2,6 +2,7 @@
  * The operations that concern a node as a whole: its membership in the cluster, its view of other members, and tokens.
  * Their records are in the default space, so call them only on that space's replica.
  */
+import type { Edit } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { ListedToken, TokenEntry } from '../../cluster/tokens.ts';
 import type { Now } from '../../protocol/terms.ts';
@@ -78,15 +79,22 @@ export class NodeOperations implements ReplicaAdmin {
     this.#progress.advance(now);
   }
 
-  noteToken(token: TokenEntry, now: Now): void {
+  noteToken(token: TokenEntry, now: Now, key?: string): void {
     const { roleHooks, writing } = this.#parts.enter(now);
     // Tokens are made with the cluster key, which only members have.
     if (roleHooks.tokens === null) return;
     writing.ensureActor();
-    roleHooks.tokens.note(token, (edit) => writing.apply(edit), now.wallMs);
+    roleHooks.tokens.note(token, (edit) => writing.apply(edit), now.wallMs, key);
   }
 
-  tokens(): ListedToken[] {
-    return this.#parts.roleHooks.tokens?.list() ?? [];
+  noteTokenKeys(edits: readonly Edit[], now: Now): void {
+    const { roleHooks, writing } = this.#parts.enter(now);
+    if (roleHooks.tokens === null) return;
+    writing.ensureActor();
+    for (const edit of edits) writing.apply(edit);
+  }
+
+  tokens(held?: readonly string[]): ListedToken[] {
+    return this.#parts.roleHooks.tokens?.list(held) ?? [];
   }
 }

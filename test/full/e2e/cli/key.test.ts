@@ -53,6 +53,7 @@ test('a rotation survives killed members, and a replacement needs no restart', a
   expect((await run(['key', 'replace', file, '--dir', join(home, 'bob')])).code).toBe(0);
   bob = await start('bob');
   expect((await at(bob, 'set', 'x', '1', '--w', '2')).code).toBe(0);
+  expect((await at(bob, 'token', 'list')).out).toMatch(/script.*ended/);
   expect([keyOf('ann'), keyOf('bob')]).toEqual(Array(2).fill(readFileSync(file, 'utf8').trim()));
 });
 

@@ -12,6 +12,7 @@ import { ROUTES } from '../../../../src/api/http/routes.ts';
 import { type RunningNode, runningNodeOf } from '../../../../src/api/types/running-node.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
+import { Tokens } from '../../../../src/core/cluster/tokens.ts';
 import {
   type ClusterKey,
   generateKey,
@@ -297,6 +298,69 @@ test('retiring names whom it would lock out, and those devices lose nothing', as
   await refused.close();
   await openLeaf(ann, awayDir, invited.token);
   await until(() => ann.store.has('late') && ann.store.has('away'));
+});
+
+const endedOn = ({ store }: Member): string[] =>
+  store
+    .tokens()
+    .flatMap(({ name, isEnded }) => (isEnded ? [name] : []))
+    .toSorted();
+
+/** Lists a token without a note of its key, as earlier releases do. */
+function listAsEarlier({ store }: Member, name: string): Promise<string> {
+  const spy = vi.spyOn(Tokens.prototype, 'note').mockImplementationOnce(function (this: Tokens, token, apply, wallMs) {
+    spy.mockRestore();
+    this.note(token, apply, wallMs);
+  });
+  return store.createToken({ name, mode: 'write' });
+}
+
+test('retiring ends the listed tokens that were not exchanged, and the next rotation ignores them', async () => {
+  const ann = await startMember('ann');
+  const create = (name: string): Promise<string> => ann.store.createToken({ name, mode: 'write' });
+  const [device, script] = [await create('device'), await listAsEarlier(ann, 'script')];
+  await create('lost');
+  await listAsEarlier(ann, 'earlier');
+  await rotate(ann);
+  await create('new');
+  const leaf = await openLeaf(ann, temporaryDir(), device);
+  await eventually(async () =>
+    expect(await lockedOut(ann)).toEqual(['unseen earlier', 'unseen lost', 'unseen script']),
+  );
+  await leaf.close();
+  const exchanged = (await call<{ token: string }>(ann, 'token-exchange', {}, script)).token;
+  await ann.store.close();
+  await ann.start();
+  expect(await lockedOut(ann)).toEqual(['unseen earlier', 'unseen lost', 'unseen script']);
+
+  // This member never has the first key.
+  const bob = await startMember('bob', { key: keyInUse(ann.dir, first), join: [urlOf(ann)] });
+  await until(() => bob.store.tokens().length === 5 && ann.store.status().members.length === 2);
+  expect([endedOn(ann), endedOn(bob)]).toEqual([[], []]);
+  await retire(ann, true);
+  await eventually(() => expect([endedOn(ann), endedOn(bob)]).toEqual(Array(2).fill(['earlier', 'lost'])));
+  expect((await call<{ items: object[] }>(bob, 'tokens')).items).toContainEqual(
+    expect.objectContaining({ name: 'lost', isEnded: true, isRevoked: false }),
+  );
+  expect(await call(bob, 'status', undefined, exchanged)).toMatchObject({ name: 'bob' });
+  await rotate(bob);
+  expect(await lockedOut(bob)).toEqual(['unseen device', 'unseen new', 'unseen script']);
+});
+
+test.each(['running', 'stopped'])('replacing the key of a %s member ends only the tokens so far', async (state) => {
+  const ann = await startMember('ann');
+  await ann.store.createToken({ name: 'noted', mode: 'read' });
+  await listAsEarlier(ann, 'earlier');
+  const key = generateKey();
+  if (state === 'running') await replace(ann, key);
+  else saveKey(join(ann.dir, 'cluster.supplied'), key);
+  const restart = (): Promise<void> => ann.store.close().then(ann.start);
+  await restart();
+  await listAsEarlier(ann, 'later');
+  await restart();
+  expect(endedOn(ann)).toEqual(['earlier', 'noted']);
+  await rotate(ann);
+  expect(await lockedOut(ann)).toEqual(['unseen later']);
 });
 
 test('all tabs of a page use the exchanged token, also after a reload with the old one', async () => {

@@ -1,0 +1,49 @@
+/**
+ * Which cluster keys each listed token was issued or exchanged with, and which keys have ended. A token has ended once
+ * all of its keys have. These system records only inform operators: no token is accepted or refused because of them.
+ *
+ *     Tk<token id>   [the ids of its keys, the id of the key with which its holder has last been seen, or '']
+ *     Tx<key id>     exists if the key has ended
+ *
+ * Invariant: in doubt, a token has not ended. Concurrent notes add up, and a token without a note never counts as ended.
+ * The records lie among those of the token list (tokens.ts), where earlier releases skip them as malformed.
+ */
+import type { Edit, Engine } from '../../../crdts/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
+
+export const TOKEN_KEYS: Path = `${SYSTEM}Tk`;
+const ENDED_KEYS: Path = `${SYSTEM}Tx`;
+
+/** Skips what is malformed, which is possible because it came from a peer. */
+export function keysOfToken(engine: Engine, id: string): { readonly keys: string[]; readonly seen: unknown[] } {
+  const notes = engine
+    .read(TOKEN_KEYS + id)
+    .entries.flatMap(({ kind, body }): unknown[] => (kind === 'live' ? [decodeValue(body)] : []))
+    .filter((note) => Array.isArray(note));
+  const keys = notes.flatMap(([each]): unknown[] => (Array.isArray(each) ? each : []));
+  return {
+    keys: [...new Set(keys)].filter((key): key is string => typeof key === 'string' && /^[0-9a-f]{16}$/.test(key)),
+    seen: notes.map(([, key]): unknown => key),
+  };
+}
+
+const hasKeyEnded = (engine: Engine, key: string): boolean =>
+  engine.read(ENDED_KEYS + key).entries.some(({ kind }) => kind === 'live');
+
+/** `held` are the keys that this member accepts, whatever the records say. */
+export function hasTokenEnded(engine: Engine, id: string, held: readonly string[]): boolean {
+  const { keys } = keysOfToken(engine, id);
+  return keys.length > 0 && keys.every((key) => !held.includes(key) && hasKeyEnded(engine, key));
+}
+
+/** Adds keys to a token's note. `isSeen`: its holder has proved the first. Returns no edit if the note says so already. */
+export function addTokenKeys(engine: Engine, id: string, added: readonly string[], isSeen: boolean): Edit[] {
+  const { keys, seen } = keysOfToken(engine, id);
+  if (added.every((key) => keys.includes(key)) && (!isSeen || seen.includes(added[0]))) return [];
+  const kept = keys.filter((key) => !added.includes(key) && !hasKeyEnded(engine, key));
+  return [setRegister(TOKEN_KEYS + id, [[...kept, ...added], isSeen ? (added[0] as string) : ''], 0)];
+}
+
+export const endKeys = (engine: Engine, keys: readonly string[]): Edit[] =>
+  [...new Set(keys)].filter((key) => !hasKeyEnded(engine, key)).map((key) => setRegister(ENDED_KEYS + key, [], 0));

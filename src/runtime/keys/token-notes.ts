@@ -1,0 +1,40 @@
+/**
+ * Keeps the replicated notes of core/cluster/token-keys.ts in step with a member's keyring.
+ *
+ * A token that an earlier release has listed has no note. It gets one when the keys change, with all keys held until
+ * then: members sync only under a shared key, so it cannot be of a later one.
+ */
+import type { Edit } from '../../../crdts/engine.ts';
+import { addTokenKeys, endKeys, keysOfToken } from '../../core/cluster/token-keys.ts';
+import type { Logger } from '../node/logger.ts';
+import type { Node } from '../node/node.ts';
+import type { Keyring } from './keyring.ts';
+
+/** Call before the node has any link. */
+export function keepTokenNotes(keyring: Keyring, node: Node, logger: Logger): void {
+  const { engine } = node.subject();
+  // A member that cannot write must still change its keys and serve reads. The token's next use repeats its note.
+  const write = (editsOf: () => Edit[]): void => {
+    try {
+      const edits = editsOf();
+      if (edits.length > 0) node.change((replica, at) => replica.admin.noteTokenKeys(edits, at));
+    } catch (error) {
+      logger.debug({ error }, 'cannot note the keys of tokens');
+    }
+  };
+  const editsOfChange = (): Edit[] => {
+    const { previous, dropped } = keyring;
+    const tokens = previous.length === 0 ? [] : node.tokens().map(({ id }) => ({ id, ...keysOfToken(engine, id) }));
+    const first = tokens.flatMap(({ id, keys }) => (keys.length > 0 ? [] : addTokenKeys(engine, id, previous, false)));
+    // Retiring and replacing also end the keys that this member has never had.
+    const others = previous.every((key) => keyring.has(key)) ? [] : tokens.flatMap(({ keys }) => keys);
+    const ended = [...dropped, ...others].filter((key) => !keyring.has(key));
+    return [...first, ...endKeys(engine, ended)];
+  };
+  keyring.onChange(() => write(editsOfChange));
+  keyring.onToken = ({ id, user }, key, isSeen) => {
+    if (user === undefined) write(() => addTokenKeys(engine, id, [key], isSeen));
+  };
+  // Loading may have replaced the key, or a crash may have lost the last notes.
+  write(editsOfChange);
+}
