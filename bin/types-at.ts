@@ -19,6 +19,12 @@ export async function typesAt(key: string, fields: readonly string[], options: S
   return items.filter((item) => item.field === name).flatMap(typesOf);
 }
 
+/** Returns those of the key's first 100 fields that hold a stock. */
+export async function stockFieldsOf(key: string, options: SourceOptions): Promise<string[]> {
+  const items = await itemsAt(`/v1/keys/${keySegment(key)}`, { type: 'map', limit: 100 }, options);
+  return items.flatMap((item) => (typesOf(item).includes('stock') ? (item.field ?? []) : []));
+}
+
 interface Item {
   readonly key?: string;
   readonly field?: string;

@@ -253,7 +253,8 @@ export class Ledger {
     const place = placeOfStock(this.#map);
     const facts = { ...place, wanted, left, share };
     const start = `Cannot take ${wanted} of ${JSON.stringify([place.key, ...place.fields].join('.'))}`;
-    if (left < wanted) return new HearsayError('SoldOut', `${start}: the stock has ${left} left.`, facts);
+    const state = this.exists ? `has ${left} left` : 'does not exist';
+    if (left < wanted) return new HearsayError('SoldOut', `${start}: the stock ${state}.`, facts);
     const holders = this.holders.filter((each) => each !== holder && this.shareOf(each) > 0n);
     const why = isFenced
       ? 'this replica must catch up with a member before it uses its share.'

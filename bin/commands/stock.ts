@@ -4,11 +4,13 @@ import { holderName, isOutOfReach, MOVE_UNFINISHED, RECLAIM_RISK, stateText } fr
 import { counted } from '../../src/api/diagnosis/text.ts';
 import { confirm } from '../confirm.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
+import { shellQuote } from '../format.ts';
 import { PREFIX_MIN } from '../members.ts';
 import { type Json, note, oneLine, print, printJson, valueText } from '../output.ts';
 import { itemsOf, type PageOptions, rowsText } from '../records.ts';
 import { type NodeOptions, type Source, sourceOf } from '../source.ts';
 import { SHARE_HEAD, shareRow, sharesText, stockPlace } from '../stock-text.ts';
+import { stockFieldsOf, typesAt } from '../types-at.ts';
 import { warnOfWildcards } from '../wildcards.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
 import { checkOtherTypes } from './other-types.ts';
@@ -16,9 +18,21 @@ import { checkOtherTypes } from './other-types.ts';
 export async function change(op: 'add' | 'take', key: string, amount: number, options: PlaceOptions): Promise<void> {
   // A take never creates a stock.
   const warnOfOtherTypes = op === 'add' ? checkOtherTypes(key, 'stock', options) : undefined;
-  const answer = await ask<{ value: Json }>(options, 'POST', key, placeQuery(options, 'stock'), { op, amount });
+  const answer = await ask<{ value: Json }>(options, 'POST', key, placeQuery(options, 'stock'), { op, amount }).catch(
+    (error) => withFieldHint(error, key, options),
+  );
   await (options.json ? printJson(answer) : print(valueText(answer.value)));
   await warnOfOtherTypes?.();
+}
+
+/** Points a take from a stock that does not exist to the key's stock fields. */
+async function withFieldHint(error: Error & { code?: string }, key: string, options: PlaceOptions): Promise<never> {
+  if (error.code !== 'SoldOut') throw error;
+  const hasStock = (await typesAt(key, options.field ?? [], options).catch(() => ['stock'])).includes('stock');
+  const fields = hasStock ? [] : await stockFieldsOf(key, options).catch(() => []);
+  if (fields.length === 0) throw error;
+  const hint = `The key has a stock at: ${fields.map((field) => `--field ${shellQuote(field)}`).join(', ')}`;
+  throw new Failure(EXIT.failed, error.code, error.message, { hint, cause: error });
 }
 
 export async function shares(key: string, options: PlaceOptions): Promise<void> {

@@ -183,7 +183,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     renew: (preferredTab) => void signIn.renew(store, preferredTab).catch(() => {}),
     abandon: parts.abandon,
     answerSpaces: async (...values) => (await parts.loadSpaces()).answer(home, ...values),
-    returnSpaceShares: () => parts.spaces()?.returnShares(home),
+    returnSpaceShares: (isDryRun) => parts.spaces()?.returnShares(home, isDryRun),
     countSpaces: () => parts.spaces()?.countUnsent(home),
   }));
   // This tab applies its own pending orders like those of any other tab. They must be queued in the turn in which it

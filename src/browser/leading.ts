@@ -70,7 +70,7 @@ export interface LeadingParts {
   readonly abandon: () => void;
   /** See `SpacesOfTab.answer`. */
   readonly answerSpaces: (method: string, values: readonly unknown[], options: SyncedOptions) => Promise<unknown>;
-  readonly returnSpaceShares: () => Promise<number> | undefined;
+  readonly returnSpaceShares: (isDryRun?: boolean) => Promise<number> | undefined;
   /** See `SpacesOfTab.countUnsent`. Undefined if the store has no named spaces. */
   readonly countSpaces: () => Promise<() => number> | undefined;
 }
@@ -244,11 +244,15 @@ export class Leading {
   /** Abandons the store unless that would lose a write. No write is accepted between the check and the end. */
   readonly destroy = async (): Promise<void> => {
     const { checkAllSent, checkReturned } = await import('./seal.ts');
+    const { node, host, countSpaces, returnSpaceShares } = this.#parts;
     await this.recover();
+    // A device that stays must keep its reservations, so the shares go only when nothing else is in the way.
+    const stuckInSpaces = (await returnSpaceShares(true)) ?? 0;
+    checkAllSent(node, (await countSpaces())?.());
+    checkReturned(host.stocks.stuckCount + stuckInSpaces);
     const heldInSpaces = await this.returnShares();
-    const countInSpaces = await this.#parts.countSpaces();
-    checkAllSent(this.#parts.node, countInSpaces?.());
-    checkReturned(this.#parts.host.stocks.heldCount + heldInSpaces);
+    checkAllSent(node, (await countSpaces())?.());
+    checkReturned(host.stocks.heldCount + heldInSpaces);
     this.#parts.abandon();
   };
 

@@ -39,7 +39,7 @@ export interface SpacesOfTab extends LoadedSpaces {
   /** Resolves with a function that returns how many writes and files `destroy` would lose in the named spaces. */
   countUnsent(home: SpacesHome): Promise<() => number>;
   /** See `DestroyedSpaces.returnShares`. */
-  returnShares(home: SpacesHome): Promise<number> | undefined;
+  returnShares(home: SpacesHome, isDryRun?: boolean): Promise<number> | undefined;
   /** Adds this tab's writes that the leader has not counted yet. */
   statusWith(status: StoreStatus): StoreStatus;
   /** Resolves when this tab's writes to its spaces are durable, or their storage stalls. */

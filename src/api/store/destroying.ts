@@ -24,8 +24,8 @@ export interface DestroyedSpaces {
   count(): Promise<void>;
   /** Their unsent, withheld and refused writes. A space that cannot be read counts as one. */
   unsavedCount(): number;
-  /** Gives their shares of stocks to members. Resolves with the number of stocks for which that has failed. */
-  returnShares(): Promise<number>;
+  /** Gives their shares of stocks to members. Resolves with the number of stocks for which that has failed, or would. */
+  returnShares(isDryRun?: boolean): Promise<number>;
   /** Makes them refuse writes and read as empty. */
   abandon(): void;
 }
@@ -103,17 +103,29 @@ export async function destroyStore(
   check('storage', '(an object)', storage === null || storage === 'memory', "'memory' or omitted for destroy()");
   // A store that has failed can be destroyed too.
   await node.flush().catch(() => {});
-  const [, heldInSpaces = 0] = await Promise.all([stocks.returnAll(), spaces?.returnShares()]);
-  if (isForced !== true) {
+  const upload = async (): Promise<void> => {
     spaces?.flush();
     const unsentCount = (): number => spaces?.status().unsent ?? node.unsentCount() + context.unwritten.count;
     await waitForUpload(() => node.state === 'open' && node.hasMember && unsentCount() > 0);
     await spaces?.count();
-  }
-  if (!context.isDestroyed) {
+  };
+  const checkEnd = (heldCount: number): void => {
+    if (context.isDestroyed) return;
     if (node.state.startsWith('clos')) refuseClosed();
-    if (isForced !== true) checkAllSent(node, (spaces?.unsavedCount() ?? 0) + context.unwritten.count);
-    if (isForced !== true) checkReturned(stocks.heldCount + heldInSpaces);
+    if (isForced === true) return;
+    checkAllSent(node, (spaces?.unsavedCount() ?? 0) + context.unwritten.count);
+    checkReturned(heldCount);
+  };
+  // A device that stays must keep its reservations, so the shares go only when nothing else is in the way.
+  if (isForced !== true) {
+    const stuckInSpaces = (await spaces?.returnShares(true)) ?? 0;
+    await upload();
+    checkEnd(stocks.stuckCount + stuckInSpaces);
+  }
+  const [, heldInSpaces = 0] = await Promise.all([stocks.returnAll(), spaces?.returnShares()]);
+  if (isForced !== true) await upload();
+  checkEnd(stocks.heldCount + heldInSpaces);
+  if (!context.isDestroyed) {
     void shut();
     spaces?.abandon();
     context.showEmpty();

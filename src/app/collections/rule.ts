@@ -21,7 +21,8 @@ export interface SchemaRuleOptions {
  *
  * It allows fields that the schema lacks, which no row shows. An older device still writes a field that was removed, a
  * newer one writes an added field, and the undo of a delete restores both. A field is a name and a type, so a register
- * with the name of a counter or set is such a field too.
+ * with the name of a counter or set is such a field too. The name of a stock takes no other type, because sales that
+ * were counted there would bypass the stock.
  *
  *     await open({ dir, validate: [schemaRule(todos), ownerRule] });
  */
@@ -47,8 +48,9 @@ function issuesOf(
   isStrict: boolean,
 ): Issue[] {
   const [field] = fields;
-  if (field === undefined || fields.length > 1)
-    return [{ field: field ?? 'row', message: 'expected a field of a row' }];
+  if (field === undefined)
+    return [{ field: 'row', message: `a row is a map, not a ${type}. Write its fields, or over HTTP use type=map` }];
+  if (fields.length > 1) return [{ field, message: 'expected a field of a row' }];
   const unless = (isValid: boolean, message: string): Issue[] => (isValid ? [] : [{ field, message }]);
   if (field === ID) return unless(type === 'register' && newValue === id, 'expected the id of the row');
   if (field === EDITED) return unless(type === 'flag', 'expected a flag');
@@ -56,8 +58,9 @@ function issuesOf(
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
   if (column === undefined) {
     const isOfOtherVersion = !field.startsWith('~') && ['register', 'counter', 'stock', 'set'].includes(type);
-    if (isOfOtherVersion && !isStrict) return [];
     const expected = [...columns.values()].find((each) => each.storedName === field)?.type;
+    if (expected === 'stock') return [{ field, message: `it is a stock, not a ${type}. Add to it or take from it` }];
+    if (isOfOtherVersion && !isStrict) return [];
     const advice =
       expected === 'counter' || expected === 'set'
         ? `. It is a ${expected}: over HTTP, write the row without it, then POST to the field with type=${expected}`

@@ -248,8 +248,8 @@ export class PageSpaces implements SpacesOfTab {
     }
   }
 
-  returnShares(home: SpacesHome): Promise<number> | undefined {
-    return this.#leaders.get(home)?.leader.device.returnShares();
+  returnShares(home: SpacesHome, isDryRun?: boolean): Promise<number> | undefined {
+    return this.#leaders.get(home)?.leader.device.returnShares(isDryRun);
   }
 
   async countUnsent(home: SpacesHome): Promise<() => number> {

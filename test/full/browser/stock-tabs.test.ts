@@ -2,12 +2,13 @@
 import 'fake-indexeddb/auto';
 import { expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { refusedWrites } from '../../../src/app/accounts/index.ts';
 import { undoHistory } from '../../../src/app/live/index.ts';
 import { open } from '../../../src/browser/open.ts';
 import type { Store } from '../../../src/index.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { openCluster, PATIENT } from '../../support/spaces.ts';
-import { afterEachTidy, codeOf, codeThrown, later } from '../../support/stores.ts';
+import { afterEachTidy, codeOf, codeThrown, later, until } from '../../support/stores.ts';
 
 Object.assign(globalThis, { WebSocket });
 vi.stubGlobal('navigator', { locks: new FakeLocks() });
@@ -16,7 +17,7 @@ afterEachTidy();
 let count = 0;
 
 async function openTabs(): Promise<[member: Store, leader: Store, ...followers: [Store, Store]]> {
-  const [member] = (await openCluster(1)) as [Store];
+  const [member] = (await openCluster(1, { validate: ({ key }) => key !== 'bad' })) as [Store];
   await member.stock('teapot').add(5);
   const options = { name: `stock ${++count}`, join: [member.address as string], ...PATIENT };
   const tabs = [await open(options), await open(options), await open(options)] as const;
@@ -92,3 +93,14 @@ test.each([false, true])(
     expect([member.stock('teapot').share, there.stock('teapot').share]).toEqual([5, 5]);
   },
 );
+
+test('a sign-out that fails keeps the reservations of all spaces', async () => {
+  const [member, leader, follower] = await openTabs();
+  const [there, here] = [await member.space('shop'), await leader.space('shop')];
+  await there.stock('teapot').add(5);
+  for (const place of [leader, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
+  await leader.register('bad').set(1);
+  await until(() => refusedWrites(leader).get().length === 1);
+  await expect(follower.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
+  expect([leader.stock('teapot').share, here.stock('teapot').share]).toEqual([2, 2]);
+});

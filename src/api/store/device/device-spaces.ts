@@ -264,12 +264,22 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     const slot = this.#slots.get(name);
     const busyCount = (): number => Number(this.#busyInTabs.includes(name));
     if (isForced !== true && slot?.isUncounted === true) await this.#count(slot);
-    const heldCount = slot?.mayHaveShares === true ? await this.#returnSharesIn(name) : 0;
-    if (isForced !== true) {
-      checkReturned(heldCount);
+    const upload = async (): Promise<void> => {
       slot?.loaded?.flush();
       const isOnline = (): boolean => this.#home.node.hasMember && slot?.loaded?.stall === undefined;
       await waitForUpload(() => isOnline() && (slot?.tally?.unsent ?? 0) + busyCount() > 0);
+    };
+    // A space that stays must keep its reservations, so the shares go only when nothing else is in the way.
+    if (isForced !== true && slot?.mayHaveShares === true) {
+      checkReturned(await this.#returnSharesIn(name, true));
+      await upload();
+      if (slot.loaded?.stall === undefined) await this.#count(slot);
+      checkSent(slot.tally === undefined ? 1 : totalOf(slot.tally) || busyCount());
+    }
+    const heldCount = slot?.mayHaveShares === true ? await this.#returnSharesIn(name, false) : 0;
+    if (isForced !== true) {
+      checkReturned(heldCount);
+      await upload();
     }
     // It may be closing, and that step would wait for the storage.
     if (slot?.loaded?.stall !== undefined && slot.isBusy) {
@@ -288,22 +298,23 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     });
   }
 
-  async returnShares(): Promise<number> {
+  async returnShares(isDryRun = false): Promise<number> {
     let heldCount = 0;
     for (const slot of this.#present) {
       if (slot.isUncounted) await this.#count(slot);
-      if (slot.mayHaveShares) heldCount += await this.#returnSharesIn(slot.name);
+      if (slot.mayHaveShares) heldCount += await this.#returnSharesIn(slot.name, isDryRun);
     }
     return heldCount;
   }
 
-  /** Resolves with the number of stocks whose shares are still here. A space that cannot be loaded counts as one. */
-  async #returnSharesIn(name: string): Promise<number> {
+  /** Resolves with the number of stocks whose shares stay here. A space that cannot be loaded counts as one. */
+  async #returnSharesIn(name: string, isDryRun: boolean): Promise<number> {
     const retained = await this.retain(name).catch(() => undefined);
     if (retained === undefined) return 1;
     const { loaded, release } = retained;
     try {
       await waitForUpload(() => this.#home.node.hasMember && !loaded.isConnected);
+      if (isDryRun) return loaded.stocks?.stuckCount ?? 0;
       await loaded.stocks?.returnAll();
       return loaded.stocks?.heldCount ?? 0;
     } finally {

@@ -128,6 +128,12 @@ export class LocalStocks implements SpaceStocks {
     return this.#node.state === 'open' ? this.keeper.held().length : 0;
   }
 
+  /** The number of stocks whose shares `returnAll` would leave here. */
+  get stuckCount(): number {
+    const { keeper } = this;
+    return this.#node.state === 'open' ? keeper.held().filter((map) => keeper.handOver(map).length === 0).length : 0;
+  }
+
   /**
    * On a leaf that ends: gives all shares to a connected member, and waits a moment until that has them. The gifts count as
    * unsent writes until then. Returns undefined if there is nothing to do. Never rejects.

@@ -17,7 +17,7 @@ import { fromByteString, refuseUnless, toByteString } from '../../../../crdts/by
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { isStockPlace } from '../../../../crdts/stock-path.ts';
+import { isStockPlace, placeOfStock } from '../../../../crdts/stock-path.ts';
 import type { Gave, Want as WantMessage } from '../../protocol/messages.ts';
 import { hex, type Now, unhex } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';
@@ -276,11 +276,12 @@ export class Wants {
     const shortage = shares.ledgerOf(map).shortage(shares.holder, amount, shares.isFenced(map));
     if (shortage.code === 'SoldOut') return shortage;
     const { left, share, holders } = shortage.facts as { left: number; share: number; holders: string[] };
+    const { key, fields } = placeOfStock(map);
     const names = holders.map((holder) => shares.entryOf(holder)?.name ?? holder.slice(0, 8)).join(', ');
     const why = shares.isFenced(map)
       ? 'this replica must catch up with a member before it uses its share'
       : `the other ${left - share} are held by replicas that cannot be reached${isReserving ? ' or have reserved them' : ''}: ${names}`;
-    const text = `Cannot ${isReserving ? 'reserve' : 'take'} ${amount}: this replica has ${share}, and ${why}.`;
+    const text = `Cannot ${isReserving ? 'reserve' : 'take'} ${amount} of ${JSON.stringify([key, ...fields].join('.'))}: this replica has ${share}, and ${why}.`;
     return new HearsayError('ShareUnreachable', text, shortage.facts);
   }
 

@@ -65,6 +65,7 @@ test('a take names an unreachable holder, and an operator reclaims its share', a
   await until(() => member.status().links.length === 0);
   await expect(member.stock('teapot').take(4)).rejects.toMatchObject({
     code: 'ShareUnreachable',
+    message: expect.stringContaining('Cannot take 4 of "teapot"'),
     facts: { holders: [holder] },
   });
   const { items, next } = await member.inspect().stocks({ limit: 1 });
@@ -175,6 +176,19 @@ test('a device returns its share before it drops a space', async () => {
   const [member, leaf] = await reservedInSpace(temporaryDir());
   await leaf.device.drop('shop');
   expect((await member.space('shop')).stock('teapot').share).toBe(5);
+});
+
+test.each(['destroy', 'drop'])('a device keeps its reservations if a refused write makes %s fail', async (end) => {
+  const [member] = (await openCluster(1, { validate: ({ key }) => key !== 'bad' })) as [Store];
+  const leaf = await openLeaf(member, { dir: temporaryDir() });
+  const [there, here] = [await member.space('shop'), await leaf.space('shop')];
+  for (const place of [member, there]) await place.stock('teapot').add(5);
+  for (const place of [leaf, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
+  await here.register('bad').set(1);
+  await until(() => refusedWrites(here).get().length === 1);
+  const ended = end === 'drop' ? leaf.device.drop('shop') : leaf.destroy();
+  await expect(ended).rejects.toMatchObject({ code: 'WritesUnsent', facts: { count: 1 } });
+  expect([leaf.stock('teapot').share, here.stock('teapot').share]).toEqual([2, 2]);
 });
 
 test.each(['destroy', 'drop'])('after a crash, %s does not discard the share in a space', async (end) => {

@@ -232,6 +232,21 @@ describe('rules', () => {
     expect(member.left()).toBe(3);
   });
 
+  test('of the schema keep other types out of a stock field, and say what a row is', async () => {
+    const { store, left } = await openShop({ storage: 'memory', listen: { port: 0 }, validate: schemaRule(PRODUCTS) });
+    const client = new Client(`http://127.0.0.1:${store.port}`);
+    const key = 'products/pot';
+    const counted = client.batch([{ key, fields: ['left'], type: 'counter', op: 'add', amount: 5 }]);
+    await expect(counted).rejects.toThrow('left: it is a stock, not a counter');
+    await expect(client.batch([{ key, fields: ['left'], op: 'set', value: 9, type: 'register' }])).rejects.toThrow(
+      'stock',
+    );
+    const whole = client.batch([{ key: 'products/cup', op: 'set', value: { id: 'cup' } }]);
+    await expect(whole).rejects.toThrow('a row is a map, not a register');
+    await client.batch([{ key, fields: ['views'], type: 'counter', op: 'add', amount: 1 }]);
+    expect(left()).toBe(5);
+  });
+
   test('keep an offline sale of a product that was deleted meanwhile', async () => {
     const { member, till, options } = await openTill();
     await till.products.stock('pot', 'left').reserve(2);

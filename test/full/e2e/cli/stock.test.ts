@@ -30,6 +30,10 @@ test('the commands treat a stock as one value', async () => {
     '',
   ]);
   expect(await hearsay('stock take cup 4')).toMatchObject({ code: 1, err: expect.stringContaining('3 left') });
+  expect(await hearsay('stock take row')).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/does not exist.*SoldOut.*--field left/s),
+  });
   expect(await hearsay('set cup 9')).toMatchObject({ code: 1, err: expect.stringContaining('cannot be set') });
   const { out } = await hearsay(`diff ${till.port} ${other.port}`);
   expect(out).toMatch(/^cup\tstock\ttill\tthis writer has taken 2 in all\t/m);
