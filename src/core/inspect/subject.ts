@@ -43,7 +43,7 @@ export interface Advertised {
   reportOf(node: string): PeerReport | null;
   /** In a space: returns a member's entry in the default space. */
   memberOf?(node: string): MemberEntry | undefined;
-  /** Whether the node is linked to this one, or is a holder of an idle space that seems to be up. */
+  /** Whether the node is linked to this one and not suspect, or is a holder of an idle space that seems to be up. */
   isReachable?(node: string): boolean;
   /** Returns, for each connected member, its wall time minus this node's monotonic time. */
   wallOffsetsMs(): readonly number[];

@@ -171,7 +171,9 @@ export class Status {
         waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
         reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),
         memberOf: (node) => this.#core.space?.memberOf(node),
-        isReachable: (node) => this.#parts.isLinked(node) || this.#core.space?.isTrusted(node) === true,
+        isReachable: (node) =>
+          (this.#parts.isLinked(node) && !liveness.suspects.includes(node)) ||
+          this.#core.space?.isTrusted(node) === true,
         wallOffsetsMs: () => Array.from(this.#core.memberLinks, ({ wallAheadMs }) => wallAheadMs),
         ...(this.#core.role === 'member' && { unreachableFrom: (node) => unreachableFrom(this.#core, node) }),
       },

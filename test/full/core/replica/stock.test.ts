@@ -7,11 +7,12 @@ import { addToCounter, resetCounter } from '../../../../crdts/types/counter.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import type { Edit } from '../../../../crdts/engine.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
+import { holderOf } from '../../../../src/core/inspect/stocks.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
-import { type WireNode, World } from '../../../support/wire.ts';
+import { type Sent, type WireNode, World } from '../../../support/wire.ts';
 
 const TEAPOT = typed(keyPrefix('teapot'), 'map');
 const stockOf = (node: WireNode) => node.data.stock('teapot');
@@ -154,6 +155,37 @@ describe('takes', () => {
     const shop = new Shop().stocked(9);
     shop.tap = ({ from, to, bytes }) => ([from, to].includes('m1') ? null : bytes);
     expect(shop.finish(shop.want(shop.at(0), 6))).toEqual(['done']);
+  });
+
+  test('a member that is connected but suspect is reported as unreachable', () => {
+    const shop = new Shop();
+    const [here, silent] = [shop.at(0), shop.at(1).replica.node];
+    const state = () => holderOf(here.replica.subject(shop.now()), silent).state;
+    expect(state()).toBe('reachable');
+    shop.tap = ({ from, bytes }) => (from === 'm1' ? null : bytes);
+    while (!here.verdicts.includes('m1 suspect') && shop.monoMs < 60_000) shop.run(100);
+    expect([here.links.size, state()]).toEqual([2, 'unreachable']);
+  });
+
+  test('a leaf returns what a slow member gives after another one has filled its reservation', () => {
+    const shop = new Shop(2).stocked(12);
+    const leaf = shop.leaf(shop.at(0));
+    shop.link(leaf, shop.at(1));
+    shop.run(1_000);
+    const delayed: Sent[] = [];
+    shop.tap = (sent) => {
+      const isDelayed = delayed[0] ? delayed[0].link === sent.link : sent.message?.type === 'want';
+      if (!isDelayed || sent.from !== leaf.name) return sent.bytes;
+      delayed.push(sent);
+      return null;
+    };
+    expect([shop.reserve(leaf, 2), stockOf(leaf).share]).toEqual(['done', 2]);
+    shop.tap = ({ bytes }) => bytes;
+    for (const { link, bytes } of delayed) leaf.links.get(link)?.replica.receive(link, bytes, shop.now());
+    shop.settle();
+    expect(stockOf(leaf).share).toBe(4);
+    shop.run(2_000);
+    expect([stockOf(leaf).share, stockOf(leaf).get()]).toEqual([2, 12]);
   });
 
   test('a repeated request moves nothing more', () => {
