@@ -66,6 +66,7 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['members', () => checkMembers(status, diagnosed('members'))],
     ['agreement', () => diagnosed('agreement')],
     ['spaces', () => diagnosed('spaces')],
+    ['backups', () => diagnosed('backups')],
     ['stock', () => diagnosed('stock')],
     ['sign-in', () => diagnosed('sign-in')],
     ['app', () => diagnosed('app')],

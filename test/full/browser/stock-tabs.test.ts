@@ -46,7 +46,7 @@ test('offline, the last item of the share is sold once, also if the leader close
   for (const tab of followers) await tab.synced();
   await member.close();
   const closed = leader.close();
-  const results = await Promise.all(followers.map((tab, at) => sell(tab, `o${at}`, 1_500)));
+  const results = await Promise.all(followers.map((tab, at) => sell(tab, `o${at}`, 5_000)));
   await closed;
   expect(results.map(String).toSorted().join()).toMatch(/^Share(Unreachable|TooSmall),sold$/);
 });

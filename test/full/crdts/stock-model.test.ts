@@ -12,6 +12,7 @@ import { addToCounter, counterValue } from '../../../crdts/types/counter.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { Random } from '../../../src/testing/kit/random.ts';
 import { actorOf } from '../../support/arbitraries.ts';
+import { runs, SEED } from '../../support/effort.ts';
 
 const MUTANTS = [
   'a write is sent before it is durable',
@@ -287,7 +288,7 @@ function check(seed: number, fault?: Fault): number {
   return model.totals.taken;
 }
 
-const SEEDS = Array.from({ length: Number(process.env['STOCK_SEEDS'] ?? 100) }, (_, at) => at + 1);
+const SEEDS = Array.from({ length: runs(100) }, (_, at) => SEED + at);
 
 test('takes never exceed additions, and no amount is lost', () => {
   expect(SEEDS.reduce((taken, seed) => taken + check(seed), 0)).toBeGreaterThan(2 * SEEDS.length);

@@ -97,7 +97,7 @@ export class SpaceApi extends Handles<Write> {
    * is written and the error is rethrown.
    *
    *     await store.batch(() => {
-   *       store.counter('stock').subtract(1);
+   *       store.counter('balance').subtract(1);
    *       store.set('sold').add('x1');
    *     });
    *

@@ -23,7 +23,7 @@ const use = (invitations: Invitations, code: string, from = 'a'): Promise<string
   invitations.redeem(code, from, async () => 'token').catch((error: { code: string }) => error.code);
 
 describe('an invitation', () => {
-  test('works once, within a day; wrong, used and expired ones get the same refusal', async () => {
+  test('works once, within a day; wrong, used and expired ones get the same code', async () => {
     let nowMs = 1e12;
     const invitations = invitationsAt(() => nowMs);
     const [first, second, third] = [invitations.create(), invitations.create(), invitations.create()];

@@ -13,6 +13,7 @@ import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { type Sent, type WireNode, World } from '../../../support/wire.ts';
+import { runs, SEED } from '../../../support/effort.ts';
 
 const TEAPOT = typed(keyPrefix('teapot'), 'map');
 const stockOf = (node: WireNode) => node.data.stock('teapot');
@@ -394,7 +395,7 @@ test('a leaf with a read-only token gets no share', () => {
   expect([shop.reserve(leaf, 1), shop.shares]).toEqual(['ShareUnreachable', [9]]);
 });
 
-const SEEDS = Array.from({ length: Number(process.env['STOCK_SEEDS'] ?? 3) }, (_, at) => at + 1);
+const SEEDS = Array.from({ length: runs(3) }, (_, at) => SEED + at);
 
 test.each(SEEDS)(
   '[seed %i] under partitions, crashes and lost messages, nothing is oversold, refused or stranded',

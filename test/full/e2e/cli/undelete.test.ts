@@ -58,4 +58,5 @@ test('an operator reads the past and undoes a delete', { timeout: 120_000 }, asy
   expect(doubtful).toMatchObject({ code: 2, err: expect.stringContaining(`Choose it with --at ${good}`) });
   expect((await hearsay('undelete', 'q/', '--yes', '--at', good)).out).toContain('Brought back 3 keys.');
   expect((await hearsay('status')).out).toMatch(/backups +the last good one is .* old; \d kept/);
+  expect((await hearsay('doctor')).out).toMatch(/backups .*the last good one is/);
 });

@@ -42,8 +42,9 @@ test('backups are taken unasked, also after the wall clock is set back, and rest
   const dir = temporaryDir();
   const store = await member({ dir, everyMs: 1_000 });
   await store.register('a').set(1);
+  const { count } = store.backups.status();
   vi.setSystemTime(Date.now() - 1_000 * HOUR_MS);
-  await until(() => store.backups.status().count >= 2);
+  await until(() => store.backups.status().count >= count + 2);
   const files = (await store.backups.list()).map(({ file }) => join(dir, file));
   const restored = temporaryDir();
   await restore({ dir: restored, files });

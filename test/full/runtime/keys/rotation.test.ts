@@ -354,7 +354,7 @@ test.each(['running', 'stopped'])('replacing the key of a %s member ends only th
   const key = generateKey();
   if (state === 'running') await replace(ann, key);
   else saveKey(join(ann.dir, 'cluster.supplied'), key);
-  const restart = (): Promise<void> => ann.store.close().then(ann.start);
+  const restart = (): Promise<void> => ann.store.close().then(() => ann.start());
   await restart();
   await listAsEarlier(ann, 'later');
   await restart();
@@ -471,7 +471,7 @@ test('concurrent calls start one rotation, and doctor shows it until the old key
       check === 'keys' ? text : [],
     );
   await cem.store.close();
-  const all = await Promise.all([1, 2, 3].map(() => runningNodeOf(ann.store)?.keys?.rotation.rotate()));
+  const all = await Promise.all([1, 2, 3].map(async () => runningNodeOf(ann.store)?.keys?.rotation.rotate()));
   expect(all.map((status) => status?.members[0]?.accepted.length)).toEqual([2, 2, 2]);
   expect(await findings()).toEqual([expect.stringContaining('still uses the old key')]);
   await cem.start();
