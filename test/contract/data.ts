@@ -108,7 +108,7 @@ export const DATA: readonly Feature[] = [
       await write(1, p);
       const failing = (): unknown => write(5, p + 'k'.repeat(5_000));
       expect(await failureOf(failing)).toBe('PathTooLong');
-      await bothRead(scene, (space) => [space.register(p).get(), space.counter(p).get()], [1, 1]);
+      await bothRead(scene, (space) => awaited(space.register(p).get(), space.counter(p).get()), [1, 1]);
     },
   },
   {
