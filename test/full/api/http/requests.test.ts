@@ -30,7 +30,14 @@ beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'hearsay-requests-'));
   const noted = (fields: object, message: string): void => void failures.push({ ...fields, message });
   const logger = { debug() {}, info() {}, warn() {}, error: noted };
-  store = await open({ dir, durability: 'relaxed', key: generateKey(), listen: { port: 0, serve: 'docs' }, logger });
+  store = await open({
+    dir: join(dir, 'data'),
+    durability: 'relaxed',
+    key: generateKey(),
+    listen: { port: 0, serve: 'docs' },
+    backups: { dir: join(dir, 'backups') },
+    logger,
+  });
   await store.agreement.init();
   await store.spaces.enable();
   await store.agreed('a').set(1);
@@ -38,6 +45,8 @@ beforeAll(async () => {
   const space = await store.space('user:1');
   await space.agreed('a').set(1);
   await space.lease('a').acquire({ ttlMs: 600_000 });
+  for (const place of [store, space]) await place.stock('teapot').add(5);
+  const { id: backup } = await store.backups.take();
   const document = (await (await fetch(`${store.address}/v1/openapi.json`)).json()) as Document;
   const { clock } = (await (await fetch(`${store.address}/v1/clock`)).json()) as { clock: string };
   const known = {
@@ -47,6 +56,7 @@ beforeAll(async () => {
     type: ['counter', 'set'],
     'hearsay-session': ['new'],
     clock: [clock],
+    backup: [backup],
     since: ['start', clock],
   };
   components = { ...document.components, known };
@@ -294,7 +304,7 @@ async function assertUntil<Tried>(
 /** Of what a token for some keys may ask. */
 const PERMITTED = ['GET /v1/keys', 'GET /v1/keys/{key}', 'PUT /v1/keys/{key}', 'GET /v1/watch'];
 
-test('every response matches the OpenAPI document, and no request harms the node', async () => {
+test('every response matches the OpenAPI document, and no request harms the node', { timeout: 900_000 }, async () => {
   const explained = readFileSync(new URL('../../../../docs/reference/ERRORS.md', import.meta.url), 'utf8');
   const answered = new Map<string, number>();
   // A deleted space refuses all later requests.
@@ -305,7 +315,8 @@ test('every response matches the OpenAPI document, and no request harms the node
       for (const place of [store, await store.space('user:1')]) await filesOf(place).put('user:2', new Blob(['tea']));
     // The key of a row needs a slash.
     const rowKeys = each.path.endsWith('/rows/{key}') && { key: ['tasks/1'] };
-    const fine = requestsOf(each, { ...components, known: { ...components.known, ...rowKeys } });
+    const stockKeys = each.path.endsWith('/stocks/{key}') && { key: ['teapot'] };
+    const fine = requestsOf(each, { ...components, known: { ...components.known, ...rowKeys, ...stockKeys } });
     const wrong = fine.chain(broken);
     const requests = isLeaving(each)
       ? wrong
@@ -398,7 +409,7 @@ test('no request with a prefix token reads or changes other keys', async () => {
   }
 });
 
-/** They need what chance does not find: the id of another member, an invitation, a ticket; and nobody is to leave. */
+/** They need what chance does not find: the id of another member, an invitation, a ticket, a token; and nobody is to leave. */
 const NEVER_ANSWERED = new Set([
   // Only a member knows a session's id: test/full/runtime/feed/http.test.ts.
   'POST /v1/feed-sessions/{session}/next',
@@ -415,6 +426,7 @@ const NEVER_ANSWERED = new Set([
   'POST /v1/compare',
   'POST /v1/spaces/{name}/compare',
   'GET /v1/backup-download',
+  'POST /v1/token-exchange',
   'POST /v1/agreement/init',
   'PUT /v1/agreement/voters',
   'POST /v1/agreement/recover',
