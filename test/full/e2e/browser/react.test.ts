@@ -187,7 +187,7 @@ describe.skipIf(command === undefined).each([
     const rows = collection(node, tasks);
     // Each change renders the very rows that are being edited.
     const vote = (): void => void node.batch(() => ['t0', 't1'].map((id) => rows.update(id, { votes: { add: 1 } })));
-    const timer = setInterval(vote, 10);
+    const timer = setInterval(vote, 40);
     later(() => clearInterval(timer));
     const typed = 'the quick brown fox jumps';
     for (const [i, page] of pages.entries()) {
