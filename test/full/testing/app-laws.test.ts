@@ -3,7 +3,7 @@ import { beforeEach, expect, test, vi } from 'vitest';
 import type { HearsayError } from '../../../src/index.ts';
 import { APP_MUTANTS, type AppMutant, loadMutants, TEAMS } from '../../support/app-mutants.ts';
 import type { BoardOptions } from '../../support/board-app.ts';
-import { EFFORT, isThorough, runs, SEED } from '../../support/effort.ts';
+import { isThorough, runs, SEED } from '../../support/effort.ts';
 
 const timeout = 1_200_000;
 const boardWith = await loadMutants();
@@ -30,14 +30,13 @@ test.each(isThorough ? SETTINGS : SETTINGS.slice(0, -2))(
   { timeout },
   async (_, options, count) => {
     const seed = SEED * 1_000;
-    const { counts } = await boardWith().testBoard(options, { seed, runs: runs(count) });
+    const { counts } = await boardWith().testBoard(options, { seed, runs: isThorough ? runs(3 * count) : count });
     const expected = ['batches accepted', 'saves of shown rows', 'times offline'];
     if (options.hasRules !== false) expected.push('batches refused');
     if (options.spaces) expected.push('spaces closed');
     if (options.tabs) expected.push('batches forwarded', 'leaders died', 'quorums confirmed');
     if (options.faults?.includes('outage')) expected.push('members stopped');
-    // Fewer runs may miss one of these.
-    if (EFFORT >= 6)
+    if (isThorough)
       expected.push('undos of certain steps', 'crashes', 'devices lost', 'changes of rights', 'action type');
     for (const name of expected) expect(counts[name], name).toBeGreaterThan(0);
   },

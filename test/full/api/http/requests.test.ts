@@ -12,11 +12,10 @@ import { generateKey, open, type Store } from '../../../../src/index.ts';
 import { Contract, type Document, type JsonSchema, type Operation } from '../../../support/contract.ts';
 import { type Components, namedValues, othersThan, resolved, valuesOf } from '../../../support/from-schema.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
-import { runs } from '../../../support/effort.ts';
 import { nextSeed } from '../../../support/seeds.ts';
 
 /** Of each operation. */
-const RUNS = runs(10);
+const RUNS = 40;
 /** Of an answer that goes on: so much of it is taken. */
 const STREAM_BYTES = 2_000;
 
@@ -296,8 +295,8 @@ async function assertUntil<Tried>(
   property: fc.IAsyncProperty<Tried>,
 ): Promise<void> {
   // A space's routes share their handlers with those of the default space.
-  const numRuns = path.startsWith('/v1/spaces/{name}/') ? Math.ceil(RUNS / 4) : RUNS;
-  for (let i = 0; i === 0 || (i < 40 && !isEnough()); i++) {
+  const numRuns = path.startsWith('/v1/spaces/{name}/') ? RUNS / 4 : RUNS;
+  for (let i = 0; i === 0 || (i < 20 && !isEnough()); i++) {
     await fc.assert(property, { seed: nextSeed(), numRuns, endOnFailure: true });
   }
 }
