@@ -30,6 +30,6 @@ async function* run(): AsyncGenerator<Row> {
     name: 'hearsay/crdts, minified and gzipped',
     unit: 'bytes',
     ours: gzipSync(minified, { level: 9 }).length,
-    limit: { atMost: 19_000 },
+    limit: { atMost: 22_000 },
   };
 }

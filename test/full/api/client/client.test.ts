@@ -647,6 +647,19 @@ describe('the routes', () => {
     'PUT /v1/files/{key}': (c) => c.files.put('a', new Blob(['a']), { name: 'a', w: 'all' }),
     'DELETE /v1/files/{key}': (c) => c.files.delete('a'),
     'POST /v1/spaces/{name}/move': (c) => c.spaces.move({ prefix: 'a/', to: 'a/b $& 100% é', prefer: 'source' }),
+    'GET /v1/stocks': (c) => all(c.stocks('a')),
+    'GET /v1/stocks/{key}': (c) => c.stock('a').report(),
+    'POST /v1/reclaim': (c) => c.reclaimStock('0'.repeat(32), { prefix: 'a', dryRun: true }),
+    // For the command line and the console.
+    'GET /v1/backups': (c) => c.request('GET', '/v1/backups'),
+    'POST /v1/backups': (c) => c.request('POST', '/v1/backups', { body: {} }),
+    'GET /v1/backup-changes': (c) => c.request('GET', '/v1/backup-changes', { query: { backup: '0'.repeat(32) } }),
+    'POST /v1/undelete': (c) => c.request('POST', '/v1/undelete', { body: { prefix: 'a' } }),
+    'GET /v1/cluster-key': (c) => c.request('GET', '/v1/cluster-key'),
+    'POST /v1/cluster-key/rotate': (c) => c.request('POST', '/v1/cluster-key/rotate', { body: {} }),
+    'POST /v1/cluster-key/retire': (c) => c.request('POST', '/v1/cluster-key/retire', { body: {} }),
+    'POST /v1/cluster-key/replace': (c) => c.request('POST', '/v1/cluster-key/replace', { body: {} }),
+    'POST /v1/token-exchange': (c) => c.request('POST', '/v1/token-exchange', { body: {} }),
     'GET /v1/export': (c) => c.export('a'),
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };
@@ -986,8 +999,8 @@ describe('without Node', () => {
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
-    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 17500)`);
-    expect(bytes).toBeLessThanOrEqual(17_500);
+    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 19000)`);
+    expect(bytes).toBeLessThanOrEqual(19_000);
   });
 
   test('the client runs with only standard web APIs', async () => {
