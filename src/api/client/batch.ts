@@ -66,6 +66,8 @@ function checked(operations: readonly BatchOperation[]): readonly BatchOperation
 }
 
 function jsonOf(operation: BatchOperation): object {
+  // Without a type, the node skips a value that equals the key's counter or set.
+  if (operation.op === 'set') return { ...withJsonValue(operation), type: operation.type ?? 'register' };
   if (operation.type !== 'row') return withJsonValue(operation);
   return { ...operation, id: undefined, edits: operation.edits?.map(withJsonValue) };
 }
