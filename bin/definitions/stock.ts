@@ -13,7 +13,7 @@ export function defineStock(program: Command): void {
   const commands = program
     .command('stock')
     .description('Add to and take from stocks, which never fall below zero, and manage their shares.')
-    .addHelpText('after', '\n"hearsay get" prints the amount of a stock, and "hearsay explain" who added and took it.')
+    .addHelpText('after', '\n"hearsay get" prints the amount of a stock, and "hearsay explain" who added\nand took it.')
     .addHelpText('after', examples('hearsay stock add teapot 3', 'hearsay stock take teapot', 'hearsay stock ls'));
 
   withW(placeCommand(commands, 'add', 'Add to a stock, creating it if needed, and print what is left.'))

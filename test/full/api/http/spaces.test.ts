@@ -71,6 +71,11 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /backup', 200, {}],
   ['GET /backup?since=nonsense', 400],
   ['GET /backup?cluster', 400],
+  // These members take no backups by themselves.
+  ['GET /backups', 409],
+  ['POST /backups', 409, {}],
+  [`GET /backup-changes?backup=${'0'.repeat(32)}`, 409],
+  ['POST /undelete', 409, { prefix: 'a' }],
   ['POST /verify', 200, {}],
   ['GET /watch?since=nonsense', 400],
   ['PUT /files/f', 200, {}],
