@@ -79,7 +79,10 @@ standard output.`,
       (await import('../commands/backup.ts')).backup(file, options),
     );
 
-  const backups = program.command('backups').description('List or take the backups of a member that has --backups.');
+  const backups = program
+    .command('backups')
+    .description('List or take the backups of a member that has --backups.')
+    .addHelpText('after', examples('hearsay backups list', 'hearsay backups now'));
   withSpace(nodeCommand(backups, 'list', 'List the backups that can be read and restored, oldest first.'))
     .addHelpText('after', examples('hearsay backups list'))
     .action(async (options: NodeOptions) => (await import('../commands/backups.ts')).listBackups(options));

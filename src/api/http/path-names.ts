@@ -14,7 +14,7 @@
 export const PLACEHOLDER = '-';
 
 /** The routes that end in `{key}`. Agreed keys, leases and queues count as keys. */
-const KEYED = 'keys|rows|files|documents|copies|explain|resolve|agreed|leases|queues';
+const KEYED = 'keys|rows|stocks|files|documents|copies|explain|resolve|agreed|leases|queues';
 const NAMED_PATH = new RegExp(`^/v1(?:/spaces/([^/]+))?(?:(/(?:${KEYED})/)(.+)|(/.*))?$`, 's');
 
 /** A proxy that decodes the path without encoding it again changes these characters, or ends the path at them. */
