@@ -91,7 +91,7 @@ describe('its examples', () => {
       const { code, out, err } = await outcomeOf(name, command);
       // An example that tells of an error shows it.
       const isError = output.some((line) => line.startsWith('{"error"'));
-      expect(code, err).toBe(isError ? 1 : 0);
+      expect(code, err || out).toBe(isError ? 1 : 0);
       if (command.startsWith('hearsay queue claim')) claimToken = String((JSON.parse(out) as { token: number }).token);
       const lines = (isError ? err : out).split('\n');
       for (const [i, told] of output.entries()) {
