@@ -107,7 +107,11 @@ describe('its examples', () => {
       command.replaceAll('http://127.0.0.1:7718', nodes.bob.url).replaceAll('http://127.0.0.1:7717', nodes.ann.url),
     ).slice(1);
     if (/^hearsay queue (extend|n?ack)/.test(command)) args[4] = claimToken;
-    if (name === 'members remove') await nodes.cem.stop('SIGKILL');
+    if (name === 'members remove') {
+      // Otherwise the member's share of the stock is stranded, which `doctor` reports.
+      await run(['del', 'teapot', '--url', nodes.ann.url]);
+      await nodes.cem.stop('SIGKILL');
+    }
     if (name === 'token exchange')
       writeFileSync(join(scratch, 'old.token'), (await run(['token', 'create', 'old', '--url', nodes.ann.url])).out);
     if (name === 'mirror') {
