@@ -262,7 +262,7 @@ class Model {
   /** Delivers everything, and opens every generation. */
   heal(): Ledger {
     while (this.judge(false) || this.correct());
-    for (const { path } of [...this.sent])
+    for (const path of new Set(this.sent.map((version) => version.path)))
       if (lineAt(path) === null) this.sent.push({ path, run: 0, time: ++this.#time, amount: 1 });
     for (const holder of this.disks.keys()) this.catchUp(holder);
     return ledgerOf(this.disk('a'));
