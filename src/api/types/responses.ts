@@ -139,7 +139,7 @@ type CommonStatus = Omit<
 export interface Status extends CommonStatus {
   /** Absent while agreement is off. */
   readonly agreement?: AgreementReport;
-  /** The members that serve a web app. Absent if there are none. */
+  /** The members that serve a web app. Omitted if no member does. */
   readonly appServers?: readonly AppServer[];
   /** Present while this member accepts several cluster keys: `switched` once it uses the newest. */
   readonly keyRotation?: 'spreading' | 'switched';

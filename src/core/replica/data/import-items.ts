@@ -29,7 +29,7 @@ export interface ImportResult {
   readonly unchanged: number;
   /** The number of items skipped because they had expired. */
   readonly expired: number;
-  /** The number of stocks that exist with another amount, and were left alone. Absent if there are none. */
+  /** The number of stocks that were skipped because they exist with a different amount. Omitted if 0. */
   readonly keptStocks?: number;
   /** The keys of the files that were skipped, because their contents are neither in the items nor in the store. */
   readonly skippedFiles?: readonly string[];

@@ -117,7 +117,7 @@ export class Keeper {
     });
   }
 
-  /** Returns the edits that give this replica's share to a linked member. There are none without such a member. */
+  /** Returns the edits that give this replica's share to a connected member, or no edits if none is connected. */
   handOver(map: Path): Edit[] {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
