@@ -6,7 +6,8 @@
 import { randomInt } from 'node:crypto';
 import { dirname, join, relative, resolve } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
-import { ALL, BUNDLE, isMocking, isPublic, isQuick, isScaling } from './test/support/suites.ts';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { ALL, BUNDLE, isIsolated, isMocking, isPublic, isQuick, isScaling } from './test/support/suites.ts';
 
 interface Plan {
   readonly files: readonly string[];
@@ -47,9 +48,19 @@ const compiled = (isBundled: boolean): Plugin => ({
 
 function projectOf(file: string): Project {
   if (isMocking(file)) return 'mocking';
-  // Sharing a process saves each file about a second of loading and warming up.
-  const kind = isQuick(file) ? 'shared' : 'isolated';
+  const kind = isIsolated(file) ? 'isolated' : 'shared';
   return isPublic(file) ? `bundle-${kind}` : kind;
+}
+
+/**
+ * Vitest runs a project's largest files first. The simulations are small files that take minutes, and a core would idle while the last
+ * one runs.
+ */
+class SimulationsFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rankOf = ({ moduleId }: TestSpecification): number => (moduleId.includes('/full/testing/') ? 0 : 1);
+    return (await super.sort(files)).toSorted((a, b) => rankOf(a) - rankOf(b));
+  }
 }
 
 export default defineConfig(({ mode }) => {
@@ -89,6 +100,7 @@ export default defineConfig(({ mode }) => {
       // The long scenarios spend much of their time waiting, so a third worker keeps two cores busy. Many more would starve the
       // heartbeats of the nodes that tests start.
       maxWorkers: 3,
+      sequence: { sequencer: SimulationsFirst },
       teardownTimeout: 10_000,
       // `npm test` prints only failures and the summary. Other runs add the time of each file, and of slow tests.
       reporters: [mode === 'quick' ? 'minimal' : 'default'],

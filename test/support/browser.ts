@@ -12,9 +12,15 @@ import type { Readable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type BrowserContext, chromium } from 'playwright-core';
-import { findTool } from './tools.ts';
+import { findProgram, findTool } from './tools.ts';
 
-export const findBrowser = (): string | undefined => findTool(process.env['CHROMIUM'], 'chromium', 'google-chrome');
+/** For tests of what the browser does to a page, such as freezing it, caching it or trusting a certificate. */
+export const findWholeBrowser = (): string | undefined =>
+  findTool(process.env['CHROMIUM'], 'chromium', 'google-chrome');
+
+/** Prefers the headless shell, which has the same engine and takes a third less processor time. */
+export const findBrowser = (): string | undefined =>
+  findProgram(process.env['CHROMIUM'], 'chromium-headless-shell') ?? findWholeBrowser();
 
 /** Resolves once the folder is removed. Killed processes may still write into it for a moment. */
 export async function removed(folder: string): Promise<void> {

@@ -1,9 +1,11 @@
 /** Runs before every test file: properties and fixtures draw from the seed of the run. */
 import fc from 'fast-check';
-import { beforeEach } from 'vitest';
+import { afterAll, beforeEach, vi } from 'vitest';
 import { SEED } from './effort.ts';
 import { restartSeeds } from './seeds.ts';
 
 fc.configureGlobal({ seed: SEED });
 restartSeeds('');
 beforeEach(({ task }) => restartSeeds(task.fullTestName));
+// The next file may run in this process.
+afterAll(() => void vi.restoreAllMocks());

@@ -13,8 +13,8 @@ export const spacesOption = (limits: DriverLimits = {}): NonNullable<OpenOptions
 
 /** Members share this process, so a busy one must not look dead to the others. */
 export const PATIENT = {
-  pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000, sweepMs: 50 },
-  detector: { heartbeatS: 0.2, deviationMinS: 0.15 },
+  pace: { roundDelayMs: 20, checkMs: 1_000, silenceMs: 10_000, sweepMs: 200 },
+  detector: { heartbeatS: 0.5, deviationMinS: 0.15 },
 } as const;
 
 export interface MemberOptions extends OpenOptions {

@@ -36,9 +36,12 @@ export function temporaryDir(): string {
   return dir;
 }
 
-/** Short intervals for quick tests: checks and sweeps run at once, and dead peers are detected soon. */
-export const QUICK = { roundDelayMs: 20, checkMs: 100, silenceMs: 1_000, sweepMs: 20 } as const;
-const QUICK_HEARTBEATS = { heartbeatS: 0.05, deviationMinS: 0.02 } as const;
+/**
+ * Short intervals, so that tests need not wait long for a check, a sweep or a dead peer. With much shorter ones, an idle cluster takes
+ * most of a slow core, and the test's own work starves.
+ */
+export const QUICK = { roundDelayMs: 20, checkMs: 500, silenceMs: 3_000, sweepMs: 100 } as const;
+const QUICK_HEARTBEATS = { heartbeatS: 0.25, deviationMinS: 0.1 } as const;
 
 export async function openStore(options: OpenOptions = { storage: 'memory' }): Promise<Store> {
   const store = await open({ pace: QUICK, detector: QUICK_HEARTBEATS, ...options });
@@ -46,9 +49,10 @@ export async function openStore(options: OpenOptions = { storage: 'memory' }): P
   return store;
 }
 
-/** Resolves once `holds` returns true. It polls in every turn of the event loop, until the test times out. */
+/** Resolves once `holds` returns true. It polls less often the longer it waits, until the test times out. */
 export async function until(holds: () => boolean): Promise<void> {
-  while (!holds()) await new Promise((resolve) => setTimeout(resolve, 1));
+  for (let polls = 0; !holds(); polls++)
+    await new Promise((resolve) => setTimeout(resolve, Math.min(1 + polls / 4, 25)));
 }
 
 export const codeOf = (error: unknown): unknown => (error as { code?: unknown } | undefined)?.code;

@@ -41,6 +41,18 @@ export const isScaling = (file: string): boolean =>
 /** Vitest can replace modules only in the sources, so such a file never runs against dist/. */
 export const isMocking = (file: string): boolean => /\bvi\.(mock|doMock|resetModules)\(/.test(read(file));
 
+const GLOBAL_CHANGES = [
+  /fake-indexeddb\/auto|(?:assign|defineProperty|set)\(globalThis|globalThis\.\w+ = |stubGlobal/,
+  /useFakeTimers|setSystemTime|useVirtualClock/,
+  /process\.(?:on|once|chdir)\(|process\.env\S+ = |stubEnv|syncBuiltinESMExports|setFlagsFromString/,
+  // Other files' garbage and timers would be measured too.
+  /memoryUsage|cpuUsage|getHeapStatistics|getActiveResourcesInfo/,
+];
+
+/** Whether the file needs a process of its own. Sharing one saves each file several seconds of loading and compiling. */
+export const isIsolated = (file: string): boolean =>
+  !isQuick(file) && GLOBAL_CHANGES.some((change) => change.test(read(file)));
+
 /** The source of each entry point, and its file in the bundle. */
 export const BUNDLE: ReadonlyMap<string, string> = new Map([
   ...Object.values(manifest.exports)

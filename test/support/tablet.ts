@@ -11,14 +11,14 @@ import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type BrowserContext, chromium } from 'playwright-core';
-import { findBrowser } from './browser.ts';
+import { findWholeBrowser } from './browser.ts';
 import { type Lan, lanProblem } from './lan.ts';
 import { findTool, hasTool, needs } from './tools.ts';
 
 /** Whether this machine has all that a test with tablets needs. Throws under CI if it does not. */
 export function canRunTablets(): boolean {
   const problem = lanProblem();
-  const hasTools = ['mkcert', 'certutil', 'avahi-daemon', 'curl'].every(hasTool) && findBrowser() !== undefined;
+  const hasTools = ['mkcert', 'certutil', 'avahi-daemon', 'curl'].every(hasTool) && findWholeBrowser() !== undefined;
   return needs(`an isolated LAN (${problem})`, problem === null) && hasTools && needs('nss-mdns', hasNssMdns());
 }
 
@@ -107,7 +107,7 @@ export class Tablet {
 
   /** Starts Chromium. Its profile outlives `close`, but its cache of addresses does not. */
   async browser(): Promise<BrowserContext> {
-    const command = this.#lan.commandOn(this.#name, this.#inside([findBrowser() ?? '']));
+    const command = this.#lan.commandOn(this.#name, this.#inside([findWholeBrowser() ?? '']));
     const executablePath = join(this.#dir, 'chromium');
     writeFileSync(executablePath, `#!/bin/sh\nexec ${command.map(quoted).join(' ')} "$@"\n`, { mode: 0o755 });
     this.#context = await chromium.launchPersistentContext(join(this.#dir, 'profile'), {

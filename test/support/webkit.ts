@@ -5,7 +5,7 @@
  * Limits: under WebDriver it persists nothing after it exits, and a tab cannot be crashed, only closed.
  */
 import { createServer, type AddressInfo } from 'node:net';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { BrowserProcess, type Tab } from './browser.ts';
 import { listen } from './sync-server.ts';
 import { findTool, hasTool } from './tools.ts';
@@ -38,7 +38,7 @@ export class WebKit extends BrowserProcess {
     this.#driver = `http://127.0.0.1:${port}`;
     // Unread output would eventually block it.
     child.stderr.resume();
-    for (let answer: unknown; answer === undefined; await nextTurn()) {
+    for (let answer: unknown; answer === undefined; await sleep(20)) {
       answer = await fetch(`${this.#driver}/status`).catch(() => undefined);
       // Another process may have taken the port first, and answered instead.
       if (child.exitCode !== null) throw new Error('the driver of WebKit has ended');

@@ -28,7 +28,7 @@ import {
 } from '../../../../src/platform/storage/lmdb/space-directories.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { type ClusterOptions, openCluster } from '../../../support/spaces.ts';
+import { type ClusterOptions, openCluster, PATIENT } from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -57,8 +57,8 @@ const openLeaf = (server: Store | null, options: OpenOptions = {}): Promise<Stor
     join: server === null ? [] : [server.address as string],
     user: 'ann',
     token: async () => tokenOf(),
-    pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000 },
-    detector: { heartbeatS: 0.2, deviationMinS: 0.15 },
+    pace: { roundDelayMs: 20, checkMs: 1_000, silenceMs: 10_000 },
+    detector: PATIENT.detector,
     ...options,
   });
 

@@ -34,7 +34,7 @@ afterEachTidy();
 
 const key = generateKey();
 const WAIT = { timeoutMs: 60_000 };
-const PACE = { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000, sweepMs: 20 };
+const PACE = { roundDelayMs: 20, checkMs: 500, silenceMs: 10_000, sweepMs: 100 };
 /** Unused contents are freed after 20 ms, and unfinished uploads after 1.2 s. */
 const FREEING = { pace: { ...PACE, expiryGraceMs: 20 } };
 const NAMES = Array.from({ length: 200 }, (_, i) => `team:${i}`);

@@ -4,7 +4,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { findBrowser, serveSite, type Site } from '../../../support/browser.ts';
+import { findWholeBrowser, serveSite, type Site } from '../../../support/browser.ts';
 import { RawChromium, type RawTab } from '../../../support/devtools.ts';
 import { isThorough } from '../../../support/effort.ts';
 
@@ -19,7 +19,7 @@ declare let store: Store;
 declare let failures: string[];
 declare let writing: { acknowledged: number; isOver: boolean; done: Promise<void> };
 
-const command = findBrowser();
+const command = findWholeBrowser();
 if (command === undefined) console.log('pages in the background: not run, there is no Chromium here');
 
 describe.skipIf(command === undefined)('a page in the background', () => {

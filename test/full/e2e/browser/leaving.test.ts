@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vite
 import { Rescue, rescued } from '../../../../src/browser/rescue.ts';
 import type { Order } from '../../../../src/browser/tabs.ts';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
-import { findBrowser, openTab, Profile, serveSite, type Site, type Tab } from '../../../support/browser.ts';
+import { findWholeBrowser, openTab, Profile, serveSite, type Site, type Tab } from '../../../support/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
 
@@ -11,7 +11,7 @@ import { fakeLocalStorage } from '../../../support/local-storage.ts';
 declare const hearsay: { open(options: OpenOptions): Promise<Store> };
 declare const store: Store;
 
-const command = findBrowser();
+const command = findWholeBrowser();
 
 describe.skipIf(command === undefined)('in Chromium', { timeout: 60_000 }, () => {
   let site: Site;

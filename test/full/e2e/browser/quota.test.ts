@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { generateKey, issueToken, type open, type Store } from '../../../../src/index.ts';
-import { findBrowser, Profile } from '../../../support/browser.ts';
+import { findWholeBrowser, Profile } from '../../../support/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openMember } from '../../../support/files.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
@@ -12,7 +12,7 @@ afterEachTidy();
 
 declare const app: { readonly open: typeof open; store: Store };
 
-const command = findBrowser();
+const command = findWholeBrowser();
 test.skipIf(command === undefined)(
   'over the quota, a page opens, reads, keeps an edit across a reload, drops a space and signs out',
   async () => {

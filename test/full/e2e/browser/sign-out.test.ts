@@ -2,7 +2,7 @@
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
 import { issueToken, generateKey } from '../../../../src/index.ts';
-import { findBrowser, serveSite } from '../../../support/browser.ts';
+import { findWholeBrowser, serveSite } from '../../../support/browser.ts';
 import { RawChromium, type RawTab } from '../../../support/devtools.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openMember } from '../../../support/files.ts';
@@ -15,7 +15,7 @@ afterEachTidy();
 /** The globals of the page. */
 declare const app: App;
 
-const command = findBrowser();
+const command = findWholeBrowser();
 test.skipIf(command === undefined)(
   'tabs share one token, and signing out empties them all, frozen or not',
   async () => {

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { NEXT, openTab, serveSite, type Site, type Tab } from '../../../support/browser.ts';
@@ -16,6 +16,10 @@ const undo: (() => unknown)[] = [];
 afterEach(async () => {
   for (const step of undo.splice(0).toReversed()) await step();
 });
+
+/** The name of this test's store. An earlier test may have had the same port, and so the same origin. */
+let todo = '';
+beforeEach(({ task }) => void (todo = `todo ${task.id}`));
 
 /** What runs in the page finds these there. */
 declare const hearsay: { open(options: OpenOptions): Promise<Store> };
@@ -59,15 +63,17 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     console.log(`a page in ${name}: not run, it is not here`);
     return test.skip('is not tried');
   }
-  const newProfile = (): InstanceType<typeof Profile> => {
-    const profile = new Profile(command);
-    undo.push(() => profile.end());
-    return profile;
-  };
-  const startBrowser = async (): Promise<InstanceType<typeof Profile>> => {
-    const profile = newProfile();
-    await profile.start();
-    return profile;
+  // Firefox takes ten seconds of processor time to start, so the tests share one browser.
+  const shared = new Profile(command);
+  beforeAll(async () => void (await shared.start()));
+  afterAll(() => shared.end());
+  const browser = {
+    async newTab(): Promise<Tab> {
+      const tab = await shared.newTab();
+      // The test may have closed it.
+      undo.push(() => tab.close().catch(() => {}));
+      return tab;
+    },
   };
 
   const ends = name === 'Chromium' ? 'crashes' : 'ends';
@@ -78,8 +84,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     let node = await open({ dir, key, alone: true, listen: { port: 0, cors: [site.origin] } });
     const port = node.port as number;
     const token = await node.createToken({ name: 'page', mode: 'write' });
-    const options = { name: 'todo', join: [`http://127.0.0.1:${port}`], token };
-    const browser = await startBrowser();
+    const options = { name: todo, join: [`http://127.0.0.1:${port}`], token };
     const [first, second] = [await openTab(browser, site), await openTab(browser, site)];
     await openStore(first, options);
     await openStore(second, options);
@@ -128,8 +133,8 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     await lost.synced();
     const port = lost.port as number;
     const token = await lost.createToken({ name: 'page', mode: 'write' });
-    const options = { name: 'todo', join: [`http://127.0.0.1:${port}`], token };
-    const tab = await openTab(await startBrowser(), site);
+    const options = { name: todo, join: [`http://127.0.0.1:${port}`], token };
+    const tab = await openTab(browser, site);
     await openStore(tab, options);
     await tab.evaluate(async () => {
       await store.counter('n').add(1);
@@ -168,8 +173,8 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
       const node = await open({ storage: 'memory', key, alone: true, listen: { port: 0, cors: [site.origin] } });
       undo.push(() => node.close());
       const token = await node.createToken({ name: 'page', mode: 'write' });
-      const options = { name: 'todo', join: [`http://127.0.0.1:${node.port}`], token, ...storage };
-      const tab = await openTab(await startBrowser(), site);
+      const options = { name: todo, join: [`http://127.0.0.1:${node.port}`], token, ...storage };
+      const tab = await openTab(browser, site);
       for (let visit = 1; visit <= 5; visit++) {
         await openStore(tab, options);
         await tab.evaluate(async () => {
@@ -197,9 +202,8 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
         isHanging = true;
         return new Promise<void>((resolve) => (letGo = resolve));
       });
-      const browser = await startBrowser();
       const [first, second] = [await openTab(browser, site), await openTab(browser, site)];
-      for (const tab of [first, second]) await openStore(tab, { name: 'todo' });
+      for (const tab of [first, second]) await openStore(tab, { name: todo });
       await first.evaluate(async () => {
         await store.counter('n').add(1);
         setTimeout(() => {
@@ -223,15 +227,14 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
 
   test('keeps working after back navigation, with or without the back/forward cache', async () => {
     const site = await startSite();
-    const browser = await startBrowser();
     const [first, second] = [await openTab(browser, site), await openTab(browser, site)];
-    for (const tab of [first, second]) await openStore(tab, { name: 'todo' });
+    for (const tab of [first, second]) await openStore(tab, { name: todo });
     await first.evaluate(() => store.counter('n').add(1));
     await first.goto(`${site.origin}/?elsewhere`);
     await second.evaluate(() => store.counter('n').add(10));
     await first.back();
     await eventually(async () => expect(await first.evaluate(() => location.search + typeof hearsay)).toBe('object'));
-    if (!(await first.evaluate(() => 'store' in globalThis))) await openStore(first, { name: 'todo' });
+    if (!(await first.evaluate(() => 'store' in globalThis))) await openStore(first, { name: todo });
     await first.evaluate(() => store.counter('n').add(100));
     await eventually(async () => expect(await contentsIn(second)).toEqual([111, []]));
     expect(await contentsIn(first)).toEqual([111, []]);
@@ -239,12 +242,11 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
 
   test('with a later version takes over the store from an older tab, and loses nothing', async () => {
     const site = await startSite();
-    const browser = await startBrowser();
     const first = await openTab(browser, site);
-    await openStore(first, { name: 'todo' });
+    await openStore(first, { name: todo });
     await first.evaluate(() => store.set('s').add('first'));
     const second = await openTab(browser, { origin: `${site.origin}/${NEXT}` });
-    await openStore(second, { name: 'todo' });
+    await openStore(second, { name: todo });
     await second.evaluate(() => store.set('s').add('second'));
     expect(await contentsIn(second)).toEqual([0, ['first', 'second']]);
     const failure = (): Promise<unknown> => first.evaluate(() => store.status().failure?.code);
@@ -257,21 +259,21 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     const site = await startSite();
     const node = await open({ storage: 'memory', alone: true, listen: { port: 0 } });
     undo.push(() => node.close());
-    const page = await openTab(await startBrowser(), site);
-    await openStore(page, { name: 'todo', join: [String(node.address)] });
+    const page = await openTab(browser, site);
+    await openStore(page, { name: todo, join: [String(node.address)] });
     const refusal = (): Promise<unknown> => page.evaluate(() => store.status().peers.targets[0]?.refusal);
     await eventually(async () => expect(await refusal()).toMatch(/^OriginForbidden: A web page from http/));
   });
 
   test('whose content security policy forbids an address reports it as unreachable at once', async () => {
-    const page = await openTab(await startBrowser(), await startSite());
+    const page = await openTab(browser, await startSite());
     await page.evaluate(() => {
       const policy = document.createElement('meta');
       policy.httpEquiv = 'content-security-policy';
       policy.content = "connect-src 'self'";
       document.head.append(policy);
     });
-    await openStore(page, { name: 'todo', join: [(await startSite()).origin] });
+    await openStore(page, { name: todo, join: [(await startSite()).origin] });
     const lastError = (): Promise<unknown> => page.evaluate(() => store.status().peers.targets[0]?.lastError);
     await eventually(async () => expect(String(await lastError())).toMatch(/Cannot reach/));
   });
@@ -279,15 +281,14 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
   test('of an app that a node serves signs in once through an invitation link, and stays signed in', async () => {
     const node = await serveApp();
     const { code } = node.createInvitation();
-    const browser = await startBrowser();
     for (const link of [`/#invite=${code}`, '/']) {
       const page = await openTab(browser, { origin: `${node.address}${link}` });
-      const count = await page.evaluate(async () => {
-        Object.assign(globalThis, { store: await hearsay.open({ name: 'todo', join: [location.origin] }) });
+      const count = await page.evaluate(async (given: string) => {
+        Object.assign(globalThis, { store: await hearsay.open({ name: given, join: [location.origin] }) });
         await store.counter('visits').add(1);
         await store.synced();
         return store.counter('visits').get();
-      });
+      }, todo);
       expect([count, node.counter('visits').get(), await page.evaluate(() => location.hash)]).toEqual([
         count,
         count,
@@ -301,13 +302,12 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
 
   test('that is invited while another tab is open shares the token with it', async () => {
     const node = await serveApp();
-    const browser = await startBrowser();
     const visit = async (link: string): Promise<Tab> => {
       const page = await openTab(browser, { origin: `${node.address}${link}` });
-      await page.evaluate(async () => {
-        Object.assign(globalThis, { store: await hearsay.open({ name: 'todo', join: [location.origin] }) });
+      await page.evaluate(async (given: string) => {
+        Object.assign(globalThis, { store: await hearsay.open({ name: given, join: [location.origin] }) });
         await store.counter('visits').add(1);
-      });
+      }, todo);
       return page;
     };
     const old = await visit('/');
@@ -323,14 +323,13 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     const key = generateKey();
     const node = await open({ storage: 'memory', key, alone: true, listen: { port: 0, cors: [site.origin] } });
     undo.push(() => node.close());
-    const browser = await startBrowser();
     const join = [`http://127.0.0.1:${node.port}`];
     const first = await openTab(browser, site);
-    await openStore(first, { name: 'todo' });
+    await openStore(first, { name: todo });
     let token: string | undefined;
     for (const [i, name] of ['one', 'two'].entries()) {
       token = await node.createToken({ name, mode: 'write' });
-      await openStore(await openTab(browser, site), { name: 'todo', join, token });
+      await openStore(await openTab(browser, site), { name: todo, join, token });
       await first.evaluate(() => store.counter('n').add(1));
       await eventually(() => expect(node.counter('n').get()).toBe(i + 1));
       if (name === 'one') await node.revokeToken(String(node.tokens()[0]?.id));
@@ -347,13 +346,13 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
         if (what === 'begun') begun++;
         else acknowledged++;
       });
-      const profile = newProfile();
-      // Firefox takes five seconds to start.
+      const profile = new Profile(command);
+      undo.push(() => profile.end());
       const often = name === 'Firefox' ? 10 : 12;
       for (let i = 0; i < (isThorough ? often : 3); i++) {
         await profile.start();
         const page = await openTab(profile, site);
-        await openStore(page, { name: 'todo' });
+        await openStore(page, { name: todo });
         const count = await page.evaluate(() => store.counter('n').get());
         expect(count).toBeGreaterThanOrEqual(acknowledged);
         expect(count).toBeLessThanOrEqual(begun);

@@ -161,7 +161,7 @@ const moving = (member: Member): Promise<void> =>
     expect((share?.pending ?? 0) + (share?.ready ?? 0)).toBeGreaterThan(0);
   });
 
-describe.skipIf(process.platform === 'win32')('spaces between processes', { timeout: 240_000 }, () => {
+describe.skipIf(process.platform === 'win32')('spaces between processes', { timeout: 480_000 }, () => {
   test('the ledger notices a stale read and a returning element', () => {
     const ledger = new Ledger();
     ledger.present.add(1);

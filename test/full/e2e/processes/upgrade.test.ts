@@ -28,8 +28,8 @@ if (typeof release === 'string') console.log(`test/full/e2e/processes/upgrade.te
 const KEY = generateKey().text();
 /** Checks come soon, and who is gone is noticed soon. */
 const QUICK = {
-  pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 2_000, sweepMs: 50, expiryGraceMs: 50 },
-  detector: { heartbeatS: 0.1, deviationMinS: 0.05 },
+  pace: { roundDelayMs: 20, checkMs: 500, silenceMs: 5_000, sweepMs: 200, expiryGraceMs: 50 },
+  detector: { heartbeatS: 0.5, deviationMinS: 0.15 },
 } as const;
 const WRITERS = 3;
 /** Writes of each writer that wait for their second step: some have it in another phase, at another build. */

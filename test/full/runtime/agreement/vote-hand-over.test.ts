@@ -9,7 +9,7 @@ import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/
 afterEachTidy();
 
 /** Links must outlast the pauses of a busy machine. */
-const STEADY = { pace: { roundDelayMs: 20, checkMs: 100, sweepMs: 20 }, detector: undefined };
+const STEADY = { pace: { roundDelayMs: 20, checkMs: 500, sweepMs: 100 }, detector: undefined };
 
 const idOf = (store: Store): string => store.status().node;
 const votersOf = (store: Store): string[] => store.agreement.status().voters.map(({ node }) => node);

@@ -9,7 +9,7 @@ import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 afterEachTidy();
 
 /** Links must outlast the pauses of a busy machine. */
-const STEADY = { pace: { roundDelayMs: 20, checkMs: 100, sweepMs: 20 }, detector: undefined };
+const STEADY = { pace: { roundDelayMs: 20, checkMs: 500, sweepMs: 100 }, detector: undefined };
 
 async function setUp() {
   const { member, proxy } = await openProxied({ ...STEADY, dir: temporaryDir(), durability: 'relaxed' });

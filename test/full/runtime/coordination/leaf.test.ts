@@ -26,7 +26,7 @@ afterEachTidy();
 const PATIENT = { timeoutMs: 20_000 };
 const LOCAL = { isLocal: true };
 /** Links must outlast the pauses of a busy machine. */
-const STEADY = { pace: { roundDelayMs: 20, checkMs: 100, sweepMs: 20 }, detector: undefined };
+const STEADY = { pace: { roundDelayMs: 20, checkMs: 500, sweepMs: 100 }, detector: undefined };
 const { signal } = new AbortController();
 
 const contextOf = (store: Store): SpaceContext =>

@@ -39,7 +39,7 @@ const first = generateKey();
 const contract = new Contract(documentOf(ROUTES) as unknown as Document);
 
 /** A busy machine must not make a link look silent. */
-const PATIENT = { pace: { roundDelayMs: 20, checkMs: 100 }, detector: 'wan' } as const;
+const PATIENT = { pace: { roundDelayMs: 20, checkMs: 500 }, detector: 'wan' } as const;
 
 interface Member {
   store: Store;

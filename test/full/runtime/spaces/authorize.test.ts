@@ -22,7 +22,14 @@ import {
 import { SharedNetwork } from '../../../../src/runtime/spaces/leaves/shared-network.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { startProxy } from '../../../support/proxy.ts';
-import { allSettled, type ClusterOptions, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import {
+  allSettled,
+  type ClusterOptions,
+  holdersOf,
+  openCluster,
+  openMember,
+  PATIENT,
+} from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 import { useVirtualClock } from '../../../support/virtual-clock.ts';
 
@@ -58,8 +65,8 @@ const openLeaf = (member: Store | null, options: OpenOptions = {}): Promise<Stor
     role: 'leaf',
     join: member === null ? [] : [member.address as string],
     token: tokenOf(),
-    pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000 },
-    detector: { heartbeatS: 0.2, deviationMinS: 0.15 },
+    pace: { roundDelayMs: 20, checkMs: 1_000, silenceMs: 10_000 },
+    detector: PATIENT.detector,
     ...options,
   });
 

@@ -11,7 +11,14 @@ import { encodeRequest, SPACE_QUERY } from '../../../../src/core/protocol/space-
 import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
 import { attachSyncServer, dialWebSocket } from '../../../../src/platform/transport/ws.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { allSettled, type ClusterOptions, holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
+import {
+  allSettled,
+  type ClusterOptions,
+  holdersOf,
+  openCluster,
+  openMember,
+  PATIENT,
+} from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -31,8 +38,8 @@ const openLeaf = ({ address }: Pick<Store, 'address'>, space: string, options: O
     space,
     join: [address as string],
     token: tokenFor(space),
-    pace: { roundDelayMs: 20, checkMs: 200, silenceMs: 10_000 },
-    detector: { heartbeatS: 0.2, deviationMinS: 0.15 },
+    pace: { roundDelayMs: 20, checkMs: 1_000, silenceMs: 10_000 },
+    detector: PATIENT.detector,
     ...options,
   });
 
