@@ -56,7 +56,7 @@ export class Keeper {
     this.#shares = new Shares(parts);
     this.reclaims = new Reclaims(this.#shares);
     this.wants = new Wants(this.#shares, parts.now().monoMs, (map) => this.#schedule(map));
-    this.#reviews = new Reviews(this.#shares, this.reclaims, (map) => this.wants.has(map));
+    this.#reviews = new Reviews(this.#shares, (map) => this.wants.has(map));
   }
 
   // ---------------------------------------------------------------- for handles
@@ -150,13 +150,16 @@ export class Keeper {
     if (record === null) return;
     const { map, line } = record;
     const shares = this.#shares;
-    const { engine, role } = this.#core;
+    const { engine, role, space } = this.#core;
     shares.changed(map, path);
     if (role === 'leaf' && !this.#core.isHeldHere(path)) return shares.index.delete(map);
     if (role === 'leaf' && line !== null && line.writer !== this.holder && line.other !== this.holder) return;
     // A leaf drops a record with a withheld write, and fetches it again.
     if (line !== null && after.entries.length === 0 && before.entries.some(({ kind }) => kind === 'live')) this.lost();
     this.#schedule(map);
+    // A member that is leaving waits for a review of all stocks, and would not wait for that of one.
+    if (role === 'member' && space === undefined && line?.other === this.holder && !shares.isResident)
+      this.#reviews.scheduleAll();
     if (line === null || before.entries.length > 0 || !shares.index.add(map)) return;
     if (after.entries.some(({ actor }) => actor !== engine.actor) && this.#mayHaveForgotten()) shares.index.fence(map);
   }

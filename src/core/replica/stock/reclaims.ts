@@ -6,6 +6,8 @@
  *
  * A member objects if it is linked to the holder, or has a claim on it too. Of two concurrent claims, at least one
  * therefore fails. A later claim sees the lines of an earlier one.
+ *
+ * Only an operator starts a claim, even on a member that has left. That member may return behind a partition, and sell its share.
  */
 import { Clock } from '../../../../crdts/clock.ts';
 import type { Edit } from '../../../../crdts/engine.ts';
@@ -16,8 +18,6 @@ import type { Now } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';
 import { nodeOf, type Shares } from './shares.ts';
 
-/** How long a claim on the shares of a member that has left waits for answers, and is then used. */
-const INHERIT_MS = 5_000;
 const POLL_MS = 100;
 
 interface Claim {
@@ -27,7 +27,6 @@ interface Claim {
   /** What those members had. */
   readonly awaited: Clock;
   readonly deadlineMs: number;
-  readonly isAutomatic: boolean;
   state: 'pending' | 'granted' | HearsayError;
 }
 
@@ -50,18 +49,11 @@ export class Reclaims {
   }
 
   /** Call `end` afterwards, unless this throws `MemberAlive`, `NotPermitted` or `QuorumNotReached`. */
-  begin(holder: string, deadlineMs: number, isAutomatic = false): void {
+  begin(holder: string, deadlineMs: number): void {
     this.check(holder);
-    if (this.#claims.get(holder)?.isAutomatic === false) throw contested(holder);
+    if (this.#claims.has(holder)) throw contested(holder);
     const request = ++this.#lastRequest;
-    this.#claims.set(holder, {
-      request,
-      asked: new Map(),
-      awaited: new Clock(),
-      deadlineMs,
-      isAutomatic,
-      state: 'pending',
-    });
+    this.#claims.set(holder, { request, asked: new Map(), awaited: new Clock(), deadlineMs, state: 'pending' });
   }
 
   /** Throws if this member knows without asking that it must not reclaim. */
@@ -92,15 +84,6 @@ export class Reclaims {
     return this.#shares.ledgerOf(map).reclaim(this.#shares.holder, holder);
   }
 
-  /** Reclaims from a member that has left, which had handed over all its writes. Returns false if it must be called again. */
-  inherit(map: Path, holder: string, { monoMs }: Now): boolean {
-    if (this.#isReachable(holder)) return false;
-    if (!this.#claims.has(holder)) this.begin(holder, monoMs + INHERIT_MS, true);
-    if (this.outcomeOf(holder) !== true) return false;
-    this.#shares.write(this.editsFor(map, holder), 'reclaimed');
-    return true;
-  }
-
   // ---------------------------------------------------------------- messages
 
   asked(link: Link, { request, holder }: Reclaim): void {
@@ -122,10 +105,7 @@ export class Reclaims {
 
   advance({ monoMs }: Now): void {
     this.#advancedMs = monoMs;
-    for (const [holder, claim] of this.#claims) {
-      if (claim.isAutomatic && monoMs >= claim.deadlineMs) this.end(holder);
-      else if (claim.state === 'pending') this.#advance(holder, claim, monoMs);
-    }
+    for (const [holder, claim] of this.#claims) if (claim.state === 'pending') this.#advance(holder, claim, monoMs);
   }
 
   #advance(holder: string, claim: Claim, nowMs: number): void {

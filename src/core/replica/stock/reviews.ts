@@ -6,14 +6,12 @@
  *   each gift makes the shares more even, and none comes back.
  * - A leaf returns what it has not reserved. A member that leaves, or does not hold the space, returns everything.
  * - The richest member pays an overdraft, so that the shares add up to the amount again.
- * - The first member reclaims what has reached a member after it left.
  */
 import { isCorruptionError } from '../../../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { placeOfStock, stockPrefix } from '../../../../crdts/stock-path.ts';
 import type { Now } from '../../protocol/terms.ts';
-import type { Reclaims } from './reclaims.ts';
 import { clamped, type Shares } from './shares.ts';
 
 /** The changes of this long share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
@@ -37,7 +35,6 @@ export interface StockStatus {
 
 export class Reviews {
   readonly #shares: Shares;
-  readonly #reclaims: Reclaims;
   readonly #isWanted: (map: Path) => boolean;
   readonly #changed = new Set<Path>();
   #changedDueMs = Number.POSITIVE_INFINITY;
@@ -50,9 +47,8 @@ export class Reviews {
   readonly #owed = new Set<Path>();
 
   /** A stock for which `isWanted` is true keeps its share. */
-  constructor(shares: Shares, reclaims: Reclaims, isWanted: (map: Path) => boolean) {
+  constructor(shares: Shares, isWanted: (map: Path) => boolean) {
     this.#shares = shares;
-    this.#reclaims = reclaims;
     this.#isWanted = isWanted;
   }
 
@@ -127,7 +123,7 @@ export class Reviews {
     const shares = this.#shares;
     this.#owed.delete(map);
     shares.core.count('stock: reviewed');
-    if (shares.core.role === 'member' && !this.#settle(map, now) && this.#postponed.size < REMEMBERED_MAX) {
+    if (shares.core.role === 'member' && !this.#settle(map) && this.#postponed.size < REMEMBERED_MAX) {
       this.#postponed.add(map);
       this.#postponedDueMs = Math.min(this.#postponedDueMs, now.monoMs + RETRY_MS);
     }
@@ -159,8 +155,8 @@ export class Reviews {
     }
   }
 
-  /** Reports and repairs overdrafts and stranded shares. Returns false if that has to wait for other members. */
-  #settle(map: Path, now: Now): boolean {
+  /** Reports overdrafts and stranded shares, and pays the overdrafts. Returns false if that has to wait for other members. */
+  #settle(map: Path): boolean {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
     const { holders } = ledger;
@@ -168,7 +164,7 @@ export class Reviews {
     // A take may have arrived before the gift that allowed it.
     if (debtors.length > 0 && !this.#hasAllCauses(map)) return false;
     const listed = shares.core.holders.listed();
-    const gone = holders.filter((holder) => ledger.shareOf(holder) > 0n && this.#isGone(holder, listed));
+    const isStranded = holders.some((holder) => ledger.shareOf(holder) > 0n && this.#isGone(holder, listed));
     const isOverdrawn = debtors.length > 0 || holders.some((holder) => ledger.paidFor(holder) > 0n);
     if (debtors.length > 0 && !this.#found.overdrawn.has(map))
       shares.core.log('warn', 'a stock is overdrawn: more was taken than a share held', {
@@ -177,13 +173,11 @@ export class Reviews {
       });
     note(this.#found.overdrawn, map, isOverdrawn);
     note(this.#found.unpaid, map, debtors.length > 0);
-    note(this.#found.stranded, map, gone.length > 0);
-    if (debtors.length + gone.length === 0 || !shares.isResident || !shares.mayWrite(map)) return true;
+    note(this.#found.stranded, map, isStranded);
+    if (debtors.length === 0 || !shares.isResident || !shares.mayWrite(map)) return true;
     if (richestOf([...listed], ledger) === shares.holder)
       for (const debtor of debtors) shares.write(shares.ledgerOf(map).pay(shares.holder, debtor), 'paid');
-    if ([...listed].sort()[0] !== shares.holder) return true;
-    const left = gone.filter((holder) => shares.entryOf(holder)?.status === 'left');
-    return left.filter((holder) => !this.#reclaims.inherit(map, holder, now)).length === 0;
+    return true;
   }
 
   #isGone(holder: string, listed: ReadonlySet<string>): boolean {

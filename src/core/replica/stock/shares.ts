@@ -93,7 +93,7 @@ export class Shares {
     this.write(this.ledgerOf(map).give(this.holder, amount, receiver), 'given');
   }
 
-  write(edits: readonly Edit[], what: 'given' | 'paid' | 'reclaimed'): void {
+  write(edits: readonly Edit[], what: 'given' | 'paid'): void {
     if (edits.length === 0) return;
     this.#parts.write(edits);
     this.core.count(`stock: share ${what}`);

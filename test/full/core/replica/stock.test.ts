@@ -230,7 +230,7 @@ describe('in the background', () => {
     expect(shop.sent.slice(sentCount).filter(({ message }) => /records|want/.test(message?.type ?? ''))).toEqual([]);
   });
 
-  test('a member that leaves hands over its share, and what reaches it later is reclaimed', () => {
+  test('a member that leaves hands over its share, and what reaches it later is reported until an operator reclaims it', () => {
     const shop = new Shop().stocked(9);
     const leaver = shop.members.pop() as WireNode;
     leaver.replica.admin.leave(shop.now());
@@ -241,6 +241,22 @@ describe('in the background', () => {
     ]);
     shop.isolate(leaver);
     stockOf(shop.at(0)).give(leaver.replica.node, 2);
+    shop.run(5_000);
+    expect([shop.shares.reduce((a, b) => a + b), shop.at(0).replica.stocks.status?.stranded]).toEqual([7, 1]);
+    expect(shop.finish(shop.claim(shop.at(0), leaver))).toEqual(['done']);
+    expect([shop.shares.reduce((a, b) => a + b), shop.at(0).replica.stocks.status]).toEqual([9, undefined]);
+  });
+
+  test('a member that leaves hands over a gift that crosses its announcement', () => {
+    const shop = new Shop().stocked(9);
+    const leaver = shop.members.pop() as WireNode;
+    const { admin, identity, node } = leaver.replica;
+    admin.leave(shop.now());
+    leaver.replica.tick(shop.now());
+    stockOf(shop.at(0)).give(node, 2);
+    while (identity.self.status !== 'left') shop.run(1);
+    shop.settle();
+    shop.isolate(leaver);
     shop.run(5_000);
     expect([shop.shares.reduce((a, b) => a + b), shop.at(0).replica.stocks.status]).toEqual([9, undefined]);
   });
