@@ -9,7 +9,7 @@ import { checkWait } from '../../../platform/system/checks.ts';
 import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import { type Node, now } from '../../../runtime/node/node.ts';
-import type { FetchOptions, SpaceStocks } from './taking.ts';
+import { type FetchOptions, isTaking, type SpaceStocks } from './taking.ts';
 
 /** How long a store that ends waits for a member to take its shares. */
 const RETURN_MS = 3_000;
@@ -49,7 +49,7 @@ export class LocalStocks implements SpaceStocks {
   }
 
   receiver(): string | undefined {
-    return this.keeper.receiver();
+    return isTaking ? undefined : this.keeper.receiver();
   }
 
   ledgerOf(map: Path): Ledger | undefined {

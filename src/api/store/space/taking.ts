@@ -46,9 +46,20 @@ interface WritingHost extends LedgerSource {
 
 export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);
 
-/** Makes the write, after fetching the shares that it lacks. Inside a batch it cannot wait, and only calls `attempt`. */
-export function withShares(host: WritingHost, demand: Demand | undefined, attempt: () => Write): Write {
-  if (isComposing) return attempt();
+/** True during an attempt. A leaf then adds to its own share instead of a member's, because the same batch may take that amount. */
+export let isTaking = false;
+
+/** Makes the write, after fetching the shares that it lacks. Inside a batch it cannot wait, and only calls `write`. */
+export function withShares(host: WritingHost, demand: Demand | undefined, write: () => Write): Write {
+  if (isComposing) return write();
+  const attempt = (): Write => {
+    isTaking = true;
+    try {
+      return write();
+    } finally {
+      isTaking = false;
+    }
+  };
   let first: Write | HearsayError;
   try {
     first = attempt();

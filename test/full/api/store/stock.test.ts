@@ -36,6 +36,15 @@ test('an order is written with all its takes or not at all', async () => {
   await until(() => member.stock('teapot').share === 4);
 });
 
+test('a connected leaf takes what the same batch adds, and returns the rest', async () => {
+  const member = await stockedMember();
+  const leaf = await openLeaf(member);
+  await leaf.withStock(() => [leaf.stock('jug').add(5), leaf.stock('jug').take(2)], { w: 'one' });
+  await leaf.withStock(() => [leaf.stock('cup').add(1), leaf.stock('cup').take(3)], { w: 'one' });
+  await until(() => member.stock('jug').share === 3);
+  expect(member.stock('cup').get()).toBe(0);
+});
+
 test('concurrent takes of a leaf sell each item once', async () => {
   const leaf = await openLeaf(await stockedMember());
   const takes = Array.from({ length: 8 }, () =>
