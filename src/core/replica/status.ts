@@ -171,13 +171,18 @@ export class Status {
         waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
         reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),
         memberOf: (node) => this.#core.space?.memberOf(node),
-        isReachable: (node) =>
-          (this.#parts.isLinked(node) && !liveness.suspects.includes(node)) ||
-          this.#core.space?.isTrusted(node) === true,
+        isReachable: (node) => this.#isReachable(node),
         wallOffsetsMs: () => Array.from(this.#core.memberLinks, ({ wallAheadMs }) => wallAheadMs),
         ...(this.#core.role === 'member' && { unreachableFrom: (node) => unreachableFrom(this.#core, node) }),
       },
     };
+  }
+
+  #isReachable(node: string): boolean {
+    const { role, space } = this.#core;
+    if (this.#parts.liveness.suspects.includes(node) || space?.isSuspected(node) === true) return false;
+    // The members of an idle space have no links.
+    return this.#parts.isLinked(node) || (role === 'member' && space?.isTrusted(node) === true);
   }
 }
 

@@ -123,7 +123,11 @@ export class SpaceHolders implements SpaceRules {
   }
 
   isTrusted(node: string): boolean {
-    return this.#isServing(node) && this.#place.host.isTrusted(node);
+    return this.#isServing(node) && !this.isSuspected(node);
+  }
+
+  isSuspected(node: string): boolean {
+    return !this.#place.host.isTrusted(node);
   }
 
   // ---------------------------------------------------------------- catching up

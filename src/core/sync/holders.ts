@@ -62,6 +62,8 @@ export interface SpaceRules extends Holders {
   memberOf(node: string): MemberEntry | undefined;
   /** Whether a holder is likely to give an answer that counts. */
   isTrusted(node: string): boolean;
+  /** Whether the default space's failure detector suspects this member. */
+  isSuspected(node: string): boolean;
   /** The holders' entries in the membership table. */
   members(): MemberEntry[];
   /** The sync state of a replica that has no link to a member. */

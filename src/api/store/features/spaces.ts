@@ -101,7 +101,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       );
   };
   const { engine, identity } = node.subject();
-  const tally = new StockTally();
+  const tally = new StockTally(node);
   const noteStock = (copy: SpaceCopy): void => tally.note(copy.name, copy.space.replica.stocks);
   const setting: CopySetting = {
     ...parts,

@@ -5,7 +5,7 @@ import { collection, defineCollection, stock } from '../../../../src/app/collect
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { holdersOf, openCluster } from '../../../support/spaces.ts';
 import { shopWithLostMember } from '../../../support/stock-cluster.ts';
-import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
+import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -200,8 +200,9 @@ test('a watch reports each new amount once, and no transfer', async () => {
   await items.return();
 });
 
-test("a member's status and metrics count the overdrafts of named spaces, also of unloaded ones", async () => {
-  const [store] = (await openCluster(1)) as [Store];
+test("a member's status and metrics count the overdrafts of named spaces, also after a restart", async () => {
+  const dir = temporaryDir();
+  let [store] = (await openCluster(1, { dir })) as [Store];
   const space = await store.space('shop');
   await space.stock('cup').add(1);
   // The line of a holder that has spent a share twice.
@@ -209,6 +210,8 @@ test("a member's status and metrics count the overdrafts of named spaces, also o
   await until(() => store.status().stock !== undefined);
   await space.close();
   await until(() => store.spaces.placement().local.loaded === 0);
+  await store.close();
+  [store] = (await openCluster(1, { dir })) as [Store];
   expect((await clientOf(store).status()).stock).toEqual({ overdrawn: 1, unpaid: 1, stranded: 0, spaces: ['shop'] });
   expect(await store.metrics()).toMatch(/^hearsay_stocks_unpaid 1$/m);
   await clientOf(store).space('shop').stock('cup').delete();
