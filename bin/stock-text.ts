@@ -23,6 +23,8 @@ export const sharesText = (shares: readonly StockShare[]): string =>
   shares
     .map((each) => {
       const remarks = [
+        // All pages of an app have the same name.
+        ...(each.role === 'leaf' ? [`id ${each.holder.slice(0, 8)}`] : []),
         ...(each.state === 'self' || each.state === 'reachable' ? [] : [stateText(each)]),
         ...(each.overdraft > 0 ? [`overdrawn by ${each.overdraft}`] : []),
       ];

@@ -87,6 +87,7 @@ function editStock(product) {
   const [id, name, form] = [product.id, nameOf(product), element('stock-form')];
   form.reset();
   element('stock-name').textContent = name;
+  element('holder').textContent = products.stock(id, 'left').holder.slice(0, 8);
   element('release').onclick = () => {
     element('stock').close();
     void act(() => products.stock(id, 'left').release(), `${name}: the reservation has ended.`);
