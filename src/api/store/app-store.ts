@@ -16,4 +16,6 @@ import type { Handles } from '../../../crdts/handles.ts';
 export interface AppStore<W = unknown> extends Handles<W> {
   /** See `Store.batch`. */
   batch(compose: (store: AppStore<W>) => unknown): W;
+  /** See `Store.withStock`. */
+  withStock(compose: (store: AppStore<W>) => unknown): W;
 }

@@ -20,7 +20,7 @@
  * invariant can detect that.
  */
 import { isCorruptionError } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { type Path, parsePath } from '../../../crdts/path.ts';
 import { stockRecordAt } from '../../../crdts/stock-path.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
@@ -307,8 +307,10 @@ function act<T extends Storable<T>>(
   try {
     ofApp(() => withIdsOf(at + 1, () => (actions[action.at] as Action)(store, new Random(Number(action.element)))));
   } catch (error) {
-    // Reading or writing a corrupt record is expected to throw. An app would retry later.
-    if (!cluster.disasters.hasLostRecords || !isCorruptionError((error as SimulationFailure).cause)) throw error;
+    // An app would tell its user of a failed take, and would retry a corrupt record later.
+    const { cause } = error as SimulationFailure;
+    const isCorrupt = cluster.disasters.hasLostRecords && isCorruptionError(cause);
+    if (!isCorrupt && !hasCode(cause, ['SoldOut', 'ShareUnreachable'])) throw error;
   } finally {
     const paths = [...store.end()];
     if (paths.length > 0) wrote?.(action.at);

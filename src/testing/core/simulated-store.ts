@@ -1,7 +1,7 @@
 /** The store that `testConvergence` passes to actions. An app's functions run on it as on the store from `open`. */
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { Handles, type Host } from '../../../crdts/handles.ts';
 import { removalsUnder, type StockKeeper } from '../../../crdts/host.ts';
 import type { Lists } from '../../../crdts/list-counts.ts';
@@ -32,6 +32,10 @@ export class SimulatedStore extends Handles<void> implements AppStore<void> {
 
   batch(compose: (store: this) => unknown): void {
     this.#host.batch(() => compose(this));
+  }
+
+  withStock(compose: (store: this) => unknown): void {
+    this.#host.taking(() => this.batch(compose));
   }
 
   /** Rejects further writes, which would belong to no step of the schedule. Returns the paths written so far. */
@@ -98,6 +102,18 @@ class BatchingHost implements Host<void> {
 
   write(edits: readonly Edit[]): Write {
     return this.#around(edits, () => (this.#drafting.draft ? this.#drafting.add(edits) : this.#carryOut(edits)));
+  }
+
+  /** An action cannot wait, so the shares of other replicas are always out of reach. */
+  taking(attempt: () => unknown): Write {
+    try {
+      attempt();
+      return WRITTEN;
+    } catch (error) {
+      if (this.#drafting.draft !== null || !hasCode(error, ['ShareTooSmall'])) throw error;
+      const { message, facts } = error as HearsayError;
+      throw new HearsayError('ShareUnreachable', message, facts);
+    }
   }
 
   removeUnder(prefix: Path): Write {

@@ -120,6 +120,24 @@ describe('a shop that gets deliveries of 5', () => {
     expect(idleActions).toEqual([]);
   });
 
+  test.each(Object.keys(PROFILES).filter((name) => !name.startsWith('aged')) as ProfileName[])(
+    'runs a sale with withStock in the profile %s, and no order lacks its take',
+    (profile) => {
+      const { idleActions } = testConvergence({
+        setup: (store) => store.stock('teapots').add(9),
+        actions: {
+          sell: (store) => store.withStock(() => [store.stock('teapots').take(), store.counter('sold').add(1)]),
+        },
+        read: (store) => ({ left: store.stock('teapots').get(), sold: store.counter('sold').get() }),
+        invariant: ({ left, sold }) => left === Math.max(0, 9 - sold),
+        profile,
+        seed: SEED,
+        runs: runs(2),
+      });
+      expect(idleActions).toEqual([]);
+    },
+  );
+
   test('sells from the shares that members have evened out', () => {
     const products = defineCollection('products', { left: stock() });
     const sellers = new Set<string>();
