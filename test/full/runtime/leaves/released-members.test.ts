@@ -87,6 +87,27 @@ for (const [version, commit] of Object.entries({ '0.1.0c': '40cd10a', '0.2.0': '
       await until(() => leaf.status().signIn?.reason === 'WrongKey');
     });
 
+    test('passes on a stock and the sales of a leaf, and gets no share', async () => {
+      const listen = { port: 0, host: '127.0.0.1' };
+      const old = await released.open({ storage: 'memory', listen, discovery: 'none' });
+      later(() => old.close());
+      const member = await openStore({ storage: 'memory', listen, join: [old.address as string] });
+      await member.ready();
+      await member.with({ w: 2 }).stock('teapot').add(5);
+      const asLeaf = { role: 'leaf', dir: temporaryDir() } as const;
+      const leaf = await openStore({ ...asLeaf, join: [member.address as string] });
+      await leaf.synced();
+      await leaf.stock('teapot').reserve(2);
+      await member.with({ w: 2 }).stock('teapot').take(3);
+      await Promise.all([leaf.close(), member.close()]);
+      const again = await openStore({ ...asLeaf, join: [old.address as string] });
+      await again.with({ w: 'one' }).stock('teapot').take();
+      const newer = await openStore({ storage: 'memory', join: [old.address as string] });
+      await newer.ready();
+      await until(() => newer.stock('teapot').get() === 1);
+      expect(newer.stock('teapot').shares()).toEqual({ [again.stock('teapot').holder]: 1 });
+    });
+
     if (version === '0.2.0')
       test('refuses the undo that restores a refused value, without the history', async () => {
         const { member, leaf } = await setUp(({ newValue }) => newValue !== 'bad');

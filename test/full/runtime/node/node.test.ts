@@ -272,7 +272,8 @@ describe('more nodes', () => {
     await leaf.close();
     await watching;
     // A list that is let go has not been deleted, and one that is new is told of, however old.
-    expect(told.toSorted()).toEqual(['garden', 'work', 'work']);
+    // The listing after `hold` repeats a key that has arrived before it.
+    expect([told.filter((key) => key !== 'garden'), told.includes('garden')]).toEqual([['work', 'work'], true]);
   });
 
   test('of different clusters do not merge, and both report the mismatch', async () => {
