@@ -48,8 +48,8 @@ export interface Host<W> {
 export interface StockKeeper {
   /** The id under which the replica holds shares. No other replica may use it. */
   readonly holder: string;
-  /** Returns the holder whose share the replica's additions raise. Default: its own. */
-  receiver?(): string | undefined;
+  /** Returns the holder whose share an addition to this stock raises. Default: the replica itself. */
+  receiver?(map: Path): string | undefined;
   /** Returns `holder` for a write. A replica whose first write may change its id settles that first. */
   writer?(): string;
   /** Returns a ledger that is kept in memory, or undefined if the records must be read. */

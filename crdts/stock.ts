@@ -53,7 +53,7 @@ export class StockHandle<W> {
    */
   add(amount: number): W {
     const writer = this.#writer;
-    return this.#host.write(this.#ledger.add(writer, amount, this.#keeper.receiver?.()));
+    return this.#host.write(this.#ledger.add(writer, amount, this.#keeper.receiver?.(this.path)));
   }
 
   /**

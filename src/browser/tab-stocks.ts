@@ -39,8 +39,8 @@ export class TabStocks implements SpaceStocks {
   }
 
   /** A follower adds to the device's share, which the leader then returns. */
-  receiver(): string | undefined {
-    return this.#direct?.receiver?.();
+  receiver(map: Path): string | undefined {
+    return this.#direct?.receiver?.(map);
   }
 
   ledgerOf(map: Path): Ledger | undefined {

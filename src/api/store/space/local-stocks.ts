@@ -9,7 +9,7 @@ import { checkWait } from '../../../platform/system/checks.ts';
 import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import { type Node, now } from '../../../runtime/node/node.ts';
-import { type FetchOptions, isTaking, type SpaceStocks } from './taking.ts';
+import { type FetchOptions, keepsAddition, type SpaceStocks } from './taking.ts';
 
 /** How long a store that ends waits for a member to take its shares. */
 const RETURN_MS = 3_000;
@@ -48,8 +48,9 @@ export class LocalStocks implements SpaceStocks {
     return this.holder;
   }
 
-  receiver(): string | undefined {
-    return isTaking ? undefined : this.keeper.receiver();
+  receiver(map: Path): string | undefined {
+    const receiver = this.keeper.receiver();
+    return receiver === undefined || keepsAddition(map) ? undefined : receiver;
   }
 
   ledgerOf(map: Path): Ledger | undefined {

@@ -46,7 +46,7 @@ export interface Space
   withStock(compose: (space: this) => unknown, options?: WriteOptions): Write;
   /**
    * Resolves when every connected holder has what this copy had at the time of the call, and this copy has what they
-   * had. It waits for at least one other holder, unless there is none. Throws like `Store.synced`.
+   * had advertised by then. It waits for at least one other holder, unless there is none. Throws like `Store.synced`.
    */
   synced(options?: SyncedOptions): Promise<void>;
   /** True once this copy has been compared with another holder, or if there is none. */

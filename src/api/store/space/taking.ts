@@ -46,20 +46,36 @@ interface WritingHost extends LedgerSource {
 
 export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);
 
-/** True during an attempt. A leaf then adds to its own share instead of a member's, because the same batch may take that amount. */
-export let isTaking = false;
+/** During an attempt: the stocks that the write adds to, each with whether a leaf keeps that amount in its own share. */
+let additions: Map<Path, boolean> | undefined;
+
+/** Call for each addition. A leaf adds to a member's share, unless the same write has run short of that stock. */
+export function keepsAddition(map: Path): boolean {
+  if (additions?.has(map) === false) additions.set(map, false);
+  return additions?.get(map) === true;
+}
+
+/** Runs `write`, and again if it has given away an addition that it needs. */
+function withAdditions(added: Map<Path, boolean>, write: () => Write): Write {
+  additions = added;
+  try {
+    return write();
+  } catch (error) {
+    if (!isShortage(error) || added.get(stockOf(error)) !== false) throw error;
+    return withAdditions(added.set(stockOf(error), true), write);
+  } finally {
+    additions = undefined;
+  }
+}
+
+const stockOf = ({ facts }: HearsayError): Path =>
+  typed(prefixOf(facts['key'] as string, facts['fields'] as string[]), 'map');
 
 /** Makes the write, after fetching the shares that it lacks. Inside a batch it cannot wait, and only calls `write`. */
 export function withShares(host: WritingHost, demand: Demand | undefined, write: () => Write): Write {
   if (isComposing) return write();
-  const attempt = (): Write => {
-    isTaking = true;
-    try {
-      return write();
-    } finally {
-      isTaking = false;
-    }
-  };
+  const added = new Map<Path, boolean>();
+  const attempt = (): Write => withAdditions(added, write);
   let first: Write | HearsayError;
   try {
     first = attempt();
@@ -143,9 +159,9 @@ function attempted(attempt: () => Write): Write | HearsayError {
 }
 
 /** The leader's error is about the whole batch. That of a handle counts the earlier takes of its batch as made. */
-function needOf(host: WritingHost, { facts }: HearsayError, isOfLeader: boolean): Need {
-  const { key, fields, wanted, share } = facts as { key: string; fields: string[]; wanted: number; share: number };
-  const map = typed(prefixOf(key, fields), 'map');
+function needOf(host: WritingHost, shortage: HearsayError, isOfLeader: boolean): Need {
+  const { wanted, share } = shortage.facts as { wanted: number; share: number };
+  const map = stockOf(shortage);
   const stocks = host.stocks as SpaceStocks;
   if (isOfLeader || stocks.isFenced?.(map) === true) return { map, amount: wanted };
   const before = Number((stocks.ledgerOf?.(map) ?? new Ledger(host, map)).shareOf(stocks.holder));

@@ -43,6 +43,8 @@ test('a connected leaf takes what the same batch adds, and returns the rest', as
   await leaf.withStock(() => [leaf.stock('cup').add(1), leaf.stock('cup').take(3)], { w: 'one' });
   await until(() => member.stock('jug').share === 3);
   expect(member.stock('cup').get()).toBe(0);
+  await leaf.withStock(() => [leaf.stock('cup').add(4), leaf.stock('teapot').take()]);
+  expect([leaf.stock('cup').get(), leaf.stock('cup').share]).toEqual([4, 0]);
 });
 
 test('concurrent takes of a leaf sell each item once', async () => {
@@ -192,7 +194,8 @@ test.each(['destroy', 'drop'])('a device keeps its reservations if a refused wri
   const leaf = await openLeaf(member, { dir: temporaryDir() });
   const [there, here] = [await member.space('shop'), await leaf.space('shop')];
   for (const place of [member, there]) await place.stock('teapot').add(5);
-  for (const place of [leaf, here]) await place.synced().then(() => place.stock('teapot').reserve(2));
+  for (const place of [leaf, here]) await until(() => place.stock('teapot').get() === 5);
+  for (const place of [leaf, here]) await place.stock('teapot').reserve(2);
   await here.register('bad').set(1);
   await until(() => refusedWrites(here).get().length === 1);
   const ended = end === 'drop' ? leaf.device.drop('shop') : leaf.destroy();
