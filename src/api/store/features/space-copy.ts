@@ -48,8 +48,8 @@ export interface CopySetting {
   readonly isConnected: (node: string) => boolean;
   /** Creates the files feature of a copy. */
   readonly files: (site: FileSite) => FilesFeature;
-  /** Called when a copy is unloaded. */
-  readonly ending: (copy: SpaceCopy) => void;
+  /** Called after each turn in which something happened in a copy. */
+  readonly moved: (copy: SpaceCopy) => void;
   /** Throws if a write through this host must be refused. */
   readonly guard: (host: StoreHost) => void;
 }
@@ -89,10 +89,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     this.name = name;
     this.coordinate = () => setting.callsIn(name);
     this.#keptIds = keptIds;
-    this.#ended = () => {
-      setting.ending(this);
-      ended();
-    };
+    this.#ended = ended;
     this.#storage = new CopyStorage(driver, parts, () => this.#replica.summary());
     const config = { ...setting.config, ...AS_SPACE, logger: this.#loggerOf(setting.config.logger) };
     const logFailure = (cause: unknown): void => config.logger.error({ cause }, 'cannot start the replica of a space');
@@ -107,6 +104,12 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       const files = setting.files({ name, node, storage, work: this.#replica.fileWork, demand });
       this.space.attach(files);
       this.space.attach(lastSync(this.space));
+      this.space.attach({
+        moved: () => {
+          setting.moved(this);
+          return false;
+        },
+      });
       context.features = { files };
     } catch (cause) {
       logFailure(cause);

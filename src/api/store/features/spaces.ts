@@ -102,10 +102,9 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
   };
   const { engine, identity } = node.subject();
   const tally = new StockTally(node);
-  const noteStock = (copy: SpaceCopy): void => tally.note(copy.name, copy.space.replica.stocks);
   const setting: CopySetting = {
     ...parts,
-    ending: noteStock,
+    moved: (copy) => tally.note(copy.name, copy.space.replica.stocks),
     config,
     guard,
     store: () => space.context.space as Store,
@@ -155,7 +154,6 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
   const stock = (): MemberStockStatus | undefined => {
     const own = space.replica.stocks.status;
     if (member.copies === null || node.state !== 'open') return own;
-    for (const copy of member.running.loaded) noteStock(copy as SpaceCopy);
     return tally.sum(own, (name) => member.has(name));
   };
   return {
