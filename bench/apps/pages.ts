@@ -12,7 +12,7 @@ import type { AddressInfo } from 'node:net';
 import type { BrowserContext, Page } from 'playwright-core';
 import { WebSocketServer } from 'ws';
 import type { OpenOptions, Store } from '../../src/index.ts';
-import { findBrowser, Profile } from '../../test/support/browser.ts';
+import { findWholeBrowser, Profile } from '../../test/support/browser.ts';
 import { USUAL } from '../harness/data.ts';
 import { Child, type Effort, type Group, inTurns, median, type Row, withDirectory } from '../harness/harness.ts';
 import { fill, overwrite, PEER, removeForGood, start, synced, usage, watchSockets } from '../harness/peer.ts';
@@ -26,7 +26,7 @@ const PREFIX = 'list:';
 export const pages: Group = { name: 'pages', run };
 
 async function* run(effort: Effort): AsyncGenerator<Row> {
-  const command = findBrowser();
+  const command = findWholeBrowser();
   if (command === undefined) {
     process.stderr.write('pages: not measured, there is no Chromium here. CHROMIUM may name one.\n');
     return;

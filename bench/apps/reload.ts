@@ -8,7 +8,7 @@
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { BrowserContext, Page } from 'playwright-core';
-import { findBrowser, Profile, serveSite } from '../../test/support/browser.ts';
+import { findWholeBrowser, Profile, serveSite } from '../../test/support/browser.ts';
 import { AS_SHIPPED } from './bundle.ts';
 import { type Effort, type Figures, type Group, inTurns, type Row, rowOf } from '../harness/harness.ts';
 import { findReference } from '../harness/references.ts';
@@ -48,7 +48,7 @@ const START = `
 const BATCH_ROWS = 1_000;
 
 async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
-  const command = findBrowser();
+  const command = findWholeBrowser();
   if (command === undefined) {
     process.stderr.write('reload: not measured, there is no Chromium here. CHROMIUM may name one.\n');
     return;

@@ -15,7 +15,7 @@ const BUSY_STEP_MS = 1;
 
 const isBusy = (): boolean => process.getActiveResourcesInfo().some((kind) => /Immediate|Req|Connect/.test(kind));
 
-/** Call it once, at the top of a file of test/full, which has its process to itself. */
+/** Call it once, at the top of a file of test/full, which then gets a process to itself. */
 export function useVirtualClock(): void {
   let isRunning = true;
   let ticking: Promise<void>;

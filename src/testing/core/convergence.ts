@@ -142,9 +142,9 @@ interface Drawn {
 }
 
 /**
- * Runs the test. After several runs, it warns on the console of actions that never wrote anything. Throws `NotConverged` with the seed and the trace of
- * the first failing run. An error from an action, `read` or the invariant is rethrown, with the seed and the trace
- * added to its message.
+ * Runs the test. After several runs, it warns on the console of actions that never wrote anything. Throws `NotConverged`
+ * with the seed and the trace of the first failing run. An error from an action, `read` or the invariant is rethrown, with
+ * the seed and the trace added to its message. `SoldOut` and `ShareUnreachable` only end their action.
  */
 export function testConvergence<T extends Storable<T>>(options: ConvergenceOptions<T>): ConvergenceReport {
   const { runs = RUNS, seed = Math.floor(Math.random() * 2 ** 31), replicas = 3, profile = 'mixed' } = options;

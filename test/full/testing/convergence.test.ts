@@ -126,10 +126,12 @@ describe('a shop that gets deliveries of 5', () => {
       const { idleActions } = testConvergence({
         setup: (store) => store.stock('teapots').add(9),
         actions: {
-          sell: (store) => store.withStock(() => [store.stock('teapots').take(), store.counter('sold').add(1)]),
+          sell: (store) => store.withStock(() => [store.counter('sold').add(1), store.stock('teapots').take()]),
         },
         read: (store) => ({ left: store.stock('teapots').get(), sold: store.counter('sold').get() }),
-        invariant: ({ left, sold }) => left === Math.max(0, 9 - sold),
+        // A disk that is rolled back or cloned can overdraw.
+        invariant: ({ left, sold }) =>
+          left + sold === 9 || (left === 0 && sold > 9 && 'restore' in PROFILES[profile].does),
         profile,
         seed: SEED,
         runs: runs(2),

@@ -1,7 +1,7 @@
 /** One property for Yjs and Automerge: after `saved()` resolves, a fresh reader sees exactly what the writer's document holds. */
 import * as Automerge from '@automerge/automerge';
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
 import { DocumentLog } from '../../../../crdts/document-log.ts';
 import { document } from '../../../../src/app/documents/automerge.ts';
@@ -168,8 +168,7 @@ describe.each([
   ['automerge', automergeEditor, 10],
 ] as const)('a document of %s', (kind, openEditor, count) => {
   test('is read by a fresh reader exactly as its writer has it, once saved', async () => {
-    const error = console.error;
-    console.error = () => {};
+    const muted = vi.spyOn(console, 'error').mockImplementation(() => {});
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
         await using store = await open({ storage: 'memory' });
@@ -220,6 +219,6 @@ describe.each([
       }),
       { numRuns: runs(count) },
     );
-    console.error = error;
+    muted.mockRestore();
   });
 });
