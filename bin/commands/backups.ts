@@ -89,9 +89,10 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
   const ask = (backup: KeptBackup | undefined, isDryRun: boolean): Promise<Undeleted> =>
     source.ask('POST', '/v1/undelete', {}, { prefix, backup: backup?.id, parts, dryRun: isDryRun }, WAIT);
   const plan = await ask(at && (await backupAt(source.data, at)), true);
-  if (plan.backup === null && (await backupsOf(source.data)).length === 0)
+  const latest = plan.backup ?? (await backupsOf(source.data)).at(-1);
+  if (latest === undefined)
     throw new Failure(EXIT.failed, 'BackupMissing', 'The member has no backup yet.', { hint: 'See: hearsay status' });
-  if (!json) for (const line of planLines(plan, parts === true)) await print(line);
+  if (!json) for (const line of planLines(plan, latest, parts === true)) await print(line);
   if (plan.restored.count === 0) warnOfWildcards(prefix, 'hearsay undelete');
   const doubt = doubtOf(plan);
   if (doubt !== undefined && yes && !dryRun) throw usageFailure(`${doubt[0]} Nothing was changed.`, doubt[1]);
@@ -121,7 +122,8 @@ function doubtOf({ backup, restored, earlier }: Undeleted): readonly [what: stri
 const restoredText = ({ restored, files }: Undeleted): string =>
   `${counted(restored.count, 'key')}${files > 0 ? `, including ${counted(files, 'file')}` : ''}`;
 
-function planLines(plan: Undeleted, withParts: boolean): string[] {
+/** `latest` is the member's latest backup, if the plan has none. */
+function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): string[] {
   const { backup, restored, summed, kept, withoutContents, earlier } = plan;
   const section = (title: string, { count, keys }: KeyCount): string[] => [
     ...(count > 0 ? [title] : []),
@@ -132,7 +134,8 @@ function planLines(plan: Undeleted, withParts: boolean): string[] {
   return [
     ...(backup === null
       ? [
-          `Nothing to bring back: the backups show no ${earlier.length > 0 ? 'new ' : ''}delete under this prefix.${parts}`,
+          `Nothing to bring back: no ${earlier.length > 0 ? 'further ' : ''}key that the backups have under this prefix is missing.${parts}`,
+          `The latest backup is ${backupText(latest)}. For keys that were written after it, try another member.`,
         ]
       : [`Backup: ${backupText(backup)}`, ...(restored.count === 0 ? ['Nothing to bring back.'] : [])]),
     ...section(`To bring back ${restoredText(plan)}:`, restored),

@@ -86,7 +86,7 @@ export async function reclaim(argument: string, options: ReclaimOptions): Promis
   if (found.state === 'moving')
     throw new Failure(EXIT.failed, 'NotPermitted', MOVE_UNFINISHED, { hint: 'See: hearsay spaces move --help' });
   const name = oneLine(holderName(found));
-  const plan = await source.data.reclaimStock(found.holder, { prefix, dryRun: true });
+  const plan = await source.data.reclaimStock(found.holder, { prefix, dryRun: true }).catch(withHint);
   if (!json) {
     const rows = plan.stocks.slice(0, PLANNED_MAX).map((stock) => [stockPlace(stock), String(stock.amount)]);
     for (const line of rowsText(['STOCK', 'SHARE'], rows)) await print(line);

@@ -116,7 +116,8 @@ export class BackupCopies {
       await removePath(dir);
       const broken = files.find(({ path }) => hasCode(error, ['BackupBroken']) && factOf(error) === path);
       if (broken !== undefined) shelf.markBroken(broken);
-      if (hasCode(error, ['BackupBroken', 'StorageFull', 'StorageClosed'])) throw error;
+      if (hasCode(error, ['StorageFull'])) throw this.#noRoom();
+      if (hasCode(error, ['BackupBroken', 'StorageClosed'])) throw error;
       throw new HearsayError('BackupFailed', `Cannot read ${last.backup.file} (${messageOf(error)}).`, {}, error);
     }
   }
@@ -126,12 +127,15 @@ export class BackupCopies {
     const full = new AbortController();
     const onProgress = (): void => {
       const { bavail, blocks, bsize } = statfsSync(this.#dir);
-      if (bavail * bsize >= reserveOf(blocks * bsize) / 2) return;
-      const text = `The disk of ${this.#dir} is too full to unpack a backup. Free up space, or use "hearsay restore".`;
-      full.abort(new HearsayError('StorageFull', text, { dir: this.#dir }));
+      if (bavail * bsize < reserveOf(blocks * bsize) / 2) full.abort(this.#noRoom());
     };
     const signal = AbortSignal.any([closing, full.signal]);
     await restore({ dir, files: files.map(({ path }) => path), onProgress, signal });
+  }
+
+  #noRoom(): HearsayError {
+    const text = `The disk of ${this.#dir} is too full to unpack a backup. Free up space, or use "hearsay restore".`;
+    return new HearsayError('StorageFull', text, { dir: this.#dir });
   }
 }
 
