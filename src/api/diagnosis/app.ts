@@ -35,7 +35,7 @@ export function checkApp({ appServers = [], members }: Status, nowMs: number, qu
   const all = appServers.flatMap((server): Server[] => {
     const member = members.find(({ node }) => node === server.node);
     if (member === undefined || server.url === null || !URL.canParse(server.url)) return [];
-    const isUp = member.isSelf || member.peer?.state !== 'down';
+    const isUp = member.isSelf || (member.peer?.state !== 'down' && member.peer?.state !== 'suspect');
     return [{ ...server, who: quote(member.name), page: new URL(server.url), isUp }];
   });
   if (all.length === 0) return [];
