@@ -20,6 +20,8 @@ const store = await open({ name: 'shop', join: [new URL('.', location.href).href
   show('notice', 'bad', error.message);
   throw error;
 });
+// A link that is opened in this tab changes only the fragment, and does not load the page again.
+addEventListener('hashchange', () => location.hash.startsWith('#invite=') && location.reload());
 // Otherwise the browser may evict unsent orders when its disk is full.
 void navigator.storage?.persist();
 
@@ -87,7 +89,7 @@ function editStock(product) {
   const [id, name, form] = [product.id, nameOf(product), element('stock-form')];
   form.reset();
   element('stock-name').textContent = name;
-  element('holder').textContent = products.stock(id, 'left').holder.slice(0, 8);
+  element('holder').textContent = `This till's id is ${products.stock(id, 'left').holder.slice(0, 8)}.`;
   element('release').onclick = () => {
     element('stock').close();
     void act(() => products.stock(id, 'left').release(), `${name}: the reservation has ended.`);

@@ -9,6 +9,7 @@ import { expect, test } from 'vitest';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { findBrowser, Profile } from '../../../support/browser.ts';
 import { run } from '../../../support/cli-process.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 import { newShop, Till } from '../../../support/till.ts';
 
@@ -48,6 +49,12 @@ test.skipIf(command === undefined)(
     expect(await ann.stock('teapot', 'Reserve', 2)).toBe('Teapot: this till holds at least 2.');
     await ann.has('teapot', '3 left 2 reserved');
     await ben.stock('cup', 'Reserve', 4);
+    await ben.shows('#standing', 'Saved on 1 machine');
+
+    await ann.shows('#holder', /^This till's id is [0-9a-f]{8}\.$/);
+    // An invitation also works in a tab that has the till open.
+    await ben.page.goto(`http://localhost:${port}/#invite=${node.createInvitation().code}`);
+    await eventually(() => expect(node.tokens()).toHaveLength(3));
     await ben.shows('#standing', 'Saved on 1 machine');
 
     await ann.isCached();
