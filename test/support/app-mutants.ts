@@ -152,7 +152,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     law: 'Law5',
     fault: "a follower's space does not count its pending writes",
     options: { ...VOTING_TEAMS, tabs: 2 },
-    seed: 1,
+    seed: 4,
     patches: [['browser/tab-status', 'local.unsent + count', 'local.unsent']],
   },
   {
@@ -172,7 +172,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     law: 'Law8',
     fault: 'the next leader tab answers a repeated write without its dots',
     options: { ...VOTING, tabs: 2 },
-    seed: 1,
+    seed: 10,
     patches: [['browser/orders', 'dotsOfRuns(result.runs)', '[]']],
   },
   {
