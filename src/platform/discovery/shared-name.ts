@@ -122,9 +122,11 @@ export class SharedName {
 
   get status(): NameStatus {
     const failures = this.#interfaces.flatMap(({ address, error }) => (error ? [socketFailureOf(address, error)] : []));
+    // A member that is joining hears the others before it knows their addresses.
+    const { isServing, known } = this.#holders;
     return {
       isAnswering: this.#interfaces.some(({ answers }) => answers.length > 0),
-      conflicts: [...this.#conflicts.keys()].toSorted(),
+      conflicts: [...this.#conflicts.keys()].filter((address) => isServing && !known.has(address)).toSorted(),
       failure: failures.length === 0 ? null : failures.join('; '),
     };
   }

@@ -104,6 +104,14 @@ test('a member stays silent while a foreign device has the name, but does not gi
   expect(name.status.conflicts).toHaveLength(4);
 });
 
+test('a member that joins reports no conflict with the members that it hears first', () => {
+  const { hear, name, update } = start({ isServing: false, known: new Set() });
+  hear('10.0.0.2');
+  expect(name.status.conflicts).toEqual([]);
+  update({});
+  expect(name.status.conflicts).toEqual([]);
+});
+
 test('a one-shot query gets a direct answer, only from its own subnet, and one for IPv6 gets a denial', () => {
   const { sentWithin, ask, responses } = start();
   sentWithin(6_000);
