@@ -46,23 +46,30 @@ interface WritingHost extends LedgerSource {
 
 export const isShortage = (error: unknown): error is HearsayError => hasCode(error, ['SoldOut', 'ShareTooSmall']);
 
-/** During an attempt: the stocks that the write adds to, each with whether a leaf keeps that amount in its own share. */
-let additions: Map<Path, boolean> | undefined;
+/** The stocks that a write adds to, and whether a leaf keeps those amounts in its own share. */
+interface Additions {
+  readonly maps: Set<Path>;
+  areKept: boolean;
+}
 
-/** Call for each addition. A leaf adds to a member's share, unless the same write has run short of that stock. */
+/** Set during an attempt. */
+let additions: Additions | undefined;
+
+/** Call for each addition. A leaf adds to a member's share, unless the same write has run short of a stock that it adds to. */
 export function keepsAddition(map: Path): boolean {
-  if (additions?.has(map) === false) additions.set(map, false);
-  return additions?.get(map) === true;
+  additions?.maps.add(map);
+  return additions?.areKept === true;
 }
 
 /** Runs `write`, and again if it has given away an addition that it needs. */
-function withAdditions(added: Map<Path, boolean>, write: () => Write): Write {
+function withAdditions(added: Additions, write: () => Write): Write {
   additions = added;
   try {
     return write();
   } catch (error) {
-    if (!isShortage(error) || added.get(stockOf(error)) !== false) throw error;
-    return withAdditions(added.set(stockOf(error), true), write);
+    if (added.areKept || !isShortage(error) || !added.maps.has(stockOf(error))) throw error;
+    added.areKept = true;
+    return write();
   } finally {
     additions = undefined;
   }
@@ -74,7 +81,7 @@ const stockOf = ({ facts }: HearsayError): Path =>
 /** Makes the write, after fetching the shares that it lacks. Inside a batch it cannot wait, and only calls `write`. */
 export function withShares(host: WritingHost, demand: Demand | undefined, write: () => Write): Write {
   if (isComposing) return write();
-  const added = new Map<Path, boolean>();
+  const added: Additions = { maps: new Set(), areKept: false };
   const attempt = (): Write => withAdditions(added, write);
   let first: Write | HearsayError;
   try {
