@@ -11,6 +11,9 @@ import { fileURLToPath } from 'node:url';
 
 export const repository = fileURLToPath(new URL('../..', import.meta.url));
 
+/** An install from Git installs all development dependencies and builds, which takes five minutes on a busy, slow machine. */
+const BUILD_MS = 900_000;
+
 export interface Packed {
   /** The tarball. */
   readonly file: string;
@@ -35,7 +38,7 @@ export function copyTree(copy: string): void {
 /** Builds and packs the copy, by the same `prepack` that publishing runs. */
 export async function pack(copy: string): Promise<Packed> {
   symlinkSync(join(repository, 'node_modules'), join(copy, 'node_modules'), 'junction');
-  const output = await expectRun(copy, 'npm', ['pack', '--json', '--ignore-scripts=false'], 280_000);
+  const output = await expectRun(copy, 'npm', ['pack', '--json', '--ignore-scripts=false'], BUILD_MS);
   const [result] = JSON.parse(output.slice(output.indexOf('['))) as [{ filename: string; files: { path: string }[] }];
   return { file: join(copy, result.filename), paths: result.files.map(({ path }) => path).toSorted() };
 }
@@ -55,7 +58,7 @@ export async function install(app: string, what: string, options: readonly strin
   writeFileSync(join(app, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
   const quiet = ['--no-audit', '--no-fund', '--prefer-offline'];
   const patience = ['--fetch-retries=1', '--fetch-retry-mintimeout=1000', '--fetch-timeout=30000'];
-  const { succeeded, all } = await run(app, 'npm', ['install', ...quiet, ...patience, ...options, what], 280_000);
+  const { succeeded, all } = await run(app, 'npm', ['install', ...quiet, ...patience, ...options, what], BUILD_MS);
   if (succeeded) return undefined;
   const network = /^.*\b(ENOTFOUND|EAI_AGAIN|ECONN\w+|ETIMEDOUT|E\w+UNREACH|E\w*TIMEOUT|ERR_SOCKET_TIMEOUT)\b.*$/m;
   const reason = network.exec(all)?.[0];

@@ -69,7 +69,7 @@ beforeAll(async () => {
   // Nothing would be built without scripts.
   unreachable.repository = await install(app('repository'), await commit(toClone), ['--ignore-scripts=false']);
   for (const way of WAYS) needs(`access to a registry: ${unreachable[way]}`, unreachable[way] === undefined);
-}, 600_000);
+}, 1_800_000);
 
 afterAll(() => {
   rmSync(scratch, { recursive: true, force: true });
