@@ -1,7 +1,7 @@
 /** The contract of the entry points for apps. */
 import { expect } from 'vitest';
 import * as Y from 'yjs';
-import { collection, counter, defineCollection, type Query } from '../../src/app/collections/index.ts';
+import { collection, counter, defineCollection, not, oneOf, type Query } from '../../src/app/collections/index.ts';
 import { document } from '../../src/app/documents/automerge.ts';
 import { presence } from '../../src/app/documents/presence.ts';
 import { HearsayProvider } from '../../src/app/documents/yjs.ts';
@@ -67,22 +67,23 @@ export const APP: readonly Feature[] = [
     },
   },
   {
-    name: '[Ranges, pages and counts](../apps/QUERIES.md)',
+    name: '[Filters, pages, counts and sums](../apps/QUERIES.md)',
     async check({ here, witness, p }) {
       const tasks = defineCollection('tasks', { done: false, rank: 0 }, { indexes: [['done', 'rank']] }).under(p);
       const [mine, theirs] = [collection(here, tasks), collection(witness, tasks)];
       const read = async <T>(result: Live<T>): Promise<T> => (result instanceof Promise ? await result : result.get());
       const filter = { where: { done: false }, range: { rank: { gt: 0 } } };
+      const some = { where: { done: not(true), rank: oneOf([1, 2, 4]) } };
       const pages = async (): Promise<unknown> => {
         const first = await read(mine.page({ ...filter, orderBy: 'rank', limit: 2 }));
         const second = await read(mine.page({ ...filter, orderBy: 'rank', limit: 2, after: first.next }));
         const ids = [first, second].map(({ rows }) => rows.map(({ id }) => id).join(''));
-        return [...ids, second.next, await read(mine.count(filter))];
+        return [...ids, second.next, await read(mine.count(filter)), await read(mine.sum('rank', some))];
       };
       for (const [rank, id] of ['e', 'd', 'c', 'b', 'a'].entries()) await theirs.insert({ id, rank });
-      await eventually(async () => expect(await pages()).toEqual(['dc', 'ba', undefined, 4]));
+      await eventually(async () => expect(await pages()).toEqual(['dc', 'ba', undefined, 4, 7]));
       await mine.update('c', { done: true });
-      await eventually(async () => expect(await pages()).toEqual(['db', 'a', undefined, 3]));
+      await eventually(async () => expect(await pages()).toEqual(['db', 'a', undefined, 3, 5]));
     },
   },
   {

@@ -28,17 +28,18 @@ import { overLeftovers, unclaimedIn } from '../../core/replica/outcomes/lost-row
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
+import { liveCount, liveSum } from './aggregates.ts';
 import { liveProblems, onChange, type RowChange } from './changes.ts';
 import { type Conflicts, liveConflicts, resolveEdits } from './conflicts.ts';
 import type { Definition } from './definition.ts';
 import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits } from './edits.ts';
-import type { Editable, Fields, Input, Patch, Row, StockName } from './fields.ts';
+import type { Editable, Fields, Input, NumberName, Patch, Row, StockName } from './fields.ts';
 import { Indexes } from './indexes/finder.ts';
 import { inputOf, shows } from './inputs.ts';
 import { liveLoadedRows, type LoadedRows } from './loaded-rows.ts';
 import { ManualOrder, type Placement, unordered } from './order.ts';
 import type { Page } from './page-cursor.ts';
-import { liveCount, LiveQuery, type Query, Sorted } from './query.ts';
+import { LiveQuery, type Query, Sorted } from './query.ts';
 import { deleteOnLeaf } from './row-delete.ts';
 import { keyOfQuery } from './query-key.ts';
 import {
@@ -47,6 +48,7 @@ import {
   planOf,
   planOfCount,
   planOfPage,
+  planOfSum,
   type QueryOptions,
   type QueryPlan,
 } from './query-plan.ts';
@@ -157,6 +159,18 @@ export class Collection<F extends Fields> {
     return this.#values.get(`count ${keyOfQuery(options)}`, () => {
       const plan = planOfCount(this.definition, options as CountOptions<Fields>);
       return liveCount(this.#table, plan, this.#indexes.finderOf(plan, 'ids'));
+    });
+  };
+
+  /**
+   * Returns the live sum of a field over the matching rows. It skips values that are neither numbers nor bigints. The exact sum is
+   * rounded once to a number, so it is the same on every device. Equal options give the same object. Throws `InvalidOption`.
+   */
+  readonly sum = (name: NumberName<F>, options: CountOptions<F> = {}): Live<number> => {
+    warnOfUndefined(this.definition, options.where);
+    return this.#values.get(`sum ${keyOfQuery([name, options])}`, () => {
+      const plan = planOfSum(this.definition, name, options as CountOptions<Fields>);
+      return liveSum(this.#table, plan, this.#indexes.finderOf(plan, 'ids'), name);
     });
   };
 

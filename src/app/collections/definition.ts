@@ -79,10 +79,10 @@ export class Definition<F extends Fields = Fields> {
 
   #checkedIndex(index: OrderBy<Fields>): Sorts {
     const sorts = sortsOf(this, 'An index', index);
-    for (const [i, [name]] of sorts.entries()) {
-      if (this.columns.get(name)?.type === 'set') throw invalid(`An index cannot have the set ${name}.`);
+    for (const [i, [name]] of sorts.entries())
       if (sorts.findIndex(([other]) => other === name) < i) throw invalid(`An index names ${name} twice.`);
-    }
+    const sets = sorts.map(([name]) => name).filter((name) => this.columns.get(name)?.type === 'set');
+    if (sets.length > 1) throw invalid(`An index can have only one set, not ${sets.join(' and ')}.`);
     return sorts;
   }
 

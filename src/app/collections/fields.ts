@@ -159,5 +159,10 @@ export type StockName<F extends Fields> = {
   [Name in keyof F & string]: Plain<F[Name]> extends StockField ? Name : never;
 }[keyof F & string];
 
+/** The names of the fields that can hold a number. */
+export type NumberName<F extends Fields> = {
+  [Name in keyof F & string]: [Extract<Output<Plain<F[Name]>>, number | bigint>] extends [never] ? never : Name;
+}[keyof F & string];
+
 /** The value of the field `Name` in an input control. */
 export type Editable<F extends Fields, Name extends keyof F> = Given<Plain<F[Name]>>;

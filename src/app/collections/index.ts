@@ -1,6 +1,7 @@
 /** `hearsay/collections`: typed rows with live queries. See docs/apps/COLLECTIONS.md. */
 export type { RowChange } from './changes.ts';
 export { type Collection, collection } from './collection.ts';
+export type { Range } from './conditions.ts';
 export type { Conflicts } from './conflicts.ts';
 export { type DecodedRow, decodeRow } from './decode-row.ts';
 export { defineCollection, type Definition, type DefinitionOptions, type RowOf } from './definition.ts';
@@ -18,10 +19,11 @@ export {
   stock,
   storedAs,
 } from './fields.ts';
+export { type Filter, has, isEmpty, type Match, not, oneOf, startsWith } from './filter.ts';
 export type { Placement } from './order.ts';
 export type { Page } from './page-cursor.ts';
 export type { Query } from './query.ts';
-export type { CountOptions, PageOptions, QueryOptions, Range } from './query-plan.ts';
+export type { CountOptions, PageOptions, QueryOptions } from './query-plan.ts';
 export { type ReadRows, readRows, type RowFilter } from './read-rows.ts';
 export type { RemoteCollection } from './remote-collection.ts';
 export {

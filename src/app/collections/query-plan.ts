@@ -1,12 +1,12 @@
 /** Checks the options of a query, and turns them into a filter and an order. Stores and clients share it. */
-import { isEqual } from '../live/sharing.ts';
+import { boundsOf, columnIn, type Condition, conditionsOf, meetsAll, type Range } from './conditions.ts';
 import type { Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
+import { Filter, type Match } from './filter.ts';
 import { rowOfCursor } from './page-cursor.ts';
 import { type ValidRow, valueIn } from './row-list.ts';
 import type { AnyRow } from './rows.ts';
 import {
-  checkName,
   type Compare,
   compareRaw,
   type Direction,
@@ -14,27 +14,21 @@ import {
   isRaw,
   type OrderBy,
   orderOfValues,
-  rankOf,
-  RANKS,
   type Sorts,
   sortsOf,
   withTies,
 } from './sorting.ts';
-
-/** A bound that is undefined is left out. */
-export interface Range<T = unknown> {
-  readonly gt?: T | undefined;
-  readonly gte?: T | undefined;
-  readonly lt?: T | undefined;
-  readonly lte?: T | undefined;
-}
+import { cannotHold } from './value-kinds.ts';
 
 export interface CountOptions<F extends Fields> {
   /**
-   * The values that fields must equal, where undefined matches anything and is warned of in development. Or a function, whose result must depend only
-   * on the row.
+   * For each field, the value that it must equal or a filter such as `oneOf`. Undefined matches anything, and is warned of in
+   * development. Or a function, whose result must depend only on the row.
    */
-  readonly where?: { readonly [N in keyof Row<F>]?: Row<F>[N] | undefined } | ((row: Row<F>) => boolean) | undefined;
+  readonly where?:
+    | { readonly [N in keyof Row<F>]?: Match<Row<F>[N]> | undefined }
+    | ((row: Row<F>) => boolean)
+    | undefined;
   /** The bounds of fields, as in `{ due: { gte: monday, lt: friday } }`. A value of another kind, or none, is outside them. */
   readonly range?: { readonly [N in keyof Row<F>]?: Range<NonNullable<Row<F>[N]>> | undefined } | undefined;
   /** How `orderBy` and `range` compare text: a language tag, or 'binary' for UTF-16 code units. Default: 'en'. */
@@ -75,13 +69,6 @@ export interface QueryPlan {
   readonly locale: string;
 }
 
-export interface Condition {
-  readonly name: string;
-  readonly operator: 'eq' | keyof Range;
-  readonly value: unknown;
-  readonly test: (value: unknown) => boolean;
-}
-
 /** Throws `InvalidOption`. */
 export function planOf(definition: Definition, options: QueryOptions<Fields>): QueryPlan {
   // A fixed default locale, so that every device and a rendering server agree.
@@ -93,17 +80,16 @@ export function planOf(definition: Definition, options: QueryOptions<Fields>): Q
   const compareValues = orderOfValues(locale);
   const hasFunction = typeof where === 'function';
   const conditions = [
-    ...equalitiesOf(definition, hasFunction ? {} : (where ?? {})),
+    ...filtersOf(definition, hasFunction ? {} : where || {}),
     ...boundsOf(definition, range ?? {}, compareValues),
   ];
-  const meetsAll = (row: AnyRow): boolean => conditions.every(({ name, test }) => test(row[name]));
   const isByFunction = typeof orderBy === 'function';
   const all = withTies(isByFunction ? [] : sortsOf(definition, 'orderBy', orderBy ?? []), definition.isOrdered);
   const bySorts = comparerOf(all, compareValues);
   const sorts = isByFunction ? undefined : all;
   if (after !== undefined && sorts === undefined) throw noCursor();
   return {
-    matches: hasFunction ? (row) => meetsAll(row) && where(row) : meetsAll,
+    matches: (row) => meetsAll(conditions, row) && (!hasFunction || where(row)),
     compare: isByFunction ? (a, b) => orderBy(a.row, b.row) || bySorts(a, b) : bySorts,
     limit,
     after: after === undefined ? undefined : rowOfCursor(after, all, locale),
@@ -128,44 +114,28 @@ export function planOfPage(definition: Definition, options: PageOptions<Fields>)
 export function planOfCount(definition: Definition, options: CountOptions<Fields>): QueryPlan {
   const { where, range, locale, ...rest } = options;
   const [unknown] = Object.keys(rest);
-  if (unknown !== undefined) throw invalidOption(`Unknown count option ${unknown}. Use where, range or locale.`);
+  if (unknown !== undefined)
+    throw invalidOption(`Unknown option ${unknown} of a count or sum. Use where, range or locale.`);
   return planOf(definition, { where, range, locale });
+}
+
+/** Throws `InvalidOption`. */
+export function planOfSum(definition: Definition, name: string, options: CountOptions<Fields>): QueryPlan {
+  if (cannotHold(columnIn(definition, 'sum', name), 0))
+    throw invalidOption(`Cannot sum ${name}, which is not a number.`);
+  const plan = planOfCount(definition, options);
+  // With this condition, an index decides alone only if it has the field.
+  return { ...plan, conditions: [...plan.conditions, { name, test: () => true }] };
 }
 
 const noCursor = (): Error => invalidOption('Paging by cursor needs an orderBy of fields, not a function.');
 
-function equalitiesOf(definition: Definition, where: object): Condition[] {
-  return Object.entries(where).flatMap(([name, value]: [string, unknown]): Condition[] => {
-    checkName(definition, 'where', name);
-    const test = (shown: unknown): boolean => shown === value || isEqual(shown, value);
-    return value === undefined ? [] : [{ name, operator: 'eq', value, test }];
-  });
-}
-
-const IS_INSIDE: Readonly<Record<string, (order: number) => boolean>> = {
-  gt: (order) => order > 0,
-  gte: (order) => order >= 0,
-  lt: (order) => order < 0,
-  lte: (order) => order <= 0,
-};
-
-function boundsOf(definition: Definition, range: object, compareValues: Compare<unknown>): Condition[] {
-  if (typeof range !== 'object') throw invalidOption('range must be an object, such as { rank: { gte: 1 } }.');
-  return Object.entries(range).flatMap(([name, bounds = {}]: [string, unknown]) => {
-    checkName(definition, 'range', name);
-    const malformed = (): Error => invalidOption(`range.${name} must be an object with gt, gte, lt or lte.`);
-    if (typeof bounds !== 'object' || bounds === null || bounds instanceof Date) throw malformed();
-    const compare = isRaw(name) ? compareRaw : compareValues;
-    return Object.entries(bounds).flatMap(([operator, value]: [string, unknown]): Condition[] => {
-      if (!Object.hasOwn(IS_INSIDE, operator)) throw malformed();
-      if (value === undefined) return [];
-      const rank = rankOf(value);
-      if (rank === RANKS.absent || rank === RANKS.other || typeof value === 'function' || typeof value === 'symbol')
-        throw invalidOption(`range.${name}.${operator} must be a number, a boolean, a date or text.`);
-      const isInside = IS_INSIDE[operator]!;
-      const test = (shown: unknown): boolean => rankOf(shown) === rank && isInside(compare(shown, value));
-      return [{ name, operator: operator as keyof Range, value, test }];
-    });
+function filtersOf(definition: Definition, where: object): Condition[] {
+  if (typeof where !== 'object' || Array.isArray(where) || where instanceof Filter)
+    throw invalidOption('where must be an object with one entry per field, or a function.');
+  return Object.entries(where).flatMap(([name, match]: [string, unknown]) => {
+    const column = columnIn(definition, 'where', name);
+    return match === undefined ? [] : conditionsOf(column, match);
   });
 }
 

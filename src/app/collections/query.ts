@@ -28,7 +28,8 @@ export interface Finder {
   readonly canStop: boolean;
   /** Returns the first `count` matching rows after `after`, in order. */
   rows(after: ValidRow | undefined, count: number): ValidRow[];
-  ids(): Set<string>;
+  /** Returns all matching rows in any order. Each has at least its id and the fields of the plan's conditions. */
+  all(): Iterable<AnyRow>;
 }
 
 /** True if the row matches and follows `after`. */
@@ -40,7 +41,7 @@ export const isSelected = (
   stored?.row !== undefined && matches(stored.row) && (after === undefined || compare(stored as ValidRow, after) > 0);
 
 /** Returns the function by which a query reads one row. */
-function readerOf(table: Table, finder: Finder | undefined): (id: string) => StoredRow | undefined {
+export function readerOf(table: Table, finder: Finder | undefined): (id: string) => StoredRow | undefined {
   if (finder !== undefined) return (id) => table.lend(id);
   const all = table.all();
   return (id) => all.get(id);
@@ -172,22 +173,4 @@ export class LiveQuery extends LiveValue<readonly AnyRow[]> implements Query<Any
     // Referring to `this` keeps the query cached while an app holds only its ids.
     this.ids = Object.assign(new LiveValue(sorted.ids, sorted.cursor.follow), { query: this });
   }
-}
-
-/** It holds the ids of the matching rows, so that a change costs one row. */
-export function liveCount(table: Table, plan: QueryPlan, finder: Finder | undefined): Live<number> {
-  const cursor = table.cursor();
-  let members = new Set<string>();
-  const apply = (ids: ReadonlySet<string> | null): void => {
-    if (ids === null) members = finder?.ids() ?? new Set();
-    const read = readerOf(table, finder);
-    for (const id of ids ?? (finder === undefined ? table.all().keys() : [])) {
-      if (isSelected(plan, read(id), undefined)) members.add(id);
-      else members.delete(id);
-    }
-  };
-  return new LiveValue(() => {
-    cursor.pull(apply);
-    return members.size;
-  }, cursor.follow);
 }

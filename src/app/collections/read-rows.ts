@@ -2,17 +2,20 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keyPrefix, keysPrefix, nameAt, PATH_BYTES_MAX, type Path, typed } from '../../../crdts/path.ts';
 import { isId } from '../../../crdts/row-layout.ts';
-import { isEqual } from '../live/sharing.ts';
 import type { SpaceReader, PathEntries } from '../../core/replica/rules/reader.ts';
+import { columnIn, conditionsOf, equality, meetsAll } from './conditions.ts';
 import type { Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
+import { Filter, type Match } from './filter.ts';
 import { type AnyRow, RowReader } from './rows.ts';
 
 /** Testing this many decoded rows takes about as long as reading one record. */
 const ROWS_PER_READ = 20;
 
-/** The values that fields must equal, or a function. Unlike in a query, undefined matches only undefined. */
-export type RowFilter<F extends Fields> = Partial<Row<F>> | ((row: Row<F>) => boolean);
+/** Like `where` in a query, except that undefined matches only undefined. */
+export type RowFilter<F extends Fields> =
+  | { readonly [N in keyof Row<F>]?: Match<Row<F>[N]> }
+  | ((row: Row<F>) => boolean);
 
 /** Like a `Collection`, it leaves out an invalid row that defaults cannot repair. */
 export interface ReadRows<F extends Fields> {
@@ -87,11 +90,12 @@ function* scanRows(reader: SpaceReader, definition: Definition): Generator<AnyRo
   }
 }
 
-function matcherOf<F extends Fields>({ name, columns }: Definition<F>, where: RowFilter<F>): (row: Row<F>) => boolean {
+function matcherOf<F extends Fields>(definition: Definition<F>, where: RowFilter<F>): (row: Row<F>) => boolean {
   if (typeof where === 'function') return (row) => where(row);
-  const wanted = Object.entries(where);
-  for (const [field] of wanted)
-    if (field !== 'id' && !columns.has(field))
-      throw new HearsayError('InvalidOption', `The filter names ${field}, which is not a field of ${name}.`);
-  return (row) => wanted.every(([field, value]) => isEqual((row as AnyRow)[field], value));
+  const conditions = Object.entries(where).flatMap(([name, match]) => {
+    const column = columnIn(definition, 'The filter', name);
+    // A value often comes from the writer, so one of the wrong type is no error of the rule.
+    return match instanceof Filter ? conditionsOf(column, match) : equality(column, match);
+  });
+  return (row) => meetsAll(conditions, row);
 }

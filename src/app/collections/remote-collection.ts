@@ -17,7 +17,7 @@ import type { RemoteRows, RowWritten } from '../../api/client/rows.ts';
 import type { Written } from '../../api/types/responses.ts';
 import type { Definition } from './definition.ts';
 import { idToInsert, insertEdits, invalidRow, updateEdits } from './edits.ts';
-import type { Fields, Input, Patch, Row } from './fields.ts';
+import type { Fields, Input, NumberName, Patch, Row } from './fields.ts';
 import { followersOf, type Placed, type Placement, unknownRow, unordered } from './order.ts';
 import { type Page, pageOf } from './page-cursor.ts';
 import {
@@ -26,10 +26,12 @@ import {
   planOf,
   planOfCount,
   planOfPage,
+  planOfSum,
   type QueryOptions,
 } from './query-plan.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { Problem } from './rows.ts';
+import { ExactSum } from './sum.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
 
 /** A `Client`, one of its spaces, or a session. */
@@ -86,7 +88,19 @@ export class RemoteCollection<F extends Fields> {
   /** Returns the number of matching rows. It reads the whole collection. */
   readonly count = async (query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
     warnOfUndefined(this.definition, query.where);
-    return this.#table.count(this.#rows, planOfCount(this.definition, query as CountOptions<Fields>), options);
+    const plan = planOfCount(this.definition, query as CountOptions<Fields>);
+    let count = 0;
+    await this.#table.forEach(this.#rows, plan, options, () => count++);
+    return count;
+  };
+
+  /** Returns the sum of a field over the matching rows, as `Collection.sum` does. It reads the whole collection. */
+  readonly sum = async (name: NumberName<F>, query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
+    warnOfUndefined(this.definition, query.where);
+    const plan = planOfSum(this.definition, name, query as CountOptions<Fields>);
+    const sum = new ExactSum();
+    await this.#table.forEach(this.#rows, plan, options, ({ row }) => sum.add(row[name]));
+    return sum.get();
   };
 
   /** Returns the stored rows that do not fit the schema, by id. */

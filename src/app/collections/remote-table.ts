@@ -91,11 +91,16 @@ export class RemoteTable {
     return found.sort(compare);
   }
 
-  async count(rows: RemoteRows, plan: QueryPlan, options: ReadOptions = {}): Promise<number> {
-    let count = 0;
+  /** Calls `visit` with each matching row. */
+  async forEach(
+    rows: RemoteRows,
+    plan: QueryPlan,
+    options: ReadOptions | undefined,
+    visit: (row: ValidRow) => unknown,
+  ): Promise<void> {
     for await (const page of this.#pages(rows, { ...options, fields: this.#fields }))
-      for (const listed of page) if (isSelected(plan, this.#shown(listed), undefined)) count++;
-    return count;
+      for (const stored of page.map((listed) => this.#shown(listed)))
+        if (isSelected(plan, stored, undefined)) visit(stored);
   }
 
   async problems(rows: RemoteRows, options: ReadOptions = {}): Promise<readonly Problem[]> {

@@ -149,7 +149,7 @@ export class RowReader {
 }
 
 /** Returns the valid elements of a set. Inputs with the same output are one element. */
-function outputsOf(column: Column, inputs: readonly Value[], issues: Issue[]): unknown[] {
+export function outputsOf(column: Column, inputs: readonly Value[], issues: Issue[]): unknown[] {
   const elements = new Map<string, unknown>();
   for (const input of inputs) {
     const { length } = issues;

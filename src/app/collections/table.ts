@@ -67,6 +67,15 @@ export class Table {
     return typed(keyPrefix(`${this.definition.name}/${id}`), 'map');
   }
 
+  /** False for a value that cannot be the id of a row, such as text that is too long for a key. */
+  canHave(id: unknown): boolean {
+    try {
+      return isId(id) && this.pathOf(id) !== '';
+    } catch {
+      return false;
+    }
+  }
+
   /** Returns undefined for a path that belongs to no row. A key with a further slash may belong to a nested collection. */
   #idOf(path: Path): string | undefined {
     if (path[endOfName(path, 0)] !== 'm') return undefined;

@@ -10,7 +10,7 @@ const PLACES_MAX = 100;
 
 const warned = new Set<string>();
 
-/** Warns once for each field and calling line. It must be called directly by a collection's `query`, `page` or `count`. */
+/** Warns once for each field and calling line. It must be called directly by a collection's `query`, `page`, `count` or `sum`. */
 export function warnOfUndefined({ name }: Definition, where: unknown): void {
   if (typeof where !== 'object' || where === null) return;
   for (const [field, value] of Object.entries(where)) {
@@ -20,10 +20,10 @@ export function warnOfUndefined({ name }: Definition, where: unknown): void {
       .replace(/^Error.*\n/, '')
       .split('\n')
       .slice(2);
-    const place = frames.find((frame) => !/\buse(Query|QueryIds|PagedQuery|Count)\d*\b/.test(frame))?.trim() ?? '';
+    const place = frames.find((frame) => !/\buse(Query|QueryIds|PagedQuery|Count|Sum)\d*\b/.test(frame))?.trim() ?? '';
     if (warned.has(`${field} ${place}`)) continue;
     warned.add(`${field} ${place}`);
-    const advice = 'To match every row, leave the field out. To find rows without a value, pass a function.';
+    const advice = 'To match every row, leave the field out. To find rows without a value, use isEmpty().';
     console.warn(
       `hearsay: where.${field} is undefined in a query of ${name}, so it matches every row. ${advice}\n  ${place}`,
     );

@@ -12,6 +12,7 @@ import {
   type QueryOptions,
   type Row,
 } from '../collections/index.ts';
+import type { NumberName } from '../collections/fields.ts';
 import { live, type LiveItem, type LiveKey, type LiveStatus, liveStatus } from '../live/index.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -56,6 +57,15 @@ export function useQueryIds<F extends Fields>(definition: Definition<F>, options
 /** Returns the number of matching rows. */
 export function useCount<F extends Fields>(definition: Definition<F>, options?: CountOptions<F>): number {
   return useLive(useCollection(definition).count(options));
+}
+
+/** Returns the sum of a field over the matching rows. */
+export function useSum<F extends Fields>(
+  definition: Definition<F>,
+  name: NumberName<F>,
+  options?: CountOptions<F>,
+): number {
+  return useLive(useCollection(definition).sum(name, options));
 }
 
 /** Returns the status of the space, or else of the store. It changes often while syncing, so select the part that the component shows. */

@@ -11,6 +11,7 @@
 export {
   useCollection,
   useCount,
+  useSum,
   useIsSaved,
   useQuery,
   useQueryIds,

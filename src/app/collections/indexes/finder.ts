@@ -17,16 +17,17 @@ import type { Engine } from '../../../../crdts/engine.ts';
 import type { HearsayError } from '../../../../crdts/error.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
-import { MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
+import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
+import { meetsAll } from '../conditions.ts';
 import { type Finder, isSelected } from '../query.ts';
 import type { QueryPlan } from '../query-plan.ts';
 import { rowOfValues, type ValidRow, valueIn } from '../row-list.ts';
-import type { StoredRow } from '../rows.ts';
+import type { AnyRow, StoredRow } from '../rows.ts';
 import type { Table } from '../table.ts';
-import { bestFit, type Fit, isCollated, rangeOf } from './fit.ts';
+import { bestFit, type Fit, isCollated, rangeOf, type Run } from './fit.ts';
 import { hasSameDefaults } from './keeper.ts';
 import { PartReader } from './keys.ts';
-import { entryOf, idOfName, Layout, nameOfId } from './layout.ts';
+import { entriesIn, idOfName, Layout, nameOfId } from './layout.ts';
 import { CorruptIndex, StoredSet } from './stored-set.ts';
 import { type Upkeep, upkeepOf } from './upkeep.ts';
 
@@ -78,8 +79,10 @@ export class Indexes {
     this.#upkeep.add(this.#layout);
   }
 
-  /** Returns undefined if the query fits no index. */
+  /** Returns undefined if the query names no ids and fits no index. */
   finderOf(plan: QueryPlan, wanted: 'rows' | 'ids'): Finder | undefined {
+    const ids = plan.conditions.find(({ name, values }) => name === 'id' && values !== undefined)?.values;
+    if (ids !== undefined) return this.#finderById(plan, ids);
     const fit = this.#layout && bestFit(this.#layout.indexes, plan, wanted);
     return (
       fit && {
@@ -87,10 +90,21 @@ export class Indexes {
         rows: (after, count) =>
           this.#withIndex((usable) => this.#rows(usable, fit, plan, after, count)) ??
           firstOf(this.#table.allForNow().values(), plan, after, count),
-        ids: () =>
-          this.#withIndex((usable) => this.#ids(usable, fit, plan)) ?? idsOf(this.#table.allForNow().values(), plan),
+        all: () =>
+          this.#withIndex((usable) => this.#all(usable, fit, plan)) ?? allOf(this.#table.allForNow().values(), plan),
       }
     );
+  }
+
+  #finderById(plan: QueryPlan, values: readonly unknown[]): Finder {
+    const table = this.#table;
+    const ids = [...new Set(values)].filter((id): id is string => table.canHave(id));
+    const read = (): (StoredRow | undefined)[] => ids.map((id) => table.lend(id));
+    return {
+      canStop: false,
+      rows: (after, count) => firstOf(read(), plan, after, count),
+      all: () => allOf(read(), plan),
+    };
   }
 
   /** Returns undefined if the caller has to scan. */
@@ -160,9 +174,15 @@ export class Indexes {
 
   #rows(usable: Usable, fit: Fit, plan: QueryPlan, after: ValidRow | undefined, count: number): ValidRow[] {
     const found = [...usable.exceptions.values()];
-    const candidates = candidatesIn(usable, fit, plan, fit.coversOrder ? after : undefined);
+    const runs = fit.runs.map((run) => candidatesIn(usable, fit, run, plan, fit.coversOrder ? after : undefined));
+    const candidates = fit.coversOrder
+      ? merged(
+          runs.map((run) => inOrder(run, plan, after)),
+          plan,
+        )
+      : chained(runs);
     let left = count;
-    for (const candidate of fit.coversOrder ? inOrder(candidates, plan, after) : candidates) {
+    for (const candidate of onePerRow(fit, candidates)) {
       const row = this.#table.lend(candidate.values.id);
       found.push(row);
       if (this.#isInPlace(usable, fit, candidate, row) && isSelected(plan, row, after) && --left === 0) break;
@@ -170,11 +190,14 @@ export class Indexes {
     return firstOf(found, plan, after, count);
   }
 
-  #ids(usable: Usable, fit: Fit, plan: QueryPlan): Set<string> {
-    const ids = idsOf(usable.exceptions.values(), plan);
-    for (const { values } of candidatesIn(usable, fit, plan, undefined))
-      if (fit.coversFilter || isSelected(plan, this.#table.lend(values.id), undefined)) ids.add(values.id);
-    return ids;
+  #all(usable: Usable, fit: Fit, plan: QueryPlan): AnyRow[] {
+    const found = allOf(usable.exceptions.values(), plan);
+    const runs = fit.runs.map((run) => candidatesIn(usable, fit, run, plan, undefined));
+    for (const { values } of onePerRow(fit, chained(runs))) {
+      const stored = fit.coversFilter ? values : this.#table.lend(values.id);
+      if (fit.coversFilter || isSelected(plan, stored, undefined)) found.push(stored!.row!);
+    }
+    return found;
   }
 
   /**
@@ -182,11 +205,12 @@ export class Indexes {
    * reached the table. Throws `CorruptIndex` if the stored row lacks them too.
    */
   #isInPlace({ engine }: Usable, fit: Fit, { values, parts, kinds }: Candidate, row: StoredRow | undefined): boolean {
-    const shown = row?.row && entryOf(fit.fields, (name) => valueIn(row as ValidRow, name));
-    if (shown?.parts === parts && shown.kinds === kinds) return true;
+    const isIt = (entry: IndexEntry): boolean =>
+      entry.index === fit.number && entry.parts === parts && entry.kinds === kinds;
+    if (row?.row !== undefined && entriesIn(fit, (name) => valueIn(row as ValidRow, name))?.some(isIt)) return true;
     const stored = this.#layout!.entriesOf(engine, nameOfId(values.id), () => true);
     // A corrupt record is no fault of the index.
-    if (stored === null || (stored[fit.index]?.parts === parts && stored[fit.index]?.kinds === kinds)) return false;
+    if (stored === null || stored.some(isIt)) return false;
     throw new CorruptIndex();
   }
 }
@@ -197,21 +221,22 @@ const nameIn = (path: Path, prefix: Path): string => path.slice(prefix.length, p
 const removedPrefixes = ({ store }: Engine): Path[] =>
   Array.from(store.range('p', 'q'), ([, note]) => new Reader(note).byteStringBlob());
 
-/** Yields the entries in the order of their groups. The caller may read rows meanwhile. */
+/** Yields the entries of a run in the order of their groups. The caller may read rows meanwhile. */
 function* candidatesIn(
   { stored, exceptions }: Usable,
   fit: Fit,
+  run: Run,
   plan: QueryPlan,
   after: ValidRow | undefined,
 ): Generator<Candidate> {
-  const prefix = stored.prefixOf(fit.index);
-  let { start, end } = rangeOf(fit, prefix, plan, after);
+  const prefix = stored.prefixOf(fit.number);
+  let { start, end } = rangeOf(fit, run, prefix, plan, after);
   for (let limit = PAGE_MIN; start < end; limit = Math.min(2 * limit, PAGE_MAX)) {
     const page = stored.entries(start, end, { reverse: fit.isReversed, limit });
     for (const [key, kinds] of page) {
       const candidate = candidateOf(fit, key.slice(prefix.length), kinds, plan.locale);
       const { id, row } = candidate.values;
-      if (!exceptions.has(id) && fit.conditions.every(({ name, test }) => test(row[name]))) yield candidate;
+      if (!exceptions.has(id) && meetsAll(fit.conditions, row)) yield candidate;
     }
     if (page.length < limit) return;
     if (fit.isReversed) end = page.at(-1)![0];
@@ -220,7 +245,7 @@ function* candidatesIn(
 }
 
 function candidateOf(
-  { fields, fixedCount, sortedCount }: Fit,
+  { fields, set, fixedCount, sortedCount }: Fit,
   parts: string,
   kinds: string,
   locale: string,
@@ -232,7 +257,8 @@ function candidateOf(
     const value = reader.value(direction, kinds.charAt(i));
     if (i === fixedCount + sortedCount) groupEnd ??= at;
     else if (i >= fixedCount && isCollated(name, value, locale)) groupEnd ??= at + 1;
-    return value;
+    if (name !== set) return value;
+    return value === undefined ? [] : [value];
   });
   return { values: rowOfValues(fields, values), parts, kinds, group: parts.slice(0, groupEnd) };
 }
@@ -250,6 +276,31 @@ function* inOrder(
     if (after === undefined || compare(candidate.values, after) > 0) group.push(candidate);
   }
   yield* take();
+}
+
+/** Merges runs that are each in the order of the query. */
+function* merged(runs: readonly Generator<Candidate>[], plan: QueryPlan): Generator<Candidate> {
+  if (runs.length < 2) return yield* chained(runs);
+  const middle = runs.length >> 1;
+  const [left, right] = [merged(runs.slice(0, middle), plan), merged(runs.slice(middle), plan)];
+  let next = right.next();
+  for (const candidate of left) {
+    for (; next.done !== true && plan.compare(next.value.values, candidate.values) < 0; next = right.next())
+      yield next.value;
+    yield candidate;
+  }
+  for (; next.done !== true; next = right.next()) yield next.value;
+}
+
+function* chained(runs: readonly Generator<Candidate>[]): Generator<Candidate> {
+  for (const run of runs) yield* run;
+}
+
+/** A row is in several runs if its set has several of the wanted elements. */
+function* onePerRow({ set }: Fit, candidates: Generator<Candidate>): Generator<Candidate> {
+  if (set === undefined) return yield* candidates;
+  const seen = new Set<string>();
+  for (const candidate of candidates) if (seen.size < seen.add(candidate.values.id).size) yield candidate;
 }
 
 /** Returns the first `count` matching rows after `after`, in order, without sorting all of them. */
@@ -270,8 +321,8 @@ function firstOf(
   return first.sort(plan.compare).slice(0, count);
 }
 
-function idsOf(rows: Iterable<StoredRow | undefined>, plan: QueryPlan): Set<string> {
-  const ids = new Set<string>();
-  for (const row of rows) if (isSelected(plan, row, undefined)) ids.add(row.id);
-  return ids;
+function allOf(rows: Iterable<StoredRow | undefined>, plan: QueryPlan): AnyRow[] {
+  const found: AnyRow[] = [];
+  for (const stored of rows) if (isSelected(plan, stored, undefined)) found.push(stored.row);
+  return found;
 }

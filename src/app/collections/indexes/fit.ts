@@ -5,23 +5,31 @@
  *     query       where done   range, orderBy     ties
  *                 └─ fixed ─┘  └──────── sorted ──────┘
  *
+ * A fixed field may have several values, as with `oneOf`. Each combination is a *run* of entries, and the runs are merged. A set must be
+ * among the fixed fields, because its rows have several entries.
+ *
  * Entries are in the order of the query only as far as the sorted fields go. Text counts only with the locale 'binary',
  * because `Intl` has no sort keys to store. Entries that agree up to that point are a *group*, which is sorted in memory.
  */
 import type { Key } from '../../../../crdts/store.ts';
 import { endOfKeys } from '../../../../crdts/stored-map.ts';
-import type { Condition, QueryPlan } from '../query-plan.ts';
+import type { Condition } from '../conditions.ts';
+import type { QueryPlan } from '../query-plan.ts';
 import { type ValidRow, valueIn } from '../row-list.ts';
-import { BINARY, isRaw, type Sorts } from '../sorting.ts';
+import { BINARY, isRaw } from '../sorting.ts';
 import { extremesOf, partOf } from './keys.ts';
-import { PARTS_BYTES_MAX } from './layout.ts';
+import { type Index, PARTS_BYTES_MAX } from './layout.ts';
 
-export interface Fit {
-  readonly index: number;
-  readonly fields: Sorts;
-  /** The number of leading fields that the query compares for equality, and their parts. */
+/** Each run costs a lookup. A field that would multiply them beyond this number is not fixed. */
+const RUNS_MAX = 1_000;
+
+/** One value of each fixed field, and its part. */
+export type Run = readonly (readonly [part: string, value: unknown])[];
+
+export interface Fit extends Index {
+  /** The number of leading fields whose values the query lists. */
   readonly fixedCount: number;
-  readonly fixedParts: string;
+  readonly runs: readonly Run[];
   /** The bounds of the next field. */
   readonly bounds: readonly Condition[];
   /** The number of further fields that the query sorts by. */
@@ -35,8 +43,8 @@ export interface Fit {
   readonly coversOrder: boolean;
 }
 
-/** Returns undefined if no index saves reading all rows. `wanted` is 'ids' for a count. */
-export function bestFit(indexes: readonly Sorts[], plan: QueryPlan, wanted: 'rows' | 'ids'): Fit | undefined {
+/** Returns undefined if no index saves reading all rows. `wanted` is 'ids' for a count or a sum. */
+export function bestFit(indexes: readonly Index[], plan: QueryPlan, wanted: 'rows' | 'ids'): Fit | undefined {
   const canStop = (fit: Fit): boolean => fit.coversOrder && Number.isFinite(plan.limit);
   const savesRows = (fit: Fit): boolean => (wanted === 'ids' ? fit.coversFilter : canStop(fit));
   const meritsOf = (fit: Fit): number[] => [
@@ -47,7 +55,7 @@ export function bestFit(indexes: readonly Sorts[], plan: QueryPlan, wanted: 'row
     fit.sortedCount,
   ];
   return indexes
-    .map((fields, index) => fitOf(index, fields, plan))
+    .flatMap((index) => fitOf(index, plan) ?? [])
     .filter((fit) => fit.fixedCount > 0 || fit.bounds.length > 0 || (savesRows(fit) && isWorthwhile(fit, wanted)))
     .map((fit) => ({ fit, merits: meritsOf(fit) }))
     .sort((a, b) => b.merits.map((merit, i) => merit - a.merits[i]!).find((lead) => lead !== 0) ?? 0)[0]?.fit;
@@ -57,16 +65,22 @@ export function bestFit(indexes: readonly Sorts[], plan: QueryPlan, wanted: 'row
 const isWorthwhile = (fit: Fit, wanted: 'rows' | 'ids'): boolean =>
   wanted === 'ids' || fit.sortedCount > 0 || fit.coversFilter;
 
-function fitOf(index: number, fields: Sorts, plan: QueryPlan): Fit {
-  let fixedCount = 0;
-  let fixedParts = '';
+function fitOf(index: Index, plan: QueryPlan): Fit | undefined {
+  const { fields, set } = index;
+  const fixing: Condition[] = [];
+  let runs: Run[] = [[]];
   for (const [field, direction] of fields) {
-    const equality = plan.conditions.find(({ name, operator }) => name === field && operator === 'eq');
-    const part = equality && partOf(equality.value, direction);
-    if (part === undefined) break;
-    fixedCount++;
-    fixedParts += part;
+    const condition = plan.conditions.find(({ name, values }) => name === field && values !== undefined);
+    if (condition === undefined) break;
+    const byPart = new Map(condition.values!.map((value) => [partOf(value, direction), value]));
+    // A row with a value that has no part is irregular, so the query reads it anyway.
+    byPart.delete(undefined);
+    if (runs.length > 1 && byPart.size > 1 && runs.length * byPart.size > RUNS_MAX) break;
+    runs = runs.flatMap((run) => Array.from(byPart, ([part, value]): Run => [...run, [part!, value]]));
+    fixing.push(condition);
   }
+  if (set !== undefined && !fixing.some(({ name }) => name === set)) return undefined;
+  const fixedCount = fixing.length;
   const has = (name: string, among = fields): boolean => among.some(([field]) => field === name);
   const free = fields.slice(fixedCount);
   const sorts = plan.sorts?.filter(([name]) => !has(name, fields.slice(0, fixedCount))) ?? [];
@@ -74,13 +88,12 @@ function fitOf(index: number, fields: Sorts, plan: QueryPlan): Fit {
   const firstOther = free.findIndex(
     ([name, direction], i) => sorts[i]?.[0] !== name || (sorts[i][1] !== direction) !== isReversed,
   );
-  const conditions = plan.conditions.filter(({ name }) => has(name));
+  const conditions = plan.conditions.filter((each) => (each.name === set ? fixing.includes(each) : has(each.name)));
   return {
-    index,
-    fields,
+    ...index,
     fixedCount,
-    fixedParts,
-    bounds: conditions.filter(({ name, operator }) => name === free[0]?.[0] && operator !== 'eq'),
+    runs,
+    bounds: conditions.filter(({ name, bound }) => name === free[0]?.[0] && bound !== undefined),
     sortedCount: firstOther < 0 ? free.length : firstOther,
     isReversed,
     conditions,
@@ -93,18 +106,31 @@ function fitOf(index: number, fields: Sorts, plan: QueryPlan): Fit {
 export const isCollated = (name: string, value: unknown, locale: string): boolean =>
   typeof value === 'string' && locale !== BINARY && !isRaw(name);
 
-/** Returns a range with the entries of all matching rows after `after`, and maybe others. `prefix` is that of the index. */
-export function rangeOf(fit: Fit, prefix: Key, plan: QueryPlan, after: ValidRow | undefined): { start: Key; end: Key } {
+/** Returns a range with the run's entries of all matching rows after `after`, and maybe others. `prefix` is that of the index. */
+export function rangeOf(
+  fit: Fit,
+  run: Run,
+  prefix: Key,
+  plan: QueryPlan,
+  after: ValidRow | undefined,
+): { start: Key; end: Key } {
   const { locale } = plan;
+  const fixedParts = run.map(([part]) => part).join('');
   // No stored key is longer, and a store may refuse a longer bound.
-  const keyOf = (parts: string): Key => prefix + (fit.fixedParts + parts).slice(0, PARTS_BYTES_MAX);
+  const keyOf = (parts: string): Key => prefix + (fixedParts + parts).slice(0, PARTS_BYTES_MAX);
   let [start, end] = [keyOf(''), endOfKeys(keyOf(''))];
   const narrow = (side: 'start' | 'end', parts: string): void => {
     if (side === 'start' && keyOf(parts) > start) start = keyOf(parts);
     if (side === 'end' && endOfKeys(keyOf(parts)) < end) end = endOfKeys(keyOf(parts));
   };
-  for (const { name, operator, value } of fit.bounds) {
+  for (const { name, bound } of fit.bounds) {
+    const { operator, value } = bound!;
     const direction = fit.fields[fit.fixedCount]![1];
+    if (operator === 'startsWith') {
+      // Without the byte that ends it, the part of a text is a prefix of the parts of all longer ones.
+      for (const side of ['start', 'end'] as const) narrow(side, partOf(value, direction)!.slice(0, -1));
+      continue;
+    }
     const [low, high] = direction === 'asc' ? (['start', 'end'] as const) : (['end', 'start'] as const);
     const [least, greatest] = extremesOf(value, direction);
     narrow(low, least);
@@ -112,24 +138,35 @@ export function rangeOf(fit: Fit, prefix: Key, plan: QueryPlan, after: ValidRow 
     const part = isCollated(name, value, locale) ? undefined : partOf(value, direction);
     if (part !== undefined) narrow(operator.startsWith('gt') ? low : high, part);
   }
-  if (after !== undefined && hasFixedValues(fit, plan, after))
-    narrow(fit.isReversed ? 'end' : 'start', groupOf(fit, after, locale));
-  return { start, end };
+  if (after === undefined) return { start, end };
+  const count = comparableCount(fit, run, plan, after);
+  if (count !== undefined) narrow(fit.isReversed ? 'end' : 'start', groupOf(fit, count, after, locale));
+  return { start, end: count === undefined ? start : end };
 }
 
-/** False for a cursor from a query with another filter, if the order has a field in which the two differ. */
-const hasFixedValues = ({ fields, fixedCount, conditions }: Fit, { sorts }: QueryPlan, row: ValidRow): boolean =>
-  fields.slice(0, fixedCount).every(([field, direction]) => {
-    const { value } = conditions.find(({ name, operator }) => name === field && operator === 'eq')!;
-    return (
-      !sorts?.some(([name]) => name === field) || partOf(valueIn(row, field), direction) === partOf(value, direction)
-    );
-  });
+/**
+ * Returns how many sorted fields precede the first fixed one in which the run differs from `row`. Only those tell where the run
+ * passes the row. Returns undefined if the whole run sorts before it.
+ */
+function comparableCount(fit: Fit, run: Run, { sorts = [], compare }: QueryPlan, row: ValidRow): number | undefined {
+  let count = 0;
+  for (const [name] of sorts) {
+    const at = fit.fields.findIndex(([field]) => field === name);
+    const [part, value] = run[at] ?? [];
+    if (part === undefined) count++;
+    // All sets are ties.
+    else if (name !== fit.set && part !== partOf(valueIn(row, name), fit.fields[at]![1])) {
+      if (count === 0 && compare({ ...row, row: { ...row.row, [name]: value } }, row) < 0) return undefined;
+      break;
+    }
+  }
+  return Math.min(count, fit.sortedCount);
+}
 
-/** Returns the parts after the fixed ones that the group of a row has in common. */
-function groupOf({ fields, fixedCount, sortedCount }: Fit, row: ValidRow, locale: string): string {
+/** Returns the parts of `count` sorted fields, as far as the group of a row has them in common. */
+function groupOf({ fields, fixedCount }: Fit, count: number, row: ValidRow, locale: string): string {
   let parts = '';
-  for (const [name, direction] of fields.slice(fixedCount, fixedCount + sortedCount)) {
+  for (const [name, direction] of fields.slice(fixedCount, fixedCount + count)) {
     const value = valueIn(row, name);
     const part = partOf(value, direction);
     if (part === undefined) break;

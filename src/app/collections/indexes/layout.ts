@@ -2,21 +2,26 @@
  * What the indexes of one definition hold for a row. It reads only the fields that matter, and from the engine: an
  * index describes the store, and a query adds what its view shows differently (finder.ts).
  *
+ * An index with a set has one entry per element, or one with an absent value if the set is empty.
+ *
  * A row is *irregular* if entries cannot describe it: a field that matters expires or is corrupt, an indexed value is an
- * object or too long for a key, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
+ * object or too long for a key, a set is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
  */
 import { readStored } from '../../../../crdts/corruption.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import type { HearsayError } from '../../../../crdts/error.ts';
-import { keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
+import { isPresent } from '../../../../crdts/host.ts';
+import { endOfPrefix, keysPrefix, nameAt, parsePath, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
 import { isPosition } from '../../../../crdts/positions.ts';
 import { type Entry, expiryOf } from '../../../../crdts/record.ts';
 import { ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
+import type { Value } from '../../../../crdts/value.ts';
 import type { IndexEntry } from '../../../core/replica/data/index-sets.ts';
 import type { Column, Definition } from '../definition.ts';
+import { outputsOf } from '../rows.ts';
 import { POSITION, type Sorts, withTies } from '../sorting.ts';
 import { isValid, type Reading, readingOf } from '../validation.ts';
 import { kindOf, partOf } from './keys.ts';
@@ -24,6 +29,18 @@ import { signatureOf } from './signature.ts';
 
 /** The parts of one key. It leaves room below the limit of a store for the prefixes of a set and of a space. */
 export const PARTS_BYTES_MAX = 1_500;
+
+/** Each change of a row rewrites the list of all its entries. */
+const ELEMENTS_MAX = 256;
+
+export interface Index {
+  /** Its place in the definition. */
+  readonly number: number;
+  /** Up to the id. */
+  readonly fields: Sorts;
+  /** The field that is a set, if any. */
+  readonly set: string | undefined;
+}
 
 /** Is told of each indexed field that shows its default. Returns false if the row must count as irregular. */
 export type AcceptDefault = (name: string, encoded: string) => boolean;
@@ -36,8 +53,7 @@ export const nameOfId = (id: string): string => keysPrefix(id).slice(1);
 export const idOfName = (name: string): string => nameAt(`0${name}\0`, 0);
 
 export class Layout {
-  /** Each up to the id. */
-  readonly indexes: readonly Sorts[];
+  readonly indexes: readonly Index[];
   readonly prefix: Path;
   readonly signature: string;
   readonly #definition: Definition;
@@ -45,9 +61,12 @@ export class Layout {
 
   constructor(definition: Definition) {
     this.#definition = definition;
-    this.indexes = definition.indexes.map((sorts) => withTies(sorts, definition.isOrdered));
+    this.indexes = definition.indexes.map((sorts, number) => {
+      const fields = withTies(sorts, definition.isOrdered);
+      return { number, fields, set: fields.find(([name]) => definition.columns.get(name)?.type === 'set')?.[0] };
+    });
     this.prefix = keysPrefix(`${definition.name}/`);
-    const indexed = new Set(this.indexes.flatMap((sorts) => sorts.map(([name]) => name)));
+    const indexed = new Set(this.indexes.flatMap(({ fields }) => fields.map(([name]) => name)));
     const columns = [...definition.columns.values()]
       .filter((column) => indexed.has(column.name) || (column.type === 'register' && !isValid(column, undefined)))
       .sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -65,7 +84,7 @@ export class Layout {
     return encoded(column && readingOf(column, undefined)?.output);
   }
 
-  /** Returns one entry per index, none if queries show no such row, or null if the row is irregular. */
+  /** Returns the entries in the order of their list, none if queries show no such row, or null if the row is irregular. */
   entriesOf(engine: Engine, name: string, accept: AcceptDefault): readonly IndexEntry[] | null {
     try {
       const map = `${this.prefix}${name}\0${TYPE_BYTES.map}`;
@@ -73,8 +92,9 @@ export class Layout {
       if (values === undefined) return NO_ENTRIES;
       if (values === IRREGULAR) return null;
       values.set('id', idOfName(name));
-      const entries = this.indexes.map((sorts) => entryOf(sorts, (field) => values.get(field)));
-      return entries.includes(undefined) ? null : (entries as IndexEntry[]);
+      const entries = this.indexes.map((index) => entriesIn(index, (field) => values.get(field)));
+      if (!entries.every((each) => each !== undefined)) return null;
+      return [...entries.map(([first]) => first!), ...entries.flatMap((each) => each.slice(1))];
     } catch (error) {
       if (['RecordDamaged', 'Malformed'].includes((error as HearsayError).code)) return null;
       throw error;
@@ -106,6 +126,12 @@ export class Layout {
         values.set(column.name, stockAt(engine, map + suffix));
         continue;
       }
+      if (column.type === 'set') {
+        const elements = elementsAt(engine, map + suffix);
+        if (elements === IRREGULAR) return IRREGULAR;
+        values.set(column.name, outputsOf(column, elements, []));
+        continue;
+      }
       const input = registerValue(read(suffix), 0);
       const own = input === undefined ? undefined : readingOf(column, input);
       const reading = own ?? readingOf(column, undefined);
@@ -126,6 +152,15 @@ export class Layout {
   }
 }
 
+function elementsAt(engine: Engine, prefix: Path): Value[] | typeof IRREGULAR {
+  const elements: Value[] = [];
+  for (const [path, { entries }] of engine.records(prefix, endOfPrefix(prefix))) {
+    if (!isPresent(path, entries, 0)) continue;
+    if (expiryOf(entries) !== 0 || elements.push(parsePath(path).element as Value) > ELEMENTS_MAX) return IRREGULAR;
+  }
+  return elements;
+}
+
 function stockAt(engine: Engine, map: Path): number {
   const scan = (start: Path, end: Path): [Path, readonly Entry[]][] =>
     Array.from(engine.records(start, end), ([path, row]) => [path, row.summary ?? row.entries]);
@@ -134,8 +169,21 @@ function stockAt(engine: Engine, map: Path): number {
 
 const encoded = (value: unknown): string => kindOf(value) + (partOf(value, 'asc') ?? '');
 
+/** Returns a row's entries in one index, or undefined if they cannot describe it. */
+export function entriesIn(index: Index, valueOf: (name: string) => unknown): IndexEntry[] | undefined {
+  const elements = index.set === undefined ? [] : (valueOf(index.set) as readonly unknown[]);
+  const entries = (elements.length === 0 ? [undefined] : elements).map((element) =>
+    entryOf(index, (name) => (name === index.set ? element : valueOf(name))),
+  );
+  if (elements.includes(undefined) || !entries.every((entry) => entry !== undefined)) return undefined;
+  // Elements that are ties, such as 0 and false, would have the same key.
+  return entries.length === 1 || new Set(entries.map(({ parts }) => parts)).size === entries.length
+    ? entries
+    : undefined;
+}
+
 /** Returns undefined if the values do not fit in a key. */
-export function entryOf(sorts: Sorts, valueOf: (name: string) => unknown): IndexEntry | undefined {
+function entryOf({ number, fields: sorts }: Index, valueOf: (name: string) => unknown): IndexEntry | undefined {
   let parts = '';
   let kinds = '';
   for (const [name, direction] of sorts) {
@@ -153,5 +201,5 @@ export function entryOf(sorts: Sorts, valueOf: (name: string) => unknown): Index
           '-',
         ) + kind;
   }
-  return parts.length > PARTS_BYTES_MAX ? undefined : { parts, kinds };
+  return parts.length > PARTS_BYTES_MAX ? undefined : { index: number, parts, kinds };
 }

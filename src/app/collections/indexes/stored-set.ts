@@ -102,7 +102,7 @@ export class StoredSet {
     return Array.from(this.#store.range(start, end, options), ([key, value]) => [key, opened(key, value)]);
   }
 
-  /** Replaces the entries of a row. There is one per index, or none. Throws `CorruptIndex`. */
+  /** Replaces the entries of a row. They are in the order that `unpackEntries` describes. Throws `CorruptIndex`. */
   setEntries(name: string, entries: readonly IndexEntry[]): void {
     const store = this.#store;
     const rowKey = `${this.#keys}r${name}`;
@@ -110,14 +110,13 @@ export class StoredSet {
     const before = stored === undefined ? '' : opened(rowKey, stored);
     const after = packed(entries);
     if (before === after) return;
-    const old = unpackEntries(before);
-    for (let i = 0; i < Math.max(old.length, entries.length); i++) {
-      const [was, entry] = [old[i], entries[i]];
-      if (was !== undefined && was.parts !== entry?.parts) store.delete(this.prefixOf(i) + was.parts);
-      if (entry === undefined || (entry.parts === was?.parts && entry.kinds === was.kinds)) continue;
-      const key = this.prefixOf(i) + entry.parts;
-      store.put(key, sealed(key, entry.kinds));
+    const old = new Map(unpackEntries(before).map(({ index, parts, kinds }) => [this.prefixOf(index) + parts, kinds]));
+    for (const { index, parts, kinds } of entries) {
+      const key = this.prefixOf(index) + parts;
+      if (old.get(key) !== kinds) store.put(key, sealed(key, kinds));
+      old.delete(key);
     }
+    for (const key of old.keys()) store.delete(key);
     if (after === '') store.delete(rowKey);
     else store.put(rowKey, sealed(rowKey, after));
   }
@@ -126,7 +125,9 @@ export class StoredSet {
 /** See `unpackEntries`. */
 function packed(entries: readonly IndexEntry[]): string {
   let bytes = '';
-  for (const { parts, kinds } of entries)
-    bytes += String.fromCharCode(parts.length >> 8, parts.length & 0xff) + parts + kinds + '\0';
+  for (const [at, { index, parts, kinds }] of entries.entries()) {
+    const length = String.fromCharCode(parts.length >> 8, parts.length & 0xff);
+    bytes += `${length}${parts}${kinds}${at === index ? '' : `@${index}`}\0`;
+  }
   return bytes;
 }

@@ -41,8 +41,9 @@ export const keysOfSet = (head: Key): Key => STAMP_KEY + head.slice(HEADS.length
 /** The values that a keeper writes start with a checksum. */
 export const CHECKSUM_BYTES = 3;
 
-/** A row in one index: the parts of its key, and the kinds of its values (src/app/collections/indexes/keys.ts). */
+/** A row in one index, or one element of its set: the parts of its key, and the kinds of its values (src/app/collections/indexes/keys.ts). */
 export interface IndexEntry {
+  readonly index: number;
   readonly parts: string;
   readonly kinds: string;
 }
@@ -138,7 +139,7 @@ function eraseEntries(store: OrderedStore, keys: Key, name: string): boolean {
   if (value === undefined) return true;
   const entries = unpackEntries(toByteString(value).slice(CHECKSUM_BYTES));
   store.delete(`${keys}r${name}`);
-  for (const [index, { parts }] of entries.entries()) {
+  for (const { index, parts } of entries) {
     const key = `${keys}e${String.fromCharCode(index)}${parts}`;
     if (store.get(key) === undefined) return false;
     store.delete(key);
@@ -146,14 +147,19 @@ function eraseEntries(store: OrderedStore, keys: Key, name: string): boolean {
   return entries.length > 0;
 }
 
-/** Reads a row's list of entries. Each has two bytes for the length of its parts, the parts, the kinds, and a zero. */
+/**
+ * Reads a row's list of entries. Each has two bytes for the length of its parts, the parts, the kinds, and a zero. The list begins with
+ * one entry per index. The further elements of sets follow, and their kinds end with `@` and the number of their index. A release
+ * without indexes of sets does not find those, and drops the index set.
+ */
 export function unpackEntries(bytes: string): IndexEntry[] {
   const entries: IndexEntry[] = [];
   for (let at = 0; at < bytes.length; ) {
     const middle = at + 2 + ((bytes.charCodeAt(at) << 8) | bytes.charCodeAt(at + 1));
     const end = bytes.indexOf('\0', middle);
     if (end < 0) return [];
-    entries.push({ parts: bytes.slice(at + 2, middle), kinds: bytes.slice(middle, end) });
+    const [kinds = '', index = entries.length] = bytes.slice(middle, end).split('@');
+    entries.push({ index: Number(index), parts: bytes.slice(at + 2, middle), kinds });
     at = end + 1;
   }
   return entries;

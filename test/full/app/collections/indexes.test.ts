@@ -463,14 +463,14 @@ test('bad indexes, ranges, locales and cursors are refused', async () => {
     'rank',
     ['nope'],
     [['rank', 'rank']],
-    ['tags'],
+    [['tags', 'marks']],
     [null],
     [[['rank', 'up']]],
     Array(17).fill('rank'),
   ])
-    expect(codeThrown(() => defineCollection('a', { rank: 0, tags: set() }, { indexes: indexes as never }))).toBe(
-      'InvalidOption',
-    );
+    expect(
+      codeThrown(() => defineCollection('a', { rank: 0, tags: set(), marks: set() }, { indexes: indexes as never })),
+    ).toBe('InvalidOption');
   const store = await openStore();
   await fill(store, 9);
   const c = collection(store, tasks);

@@ -8,6 +8,8 @@ import {
   collection,
   counter,
   defineCollection,
+  isEmpty,
+  not,
   readRows,
   type RowRules,
   rowRules,
@@ -233,6 +235,7 @@ test('readRows lists only valid rows of its collection, and undefined matches on
   const member = await openMember((_, reader) => {
     const rows = readRows(reader, people);
     const ids = [rows.all(), rows.filter({ team: undefined }), rows.filter((row) => row.team === 't')];
+    ids.push(rows.filter({ team: not(isEmpty()) }), rows.filter({ team: ['t'] } as never));
     const found = [rows.has('a'), rows.has('invalid'), rows.has('a/people/n'), rows.has(null)];
     seen = [ids.map((each) => each.map(({ id }) => id)), found, codeThrown(() => rows.find({ typo: 1 } as never))];
     return true;
@@ -243,7 +246,7 @@ test('readRows lists only valid rows of its collection, and undefined matches on
   await member.map('people/invalid').set('id', 'invalid');
   await member.register('people/a').set('a file');
   await clientOf(member, 'ann').register('x').set(1);
-  expect(seen).toEqual([[['a', 'b'], ['b'], ['a']], [true, false, false, false], 'InvalidOption']);
+  expect(seen).toEqual([[['a', 'b'], ['b'], ['a'], ['a'], []], [true, false, false, false], 'InvalidOption']);
 });
 
 test('an edit after a refused insert names that as a possible cause', async () => {
