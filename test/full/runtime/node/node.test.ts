@@ -13,7 +13,16 @@ import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { silent } from '../../../../src/runtime/node/logger.ts';
 import { FaultStorage } from '../../../support/fault-storage.ts';
 import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import {
+  afterEachTidy,
+  codeOf,
+  codeThrown,
+  later,
+  openStore,
+  QUICK,
+  temporaryDir,
+  until,
+} from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -141,7 +150,12 @@ describe('two nodes', () => {
   });
 
   test('a stalled link is closed and replaced', async () => {
-    const { a, b, cable } = await cabled();
+    // The link must be closed before the failure detector suspects its peer, and dials again.
+    const { a, b, cable } = await cabled({
+      storage: 'memory',
+      pace: { ...QUICK, silenceMs: 1_000 },
+      detector: { heartbeatS: 0.25, deviationMinS: 0.1, pauseS: 30 },
+    });
     const before = cable.connectionCount;
     cable.freeze();
     void a.register('x').set(1);
