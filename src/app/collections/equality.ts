@@ -1,5 +1,5 @@
 /**
- * Compares the values that validators take and return. Unlike `isEqual` of live values, it compares class instances by
+ * Compares the values that validators take and return. Unlike `share` of live values, it compares class instances by
  * content: a transform returns a new `URL` each time, and a form library copies the values that it is given.
  */
 import { isSameArray } from '../live/sharing.ts';

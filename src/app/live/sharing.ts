@@ -33,8 +33,6 @@ export function share<T>(previous: unknown, next: T): T {
   return next;
 }
 
-export const isEqual = (a: unknown, b: unknown): boolean => Object.is(share(a, b), a);
-
 /** Compares the elements by identity. Those before index `from` are known to be the same. */
 export function isSameArray(a: ArrayLike<unknown>, b: ArrayLike<unknown>, from = 0): boolean {
   if (a.length !== b.length) return false;

@@ -1,5 +1,7 @@
 /** The filters of `where`, and sums. test/full/app/collections/filter-property.test.ts compares them with plain arrays. */
 import fc from 'fast-check';
+import { createElement } from 'react';
+import { renderToString } from 'react-dom/server';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import {
@@ -15,6 +17,7 @@ import {
   startsWith,
 } from '../../../../src/app/collections/index.ts';
 import { ExactSum } from '../../../../src/app/collections/sum.ts';
+import { StoreProvider, useSum } from '../../../../src/app/react/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { indexed, reading } from '../../../support/indexes.ts';
 import { afterEachTidy, codeThrown, openStore } from '../../../support/stores.ts';
@@ -137,6 +140,13 @@ test('a live sum does not drift', async () => {
   expect(size.get()).toBe(1e20);
   void [remove('d'), update('c', { tags: [] })];
   expect(size.get()).toBe(0.1);
+});
+
+test('React renders a sum', async () => {
+  const [store, hours] = [await openStore(), defineCollection('hours', { count: 0 })];
+  for (const count of [1, 2, 4]) void collection(store, hours).insert({ count });
+  const Total = (): number => useSum(hours, 'count', { where: { count: not(2) } });
+  expect(renderToString(createElement(StoreProvider, { store }, createElement(Total)))).toBe('5');
 });
 
 test('an exact sum of two numbers is their sum, whatever was added and taken out meanwhile', () => {
