@@ -1,4 +1,5 @@
 /** This leaf, with members of the releases that have write rules. */
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -28,13 +29,14 @@ function overflowHistory(leaf: Store): void {
 for (const [version, commit] of Object.entries({ '0.1.0c': '40cd10a', '0.2.0': 'fb126d83' }))
   describe.skipIf(!hasCommit(commit))(`a member of ${version}`, () => {
     let released: typeof collections & { open: typeof open };
+    let releaseDir: string;
     beforeAll(async () => {
-      const dir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
-      buildRelease({ commit }, dir);
-      const { resolve } = createRequire(join(dir, 'package.json'));
+      releaseDir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
+      buildRelease({ commit }, releaseDir);
+      const { resolve } = createRequire(join(releaseDir, 'package.json'));
       const load = (name: string) => import(/* @vite-ignore */ pathToFileURL(resolve(name)).href);
       released = { ...(await load('hearsay')), ...(await load('hearsay/collections')) };
-      return () => rmSync(dir, { recursive: true });
+      return () => rmSync(releaseDir, { recursive: true });
     }, 180_000);
 
     async function setUp(validate: OpenOptions['validate']): Promise<{ member: Store; leaf: Store }> {
@@ -107,6 +109,35 @@ for (const [version, commit] of Object.entries({ '0.1.0c': '40cd10a', '0.2.0': '
       await until(() => newer.stock('teapot').get() === 1);
       expect(newer.stock('teapot').shares()).toEqual({ [again.stock('teapot').holder]: 1 });
     });
+
+    if (version === '0.2.0')
+      test('changes rows in a store that has an index of a set, and later queries find the changes', async () => {
+        const dir = temporaryDir();
+        const indexed = collections.defineCollection('tagged', { tags: collections.set() }, { indexes: ['tags'] });
+        const idsWith = (store: Store, tag: string): readonly string[] =>
+          collections
+            .collection(store, indexed)
+            .query({ where: { tags: collections.has(tag) } })
+            .ids.get();
+        const first = await openStore({ dir });
+        for (const id of 'abc') await collections.collection(first, indexed).insert({ id, tags: ['x', 'y', 'z'] });
+        expect(idsWith(first, 'z')).toEqual(['a', 'b', 'c']);
+        await first.close();
+
+        // Two copies of lmdb in one process share the buffers of its addon, so the release runs in a process of its own.
+        const program = `
+        import { open } from 'hearsay';
+        import { collection, defineCollection, set } from 'hearsay/collections';
+        const store = await open({ dir: process.argv[1] });
+        const rows = collection(store, defineCollection('tagged', { tags: set() }));
+        await rows.update('a', { tags: ['q'] });
+        await rows.delete('b');
+        await store.close();`;
+        execFileSync(process.execPath, ['--input-type=module', '--eval', program, dir], { cwd: releaseDir });
+
+        const again = await openStore({ dir });
+        expect([idsWith(again, 'z'), idsWith(again, 'q')]).toEqual([['c'], ['a']]);
+      });
 
     if (version === '0.2.0')
       test('refuses the undo that restores a refused value, without the history', async () => {
