@@ -94,7 +94,7 @@ function matcherOf<F extends Fields>(definition: Definition<F>, where: RowFilter
   if (typeof where === 'function') return (row) => where(row);
   const conditions = Object.entries(where).flatMap(([name, match]) => {
     const column = columnIn(definition, 'The filter', name);
-    // A value often comes from the writer, so one of the wrong type is no error of the rule.
+    // The value often comes from the writer, so a wrong type matches no row instead of failing the rule.
     return match instanceof Filter ? conditionsOf(column, match) : equality(column, match);
   });
   return (row) => meetsAll(conditions, row);

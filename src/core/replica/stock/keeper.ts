@@ -157,7 +157,7 @@ export class Keeper {
     // A leaf drops a record with a withheld write, and fetches it again.
     if (line !== null && after.entries.length === 0 && before.entries.some(({ kind }) => kind === 'live')) this.lost();
     this.#schedule(map);
-    // A member that is leaving waits for a review of all stocks, and would not wait for that of one.
+    // A leaving member waits only for reviews of all stocks, so a late gift must schedule one of those.
     if (role === 'member' && space === undefined && line?.other === this.holder && !shares.isResident)
       this.#reviews.scheduleAll();
     if (line === null || before.entries.length > 0 || !shares.index.add(map)) return;
