@@ -1,5 +1,5 @@
 /** The filters that `where` takes besides plain values. conditions.ts gives them their meaning. */
-import { invalidOption } from './sorting.ts';
+import { HearsayError } from '../../../crdts/error.ts';
 
 type Operator = 'oneOf' | 'not' | 'isEmpty' | 'startsWith' | 'has';
 
@@ -29,7 +29,7 @@ export type Match<T> =
   | (T extends readonly (infer Element)[] ? Filter<'has', readonly Match<Element>[]> : never);
 
 function check(isValid: boolean, text: string): void {
-  if (!isValid) throw invalidOption(text);
+  if (!isValid) throw new HearsayError('InvalidOption', text);
 }
 
 /** Matches if any of the values or filters does. An empty list matches no row. Throws `InvalidOption`. */
