@@ -114,6 +114,7 @@ export function rowRules<F extends Fields>(
   const decoder = new RowDecoder(definition);
   return {
     needsRestores: rules.restore !== undefined,
+    definitions: [definition],
     judgeBatch(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
       return new RowChecker(definition, rules as RowRules<Fields>, batch, allowsInexactRestores).questions(rows);

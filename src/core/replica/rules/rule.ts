@@ -62,6 +62,8 @@ export interface BatchRule {
   /** Internal. Yields questions about the batch. The first answer that is not `true` refuses it. */
   judgeBatch(batch: ProposedBatch): Iterable<Question>;
   readonly needsRestores?: boolean;
+  /** Internal: the definitions of the collections that it judges. The member keeps their indexes in every space. */
+  readonly definitions?: readonly object[];
 }
 
 /** What the option `validate` takes. */
