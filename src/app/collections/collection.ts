@@ -181,6 +181,13 @@ export class Collection<F extends Fields> {
     return liveLoadedRows(this.#sorted({ ...plan, limit: plan.limit + 1 }), plan, countMax) as Live<LoadedRows<Row<F>>>;
   }
 
+  /** Internal: use `queryAcross`. */
+  sorted(options: QueryOptions<F>): { readonly sorted: Sorted; readonly plan: QueryPlan } {
+    warnOfUndefined(this.definition, options.where);
+    const plan = planOf(this.definition, options as QueryOptions<Fields>);
+    return { sorted: this.#sorted(plan), plan };
+  }
+
   #sorted(plan: QueryPlan): Sorted {
     return new Sorted(this.#table, plan, this.#indexes.finderOf(plan, 'rows'));
   }

@@ -11,7 +11,7 @@ export interface Column {
 }
 
 /** The result of `defineCollection`. */
-export interface Schema<F extends Fields = Fields> {
+export interface Shape<F extends Fields = Fields> {
   readonly name: string;
   readonly fields: F;
   readonly columns: ReadonlyMap<string, Column>;

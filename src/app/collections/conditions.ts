@@ -3,7 +3,7 @@
  *
  * What could only give a wrong list throws instead, such as an array that was meant as "one of".
  */
-import type { Column, Schema } from './column.ts';
+import type { Column, Shape } from './column.ts';
 import { isPlain, isSame, keyOf } from './equality.ts';
 import { schemaOf } from './fields.ts';
 import { Filter } from './filter.ts';
@@ -43,7 +43,7 @@ const ID_COLUMN: Column = {
 const ANY_ELEMENT = schemaOf((value) => ({ value }));
 
 /** `option` names the input in errors. Throws `InvalidOption`. */
-export function columnIn(definition: Schema, option: string, name: string): Column {
+export function columnIn(definition: Shape, option: string, name: string): Column {
   checkName(definition, option, name);
   return definition.columns.get(name) ?? ID_COLUMN;
 }
@@ -150,7 +150,7 @@ const IS_INSIDE: Readonly<Record<string, (order: number) => boolean>> = {
 };
 
 /** Throws `InvalidOption`. */
-export function boundsOf(definition: Schema, range: object, compareValues: Compare<unknown>): Condition[] {
+export function boundsOf(definition: Shape, range: object, compareValues: Compare<unknown>): Condition[] {
   if (typeof range !== 'object') throw invalidOption('range must be an object, such as { rank: { gte: 1 } }.');
   return Object.entries(range).flatMap(([name, bounds = {}]: [string, unknown]) => {
     const { type } = columnIn(definition, 'range', name);

@@ -5,7 +5,7 @@ import { EDITED, ID, isId, ORDER, suffixOf } from '../../../crdts/row-layout.ts'
 import type { Value } from '../../../crdts/value.ts';
 import type { KeySet } from '../../core/feed/change.ts';
 import { share } from '../live/sharing.ts';
-import type { Schema } from './column.ts';
+import type { Shape } from './column.ts';
 import { isPlain, own } from './equality.ts';
 import type { Fields, Row } from './fields.ts';
 import { fieldValues, type Problem, RowReader } from './rows.ts';
@@ -25,7 +25,7 @@ export type DecodedRow<F extends Fields = Fields> =
  * `fieldTypes` does not name is a register. `value` is undefined if there is no map. Throws `InvalidOption`.
  */
 export function decodeRow<F extends Fields>(
-  definition: Schema<F>,
+  definition: Shape<F>,
   key: string,
   value: unknown,
   fieldTypes: KeySet['fieldTypes'],
@@ -69,9 +69,9 @@ interface Decoder {
   readonly slots: readonly Slot[];
 }
 
-const decoders = new WeakMap<Schema, Decoder>();
+const decoders = new WeakMap<Shape, Decoder>();
 
-function decoderOf(definition: Schema): Decoder {
+function decoderOf(definition: Shape): Decoder {
   if (!(definition?.columns instanceof Map))
     throw new HearsayError('InvalidOption', 'Decoding a row needs the result of defineCollection().');
   let decoder = decoders.get(definition);

@@ -10,7 +10,7 @@
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import { ID } from '../../../crdts/row-layout.ts';
+import { ID, isId } from '../../../crdts/row-layout.ts';
 import type { KeySet } from '../../core/feed/change.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Column } from './column.ts';
@@ -31,6 +31,10 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   readonly indexes?: readonly OrderBy<F>[] | undefined;
   /** Change it to rebuild the indexes, when a validator depends on something outside its own code that has changed. */
   readonly indexVersion?: string | number | undefined;
+  /** The names of each row's documents. `body` stands for the key `<name>/<id>/body`. They are deleted with the row. */
+  readonly documents?: readonly string[] | undefined;
+  /** The names of each row's folders of files. `files` stands for the keys under `<name>/<id>/files/`. They are deleted with the row. */
+  readonly files?: readonly string[] | undefined;
 }
 
 export type { Column };
@@ -45,6 +49,8 @@ export class Definition<F extends Fields = Fields> {
   readonly name: string;
   readonly fields: F;
   readonly isOrdered: boolean;
+  readonly documents: readonly string[];
+  readonly files: readonly string[];
   /** Internal. */
   readonly columns: ReadonlyMap<string, Column>;
   /** Internal. */
@@ -54,13 +60,18 @@ export class Definition<F extends Fields = Fields> {
   readonly #prefixed = new WeakCache<Definition<F>>();
 
   /** Internal: use `defineCollection`. */
-  constructor(name: string, fields: F, { isOrdered = false, indexes = [], indexVersion }: DefinitionOptions<Fields>) {
+  constructor(name: string, fields: F, options: DefinitionOptions<Fields>) {
+    const { isOrdered = false, indexes = [], indexVersion, documents = [], files = [] } = options;
     if (typeof name !== 'string' || name === '') throw invalid('A collection needs a name.');
     if (typeof fields !== 'object' || fields === null || '~standard' in fields)
       throw invalid(`The fields of ${name} must be an object with one entry per field. With zod, pass schema.shape.`);
     this.name = name;
     this.fields = fields;
     this.isOrdered = isOrdered;
+    if (![documents, files].every((names) => Array.isArray(names) && names.every(isId)))
+      throw invalid(`The documents and files of ${name} must be arrays of names without a slash.`);
+    this.documents = [...documents];
+    this.files = [...files];
     this.columns = new Map(Object.entries(fields).map(([name, field]) => [name, columnOf(name, name, field)]));
     const stored = new Set<string>();
     for (const { name, storedName, type } of this.columns.values()) {
@@ -125,7 +136,7 @@ export function defineCollection<F extends Fields>(
   return definition;
 }
 
-const OPTIONS = ['isOrdered', 'indexes', 'indexVersion'];
+const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'documents', 'files'];
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 

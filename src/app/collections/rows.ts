@@ -11,7 +11,7 @@ import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
 import { fieldsOf, NO_BRANCHES, patch, type Records } from '../live/tree.ts';
-import type { Column, Schema } from './column.ts';
+import type { Column, Shape } from './column.ts';
 import { keyOf } from './equality.ts';
 import type { Readings } from './readings.ts';
 import { describe, isValid, type Issue, validate } from './validation.ts';
@@ -26,7 +26,7 @@ export interface Problem {
   readonly stored: { readonly [name: string]: Value };
 }
 
-export function warnOfProblem({ name }: Schema, { id, issues }: Problem): void {
+export function warnOfProblem({ name }: Shape, { id, issues }: Problem): void {
   const key = JSON.stringify(`${name}/${id}`);
   const advice = "The collection's `problems` lists all such rows.";
   console.warn(`hearsay: the row ${key} does not fit its schema (${describe(issues)}). ${advice}`);
@@ -74,7 +74,7 @@ export class RowReader {
   readonly #readings: Readings | undefined;
 
   /** With `readings`, a field shows the same output while its stored value is the same. */
-  constructor({ columns }: Pick<Schema, 'columns'>, readings?: Readings) {
+  constructor({ columns }: Pick<Shape, 'columns'>, readings?: Readings) {
     this.#readings = readings;
     this.#columns = Array.from(columns.values(), (column) => [suffixOf(column.storedName, column.type), column]);
     this.#twins = this.#columns

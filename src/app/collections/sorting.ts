@@ -1,6 +1,6 @@
 /** The order of values, and the syntax that `orderBy` and the declaration of an index share. */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { Schema } from './column.ts';
+import type { Shape } from './column.ts';
 import type { Fields } from './fields.ts';
 
 export type Name<F extends Fields> = (keyof F & string) | 'id';
@@ -22,13 +22,13 @@ export const BINARY = 'binary';
 
 export const invalidOption = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 
-export function checkName(definition: Schema, option: string, name: unknown): void {
+export function checkName(definition: Shape, option: string, name: unknown): void {
   if (name !== 'id' && !definition.columns.has(name as string))
     throw invalidOption(`${option} names ${String(name)}, which is not a field of ${definition.name}.`);
 }
 
 /** `option` names the input in errors. Throws `InvalidOption`. */
-export function sortsOf(definition: Schema, option: string, orderBy: OrderBy<Fields>): Sorts {
+export function sortsOf(definition: Shape, option: string, orderBy: OrderBy<Fields>): Sorts {
   const isOne = !Array.isArray(orderBy) || orderBy[1] === 'asc' || orderBy[1] === 'desc';
   return ((isOne ? [orderBy] : orderBy) as readonly Sort<Fields>[]).map((sort) => {
     const [name, direction] = (Array.isArray(sort) ? sort : [sort, 'asc']) as Sorts[number];

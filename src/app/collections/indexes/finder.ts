@@ -18,22 +18,17 @@ import type { HearsayError } from '../../../../crdts/error.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
-import { meetsAll } from '../conditions.ts';
 import { type Finder, isSelected } from '../query.ts';
 import type { QueryPlan } from '../query-plan.ts';
-import { rowOfValues, type ValidRow, valueIn } from '../row-list.ts';
+import { type ValidRow, valueIn } from '../row-list.ts';
 import type { AnyRow, StoredRow } from '../rows.ts';
 import type { Table } from '../table.ts';
-import { bestFit, type Fit, isCollated, rangeOf, type Run } from './fit.ts';
+import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
+import { bestFit, type Fit } from './fit.ts';
 import { hasSameDefaults } from './keeper.ts';
-import { PartReader } from './keys.ts';
 import { entriesIn, idOfName, Layout, nameOfId } from './layout.ts';
 import { CorruptIndex, StoredSet } from './stored-set.ts';
 import { type Upkeep, upkeepOf } from './upkeep.ts';
-
-/** Entries are read in pages, which double in size. Most queries need only the first. */
-const PAGE_MIN = 64;
-const PAGE_MAX = 2_048;
 
 /** More rows of the open batch are indexed before a query. A loop of writes would otherwise read them again and again. */
 const OPEN_ROWS_MAX = 32;
@@ -52,16 +47,6 @@ type Exceptions = Map<string, StoredRow | undefined>;
 interface InBatch {
   readonly exceptions: Exceptions | undefined;
   pathCount: number;
-}
-
-/** An entry that meets the conditions which it can decide. */
-interface Candidate {
-  /** A stand-in with the values of the entry. */
-  readonly values: ValidRow;
-  readonly parts: string;
-  readonly kinds: string;
-  /** See fit.ts. */
-  readonly group: string;
 }
 
 export class Indexes {
@@ -174,15 +159,12 @@ export class Indexes {
 
   #rows(usable: Usable, fit: Fit, plan: QueryPlan, after: ValidRow | undefined, count: number): ValidRow[] {
     const found = [...usable.exceptions.values()];
-    const runs = fit.runs.map((run) => candidatesIn(usable, fit, run, plan, fit.coversOrder ? after : undefined));
-    const candidates = fit.coversOrder
-      ? merged(
-          runs.map((run) => inOrder(run, plan, after)),
-          plan,
-        )
-      : chained(runs);
+    const { stored, exceptions } = usable;
     let left = count;
-    for (const candidate of onePerRow(fit, candidates)) {
+    for (const candidate of fit.coversOrder
+      ? sortedCandidates(stored, fit, plan, after)
+      : allCandidates(stored, fit, plan)) {
+      if (exceptions.has(candidate.values.id)) continue;
       const row = this.#table.lend(candidate.values.id);
       found.push(row);
       if (this.#isInPlace(usable, fit, candidate, row) && isSelected(plan, row, after) && --left === 0) break;
@@ -192,8 +174,8 @@ export class Indexes {
 
   #all(usable: Usable, fit: Fit, plan: QueryPlan): AnyRow[] {
     const found = allOf(usable.exceptions.values(), plan);
-    const runs = fit.runs.map((run) => candidatesIn(usable, fit, run, plan, undefined));
-    for (const { values } of onePerRow(fit, chained(runs))) {
+    for (const { values } of allCandidates(usable.stored, fit, plan)) {
+      if (usable.exceptions.has(values.id)) continue;
       const stored = fit.coversFilter ? values : this.#table.lend(values.id);
       if (fit.coversFilter || isSelected(plan, stored, undefined)) found.push(stored!.row!);
     }
@@ -220,88 +202,6 @@ const nameIn = (path: Path, prefix: Path): string => path.slice(prefix.length, p
 /** The prefixes of the large deletes in progress. See src/core/replica/data/pending-removals.ts. */
 const removedPrefixes = ({ store }: Engine): Path[] =>
   Array.from(store.range('p', 'q'), ([, note]) => new Reader(note).byteStringBlob());
-
-/** Yields the entries of a run in the order of their groups. The caller may read rows meanwhile. */
-function* candidatesIn(
-  { stored, exceptions }: Usable,
-  fit: Fit,
-  run: Run,
-  plan: QueryPlan,
-  after: ValidRow | undefined,
-): Generator<Candidate> {
-  const prefix = stored.prefixOf(fit.number);
-  let { start, end } = rangeOf(fit, run, prefix, plan, after);
-  for (let limit = PAGE_MIN; start < end; limit = Math.min(2 * limit, PAGE_MAX)) {
-    const page = stored.entries(start, end, { reverse: fit.isReversed, limit });
-    for (const [key, kinds] of page) {
-      const candidate = candidateOf(fit, key.slice(prefix.length), kinds, plan.locale);
-      const { id, row } = candidate.values;
-      if (!exceptions.has(id) && meetsAll(fit.conditions, row)) yield candidate;
-    }
-    if (page.length < limit) return;
-    if (fit.isReversed) end = page.at(-1)![0];
-    else start = `${page.at(-1)![0]}\0`;
-  }
-}
-
-function candidateOf(
-  { fields, set, fixedCount, sortedCount }: Fit,
-  parts: string,
-  kinds: string,
-  locale: string,
-): Candidate {
-  const reader = new PartReader(parts, 0);
-  let groupEnd: number | undefined;
-  const values = fields.map(([name, direction], i) => {
-    const { at } = reader;
-    const value = reader.value(direction, kinds.charAt(i));
-    if (i === fixedCount + sortedCount) groupEnd ??= at;
-    else if (i >= fixedCount && isCollated(name, value, locale)) groupEnd ??= at + 1;
-    if (name !== set) return value;
-    return value === undefined ? [] : [value];
-  });
-  return { values: rowOfValues(fields, values), parts, kinds, group: parts.slice(0, groupEnd) };
-}
-
-/** Sorts each group, and leaves out the entries up to `after`. */
-function* inOrder(
-  candidates: Iterable<Candidate>,
-  { compare }: QueryPlan,
-  after: ValidRow | undefined,
-): Generator<Candidate> {
-  const group: Candidate[] = [];
-  const take = (): Candidate[] => group.splice(0).sort((a, b) => compare(a.values, b.values));
-  for (const candidate of candidates) {
-    if (group.length > 0 && group[0]!.group !== candidate.group) yield* take();
-    if (after === undefined || compare(candidate.values, after) > 0) group.push(candidate);
-  }
-  yield* take();
-}
-
-/** Merges runs that are each in the order of the query. */
-function* merged(runs: readonly Generator<Candidate>[], plan: QueryPlan): Generator<Candidate> {
-  if (runs.length < 2) return yield* chained(runs);
-  const middle = runs.length >> 1;
-  const [left, right] = [merged(runs.slice(0, middle), plan), merged(runs.slice(middle), plan)];
-  let next = right.next();
-  for (const candidate of left) {
-    for (; next.done !== true && plan.compare(next.value.values, candidate.values) < 0; next = right.next())
-      yield next.value;
-    yield candidate;
-  }
-  for (; next.done !== true; next = right.next()) yield next.value;
-}
-
-function* chained(runs: readonly Generator<Candidate>[]): Generator<Candidate> {
-  for (const run of runs) yield* run;
-}
-
-/** A row is in several runs if its set has several of the wanted elements. */
-function* onePerRow({ set }: Fit, candidates: Generator<Candidate>): Generator<Candidate> {
-  if (set === undefined) return yield* candidates;
-  const seen = new Set<string>();
-  for (const candidate of candidates) if (seen.size < seen.add(candidate.values.id).size) yield candidate;
-}
 
 /** Returns the first `count` matching rows after `after`, in order, without sorting all of them. */
 function firstOf(

@@ -1,0 +1,118 @@
+/** Reads the entries that a query's fit selects (fit.ts). They describe the stored rows, and may be out of date (finder.ts). */
+import { meetsAll } from '../conditions.ts';
+import type { QueryPlan } from '../query-plan.ts';
+import { rowOfValues, type ValidRow } from '../row-list.ts';
+import { type Fit, isCollated, rangeOf, type Run } from './fit.ts';
+import { PartReader } from './keys.ts';
+import type { StoredSet } from './stored-set.ts';
+
+/** Entries are read in pages, which double in size. Most queries need only the first. */
+const PAGE_MIN = 64;
+const PAGE_MAX = 2_048;
+
+/** An entry that meets the conditions which it can decide. */
+export interface Candidate {
+  /** A stand-in with the values of the entry. */
+  readonly values: ValidRow;
+  readonly parts: string;
+  readonly kinds: string;
+  /** See fit.ts. */
+  readonly group: string;
+}
+
+/** Yields one candidate per row, in any order. Throws `CorruptIndex`, `Malformed`. */
+export function allCandidates(stored: StoredSet, fit: Fit, plan: QueryPlan): Generator<Candidate> {
+  return onePerRow(fit, chained(fit.runs.map((run) => candidatesIn(stored, fit, run, plan, undefined))));
+}
+
+/** Like `allCandidates`, but only those after `after`, in the order of the query. The fit must cover that order. */
+export function sortedCandidates(
+  stored: StoredSet,
+  fit: Fit,
+  plan: QueryPlan,
+  after: ValidRow | undefined,
+): Generator<Candidate> {
+  const runs = fit.runs.map((run) => inOrder(candidatesIn(stored, fit, run, plan, after), plan, after));
+  return onePerRow(fit, merged(runs, plan));
+}
+
+/** Yields the entries of a run in the order of their groups. The caller may read rows meanwhile. */
+function* candidatesIn(
+  stored: StoredSet,
+  fit: Fit,
+  run: Run,
+  plan: QueryPlan,
+  after: ValidRow | undefined,
+): Generator<Candidate> {
+  const prefix = stored.prefixOf(fit.number);
+  let { start, end } = rangeOf(fit, run, prefix, plan, after);
+  for (let limit = PAGE_MIN; start < end; limit = Math.min(2 * limit, PAGE_MAX)) {
+    const page = stored.entries(start, end, { reverse: fit.isReversed, limit });
+    for (const [key, kinds] of page) {
+      const candidate = candidateOf(fit, key.slice(prefix.length), kinds, plan.locale);
+      if (meetsAll(fit.conditions, candidate.values.row)) yield candidate;
+    }
+    if (page.length < limit) return;
+    if (fit.isReversed) end = page.at(-1)![0];
+    else start = `${page.at(-1)![0]}\0`;
+  }
+}
+
+function candidateOf(
+  { fields, set, fixedCount, sortedCount }: Fit,
+  parts: string,
+  kinds: string,
+  locale: string,
+): Candidate {
+  const reader = new PartReader(parts, 0);
+  let groupEnd: number | undefined;
+  const values = fields.map(([name, direction], i) => {
+    const { at } = reader;
+    const value = reader.value(direction, kinds.charAt(i));
+    if (i === fixedCount + sortedCount) groupEnd ??= at;
+    else if (i >= fixedCount && isCollated(name, value, locale)) groupEnd ??= at + 1;
+    if (name !== set) return value;
+    return value === undefined ? [] : [value];
+  });
+  return { values: rowOfValues(fields, values), parts, kinds, group: parts.slice(0, groupEnd) };
+}
+
+/** Sorts each group, and leaves out the entries up to `after`. */
+function* inOrder(
+  candidates: Iterable<Candidate>,
+  { compare }: QueryPlan,
+  after: ValidRow | undefined,
+): Generator<Candidate> {
+  const group: Candidate[] = [];
+  const take = (): Candidate[] => group.splice(0).sort((a, b) => compare(a.values, b.values));
+  for (const candidate of candidates) {
+    if (group.length > 0 && group[0]!.group !== candidate.group) yield* take();
+    if (after === undefined || compare(candidate.values, after) > 0) group.push(candidate);
+  }
+  yield* take();
+}
+
+/** Merges runs that are each in the order of the query. */
+function* merged(runs: readonly Generator<Candidate>[], plan: QueryPlan): Generator<Candidate> {
+  if (runs.length < 2) return yield* chained(runs);
+  const middle = runs.length >> 1;
+  const [left, right] = [merged(runs.slice(0, middle), plan), merged(runs.slice(middle), plan)];
+  let next = right.next();
+  for (const candidate of left) {
+    for (; next.done !== true && plan.compare(next.value.values, candidate.values) < 0; next = right.next())
+      yield next.value;
+    yield candidate;
+  }
+  for (; next.done !== true; next = right.next()) yield next.value;
+}
+
+function* chained(runs: readonly Generator<Candidate>[]): Generator<Candidate> {
+  for (const run of runs) yield* run;
+}
+
+/** A row is in several runs if its set has several of the wanted elements. */
+function* onePerRow({ set }: Fit, candidates: Generator<Candidate>): Generator<Candidate> {
+  if (set === undefined) return yield* candidates;
+  const seen = new Set<string>();
+  for (const candidate of candidates) if (seen.size < seen.add(candidate.values.id).size) yield candidate;
+}
