@@ -14,9 +14,11 @@
  * it.
  */
 import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError } from '../../../crdts/error.ts';
 import { Refusal } from '../../core/quorum/operations.ts';
 import type { Level } from '../../core/protocol/terms.ts';
+import { awaitsIndex } from '../../core/replica/rules/reader.ts';
 import type { ApiPlaces, ApiSession, ApiView, Waiting, Written } from '../types/api-store.ts';
 import type { Json } from './json.ts';
 import type { Parameters, Query } from './request.ts';
@@ -28,6 +30,10 @@ const NEW_SESSION = 'new';
 
 /** The longest `timeoutMs`. A client will have given up by then. */
 const TIMEOUT_MS_MAX = 600_000;
+
+/** The interval at which a write is tried again while its rules wait for an index, and the default `timeoutMs`. */
+const INDEX_POLL_MS = 50;
+const INDEX_WAIT_MS = 5_000;
 
 const LEVEL: Schema = {
   type: 'string',
@@ -123,7 +129,7 @@ export async function reading(asking: Asking, key: string, read: Work<ApiPlaces>
   });
 }
 
-/** Waits for the session, then writes. Throws `InvalidSession`, `Timeout`. */
+/** Waits for the session, then writes. `write` may run again if it has written nothing. Throws `InvalidSession`, `Timeout`, `NotReady`. */
 export async function writing(asking: Asking, write: Work<ApiView>): Promise<Answer> {
   const { store, query, headers, caller } = asking;
   const w = levelOf(query, 'w');
@@ -135,8 +141,23 @@ export async function writing(asking: Asking, write: Work<ApiView>): Promise<Ans
     const options: Waiting = isPlain ? {} : waitingOf(asking);
     const scope = { ...options.scope, token: caller.token };
     const isSloppy = asking.space !== undefined && query.flag('sloppy');
-    return write(store.with({ w, operationId, ...options, scope, ...(isSloppy && { sloppy: true }) }));
+    const places = store.with({ w, operationId, ...options, scope, ...(isSloppy && { sloppy: true }) });
+    return whenIndexed(asking, () => write(places));
   });
+}
+
+/** Repeats a write, until the timeout, for as long as a rule needs an index that is being built. */
+async function whenIndexed(asking: Asking, write: () => ResponseBody | Promise<ResponseBody>): Promise<ResponseBody> {
+  const endMs = performance.now() + (asking.query.number('timeoutMs') ?? INDEX_WAIT_MS);
+  for (;;) {
+    try {
+      return await write();
+    } catch (error) {
+      if (!awaitsIndex(error) || performance.now() >= endMs) throw error;
+    }
+    await sleep(INDEX_POLL_MS);
+    asking.signal().throwIfAborted();
+  }
 }
 
 /**

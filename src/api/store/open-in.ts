@@ -44,7 +44,7 @@ import { memberFiles } from './features/files.ts';
 import { lastSync } from './features/last-sync.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
 import type { runAgreement } from './features/running-agreement.ts';
-import { splitRules } from './features/rule-options.ts';
+import { indexesOf, splitRules } from './features/rule-options.ts';
 import {
   type MemberSpacesFeature,
   memberSpaces,
@@ -158,6 +158,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     hash: sha256,
     randomBytes,
     makeRole: environment.roleWith(rules),
+    indexes: indexesOf(rules),
     spans,
     inspector: (host) =>
       new Inspector({ ...host, repairSpaces: async (...values) => member?.spaces.operator.repair(...values) ?? null }),

@@ -16,6 +16,8 @@ import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Observable } from './observation.ts';
+import type { IndexesFeature } from './features/feature.ts';
+import type { IndexedSpace } from './space/context.ts';
 import type { Inspector, InspectorHost } from './space/inspector.ts';
 import type { PortRefusal } from '../types/status.ts';
 
@@ -24,6 +26,8 @@ import type { PortRefusal } from '../types/status.ts';
 /** What every space needs. */
 export interface Platform extends Required<Pick<ReplicaOptions, 'hash' | 'randomBytes' | 'makeRole'>> {
   readonly isUnread?: ReplicaOptions['isUnread'];
+  /** Members only: creates the feature for one space, if their rules name collections. */
+  readonly indexes?: ((space: IndexedSpace) => IndexesFeature) | undefined;
   /** Null if tracing is off. */
   readonly spans: Spans | null;
   readonly inspector: (host: InspectorHost) => Inspector;

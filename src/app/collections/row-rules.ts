@@ -24,6 +24,7 @@ import type { SpaceReader } from '../../core/replica/rules/reader.ts';
 import type { BatchRule, Change, ProposedBatch, Question } from '../../core/replica/rules/rule.ts';
 import type { Column, Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
+import { keepIndexes } from './indexes/member-indexes.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
 import { describe, type Issue } from './validation.ts';
 
@@ -115,6 +116,7 @@ export function rowRules<F extends Fields>(
   return {
     needsRestores: rules.restore !== undefined,
     definitions: [definition],
+    keepIndexes,
     judgeBatch(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
       return new RowChecker(definition, rules as RowRules<Fields>, batch, allowsInexactRestores).questions(rows);

@@ -9,6 +9,7 @@
  */
 import type { Path } from '../../../../crdts/path.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
+import type { RuleIndexes } from '../../../core/replica/rules/reader.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
 import type { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
@@ -16,6 +17,7 @@ import type { Coordinating } from '../../../runtime/coordination/coordination.ts
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import type { AgreementOperator } from '../../../runtime/coordination/operator.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';
+import type { ApiIndexes } from '../../types/api-indexes.ts';
 import type { SpacesStatus } from '../../types/status.ts';
 
 export interface Feature {
@@ -83,6 +85,9 @@ export interface AgreementCalls {
 export interface AgreementFeature extends Feature, AgreementCalls {
   readonly operator: AgreementOperator;
 }
+
+/** Keeps the indexes of the collections that a member's rules name. */
+export interface IndexesFeature extends Feature, RuleIndexes, ApiIndexes {}
 
 /** The features that code outside the store uses. A space lacks those that do not work in it. */
 export interface SpaceFeatures {

@@ -2,6 +2,9 @@
 import { check } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { type AnyRule, isRule } from '../../../core/replica/rules/rule.ts';
+import type { Platform } from '../platform.ts';
+import type { IndexedSpace } from '../space/context.ts';
+import type { IndexesFeature } from './feature.ts';
 
 /** Returns the write rules, and the other options. Throws `InvalidOption`. */
 export function splitRules(options: OpenOptions): [rules: readonly AnyRule[], others: OpenOptions] {
@@ -14,3 +17,13 @@ export function splitRules(options: OpenOptions): [rules: readonly AnyRule[], ot
   check('validate', '(a rule)', options.role !== 'leaf', 'omitted for a leaf: members apply the rules');
   return [rules, others];
 }
+
+/** Returns undefined if no rule names a collection. */
+export function indexesOf(rules: readonly AnyRule[]): Platform['indexes'] {
+  const batchRules = rules.filter((rule) => typeof rule !== 'function');
+  const definitions = batchRules.flatMap((rule) => rule.definitions ?? []);
+  const keep = batchRules.find((rule) => rule.keepIndexes)?.keepIndexes as KeepIndexes | undefined;
+  return keep && ((space) => keep(space, definitions));
+}
+
+type KeepIndexes = (space: IndexedSpace, definitions: readonly object[]) => IndexesFeature;

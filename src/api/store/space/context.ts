@@ -10,6 +10,7 @@ import type { Identity } from '../../../core/cluster/identity.ts';
 import type { IndexSets } from '../../../core/replica/data/index-sets.ts';
 import type { StoredRefusal } from '../../../core/replica/outcomes/stored-refusals.ts';
 import type { Write } from '../../../runtime/node/write.ts';
+import type { ApiIndexes } from '../../types/api-indexes.ts';
 import type { SpaceFeatures } from '../features/feature.ts';
 import { attachImported } from '../features/imported.ts';
 import { Skipped } from './relied-on.ts';
@@ -63,6 +64,12 @@ export interface LeafBookkeeping {
   sendUndoNote?(note: UndoLineage<Write>, stored: () => void): void;
 }
 
+/** What it takes to keep indexes in a space. */
+export interface IndexedSpace {
+  readonly context: SpaceContext;
+  flush(): PromiseLike<unknown>;
+}
+
 export class SpaceContext {
   readonly notes: LeafBookkeeping;
   readonly skipped = new Skipped();
@@ -71,6 +78,8 @@ export class SpaceContext {
   space: object | undefined;
   features: SpaceFeatures = {};
   observer: Observer | undefined;
+  /** For the HTTP API. Undefined unless this is a member whose rules name collections. */
+  indexes: ApiIndexes | undefined;
   /** Changes when the store moves to another tab. Undefined once it is destroyed. */
   observed: Observed | undefined;
   /** If true, every read finds nothing. */

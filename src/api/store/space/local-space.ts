@@ -197,6 +197,10 @@ export class LocalSpace implements SpaceBackend {
     if (this.readiness.isAlone) node.change((replica, at) => replica.admin.standAlone(at));
     node.change((replica, at) => replica.nameClock(at));
     adoptStoredLineages(node, this.replica.engine.store);
+    const indexes = this.#platform.indexes?.({ context: this.context, flush: () => node.flush() });
+    if (indexes === undefined) return;
+    this.attach(indexes);
+    this.context.indexes = this.replica.rules!.indexes = indexes;
   }
 
   // ---------------------------------------------------------------- writing and reading

@@ -10,7 +10,6 @@
 import type { Engine } from '../../../../crdts/engine.ts';
 import { endOfName, endOfPrefix } from '../../../../crdts/path.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
-import type { Source } from '../../live/source.ts';
 import { type IndexSets, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
 import { newHeadKey, today } from './catalog.ts';
 import type { AcceptDefault, Layout } from './layout.ts';
@@ -27,7 +26,7 @@ export class Keeper {
   readonly #layout: Layout;
   readonly #engine: Engine;
   readonly #sets: IndexSets;
-  readonly #source: Source;
+  readonly #withoutWrites: (run: () => void) => void;
   #stored: StoredSet | undefined;
   /** The names of all marked rows. */
   #marked = new Set<string>();
@@ -36,8 +35,8 @@ export class Keeper {
   #rebuildCount = 0;
 
   /** Takes over the stored set, if there is one. Writes nothing. */
-  constructor(layout: Layout, { engine, indexSets: sets }: Observed, source: Source) {
-    this.#source = source;
+  constructor(layout: Layout, { engine, indexSets: sets }: Observed, withoutWrites: (run: () => void) => void) {
+    this.#withoutWrites = withoutWrites;
     this.#layout = layout;
     this.#engine = engine;
     this.#sets = sets;
@@ -49,13 +48,25 @@ export class Keeper {
     this.#stored = stored;
     this.#stale = stored.marks();
     this.#marked = new Set(this.#stale);
-    this.#sets.sets.get(stored.key)!.keeper = (names) => this.#source.withoutWrites(() => this.#index(stored, names));
+    this.#sets.sets.get(stored.key)!.keeper = (names) => this.#withoutWrites(() => this.#index(stored, names));
   }
 
   /** The set, unless it has been dropped. It may be incomplete. */
   get stored(): StoredSet | undefined {
     if (this.#stored !== undefined && !this.#sets.sets.has(this.#stored.key)) this.#stored = undefined;
     return this.#stored;
+  }
+
+  /** False once the set has been given up. */
+  get isAlive(): boolean {
+    return this.stored !== undefined || this.#rebuildCount <= REBUILDS_MAX;
+  }
+
+  /** The set, if it is complete and no more than one step's rows wait to be indexed. */
+  get ready(): StoredSet | undefined {
+    const { stored } = this;
+    const isComplete = stored?.head.buildFrom === null && this.#stale.length <= STEP_ROWS;
+    return isComplete && hasSameDefaults(stored, this.#layout) ? stored : undefined;
   }
 
   /** Drops the set. The next step begins another. */
@@ -68,7 +79,7 @@ export class Keeper {
   /** Does some background work. Returns false if there was none. */
   step(): boolean {
     const { stored } = this;
-    if (stored === undefined) return this.#rebuildCount <= REBUILDS_MAX && this.#begin();
+    if (stored === undefined) return this.isAlive && this.#begin();
     const { head } = stored;
     if (!hasSameDefaults(stored, this.#layout)) this.discard();
     else if (head.buildFrom !== null) this.#build(stored, head.buildFrom);

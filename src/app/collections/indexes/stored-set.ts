@@ -99,7 +99,12 @@ export class StoredSet {
 
   /** Returns the keys and kinds of some entries. Throws `CorruptIndex`. */
   entries(start: Key, end: Key, options: RangeOptions): (readonly [key: Key, kinds: string])[] {
-    return Array.from(this.#store.range(start, end, options), ([key, value]) => [key, opened(key, value)]);
+    return [...this.eachEntry(start, end, options)];
+  }
+
+  /** Like `entries`. Nothing may be written meanwhile. */
+  *eachEntry(start: Key, end: Key, options: RangeOptions): Generator<readonly [key: Key, kinds: string]> {
+    for (const [key, value] of this.#store.range(start, end, options)) yield [key, opened(key, value)];
   }
 
   /** Replaces the entries of a row. They are in the order that `unpackEntries` describes. Throws `CorruptIndex`. */

@@ -1,10 +1,10 @@
 /**
- * Runs the keepers of one store, and their background work. It follows the store from tab to tab: only the tab that
+ * Runs the keepers of one space, and their background work. It follows the store from tab to tab: only the tab that
  * has the store open keeps indexes, and the others read them from their mirrors.
  *
  * Work is done one step at a time, and the next step waits until the last one is durable. So the disk sets the pace.
  */
-import type { Observed } from '../../../api/store/space/context.ts';
+import type { IndexedSpace, Observed, SpaceContext } from '../../../api/store/space/context.ts';
 import { soon } from '../../../platform/system/timers.ts';
 import { hostOf, type Source } from '../../live/source.ts';
 import { SETS_MAX, sweep, today } from './catalog.ts';
@@ -12,18 +12,27 @@ import { Keeper } from './keeper.ts';
 import type { Layout } from './layout.ts';
 import { throughStalls } from '../../../platform/system/stalled-waits.ts';
 
-const upkeeps = new WeakMap<Source, Upkeep>();
+const upkeeps = new WeakMap<SpaceContext, Upkeep>();
+const followed = new WeakSet<Source>();
+
+/** A member's rules and its program share it. */
+export function upkeepIn(space: IndexedSpace): Upkeep {
+  if (!upkeeps.has(space.context)) upkeeps.set(space.context, new Upkeep(space));
+  return upkeeps.get(space.context) as Upkeep;
+}
 
 export function upkeepOf(source: Source): Upkeep {
-  if (!upkeeps.has(source)) upkeeps.set(source, new Upkeep(source));
-  return upkeeps.get(source) as Upkeep;
+  const upkeep = upkeepIn({ context: hostOf(source.store).context!, flush: () => source.store.flush() });
+  if (!followed.has(source)) source.onStep(() => upkeep.changed());
+  followed.add(source);
+  return upkeep;
 }
 
 /** Definitions with the same name and signature share one set. */
 const keyOf = ({ prefix, signature }: Layout): string => `${signature} ${prefix}`;
 
 export class Upkeep {
-  readonly #source: Source;
+  readonly #space: IndexedSpace;
   readonly #layouts = new Map<string, Layout>();
   readonly #keepers = new Map<string, Keeper>();
   /** The replica that the keepers belong to. */
@@ -31,21 +40,40 @@ export class Upkeep {
   /** Called once, when no work is left. */
   readonly #whenIdle = new Set<() => void>();
   #isRunning = false;
+  #isStopped = false;
   /** What the last run left behind. If either changes, there is work again. */
   #idleDay = 0;
   #idleSetCount = 0;
 
-  constructor(source: Source) {
-    this.#source = source;
-    source.onStep(() => {
-      const replica = this.#attach();
-      if (replica && (replica.indexSets.sets.size !== this.#idleSetCount || today() !== this.#idleDay)) this.wake();
-    });
+  constructor(space: IndexedSpace) {
+    this.#space = space;
     this.wake();
   }
 
   get observed(): Observed | undefined {
-    return hostOf(this.#source.store).context?.observed;
+    return this.#space.context.observed;
+  }
+
+  /** Undefined in a space that no program has used, where nothing can write. */
+  get #source(): Source | undefined {
+    return this.#space.context.observer as Source | undefined;
+  }
+
+  get #isClosed(): boolean {
+    return this.#isStopped || this.#source?.isClosed === true;
+  }
+
+  readonly #withoutWrites = (run: () => void): void => (this.#source ? this.#source.withoutWrites(run) : run());
+
+  /** Call after the space has changed. */
+  changed(): void {
+    const replica = this.#attach();
+    if (replica && (replica.indexSets.sets.size !== this.#idleSetCount || today() !== this.#idleDay)) this.wake();
+  }
+
+  /** Ends the background work for good. */
+  stop(): void {
+    this.#isStopped = true;
   }
 
   /** Keeps the indexes of a definition from now on. */
@@ -66,7 +94,7 @@ export class Upkeep {
   update(): void {
     const replica = this.#attach();
     // A write rule runs in the middle of the replica's work.
-    if (replica?.rules?.isJudging === true || this.#source.isClosed) return;
+    if (replica?.rules?.isJudging === true || this.#isClosed) return;
     try {
       replica?.indexSets.update();
     } catch {
@@ -86,7 +114,7 @@ export class Upkeep {
     if (replica === undefined || this.#keepers.size === this.#layouts.size) return replica;
     try {
       for (const [key, layout] of this.#layouts)
-        if (!this.#keepers.has(key)) this.#keepers.set(key, new Keeper(layout, replica, this.#source));
+        if (!this.#keepers.has(key)) this.#keepers.set(key, new Keeper(layout, replica, this.#withoutWrites));
     } catch {
       // The storage is closed or has failed. Whoever reads it next gets the error.
     }
@@ -104,8 +132,8 @@ export class Upkeep {
 
   async #run(): Promise<void> {
     try {
-      while (!this.#source.isClosed && this.#step()) {
-        await throughStalls(() => this.#source.store.flush());
+      while (!this.#isClosed && this.#step()) {
+        await throughStalls(() => this.#space.flush());
         await new Promise<void>(soon);
       }
     } catch {

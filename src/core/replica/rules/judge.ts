@@ -8,7 +8,7 @@
  * This also keeps a write that the leaf only forwards from being refused in its name.
  *
  * A batch is also postponed while the rules' reads have spent the leaf's budget (src/core/sync/rewrite-budget.ts), or
- * if they meet a corrupt record.
+ * if they meet a corrupt record or need an index that is being built.
  */
 import { Clock, type DotSet } from '../../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/dot.ts';
@@ -25,7 +25,7 @@ import type { Inquiries } from './inquiries.ts';
 import { addRepeatedRemovals } from './late-removals.ts';
 import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
 import type { PreJoinStates } from './pre-join.ts';
-import { READS_MAX } from './reader.ts';
+import { awaitsIndex, READS_MAX } from './reader.ts';
 import type { Change, Refusal } from './rule.ts';
 import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
@@ -135,7 +135,7 @@ export class Judge {
     return false;
   }
 
-  /** With `reason`, the batch is refused without asking the rules. Returns null if a corrupt record prevents a verdict. */
+  /** With `reason`, the batch is refused without asking the rules. Returns null if the rules cannot judge it yet. */
   verdictOn(all: readonly Arrival[], reason?: string): Verdict | null {
     const { engine } = this.#core;
     this.#parts.receiveHooks.arriving(all.map(({ record }) => record));
@@ -162,8 +162,8 @@ export class Judge {
     try {
       return { all, batch, changed, refusal: this.#refusalOf(changed, batch, reason) };
     } catch (error) {
-      if (!isCorruptionError(error)) throw error;
-      // The consistency guard repairs the record, and the leaf sends the batch again.
+      if (!isCorruptionError(error) && !awaitsIndex(error)) throw error;
+      // The record is repaired or the index is built meanwhile, and the leaf sends the batch again.
       this.#core.count('rules: postponed');
       this.uncheckedCount++;
       return null;
@@ -214,9 +214,11 @@ export class Judge {
     const overreach = checkLedgers(this.#core, this.#link.info?.node ?? '', changes);
     if (overreach !== null) return overreach;
     const before = this.#evaluator.chargedReadCount;
-    const refusal = this.#evaluateParts(changes, before + READS_MAX);
-    this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - before);
-    return refusal;
+    try {
+      return this.#evaluateParts(changes, before + READS_MAX);
+    } finally {
+      this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - before);
+    }
   }
 
   #forgedAmong(changes: readonly Change[], batch: readonly Arrival[]): Change | undefined {

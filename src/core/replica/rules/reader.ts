@@ -20,19 +20,47 @@ export const READS_MAX = 200_000;
 export type PathEntries = readonly [Path, readonly Entry[]];
 
 /** The records of a space, as its handles read them. */
-export type RecordSource = Pick<Host<never>, 'entries' | 'scan'>;
+export interface RecordSource extends Pick<Host<never>, 'entries' | 'scan'> {
+  /** Yields the paths in a range that it may show differently than the replica has them. */
+  overlaid?(start: Path, end: Path): Iterable<Path>;
+}
+
+/** The indexes of collections in one space (src/app/collections/indexes/member-indexes.ts). */
+export interface RuleIndexes {
+  /** Called before the rules are asked about a batch. The indexes then describe all earlier batches. */
+  prepare(): void;
+}
+
+/** What the readers of one batch share. */
+export interface Judging {
+  readonly indexes: RuleIndexes | undefined;
+  readCount: number;
+  /** Set if a rule needs an index that is being built. The batch is then postponed, whatever the rule answers. */
+  awaitsIndex: boolean;
+}
+
+/** Nothing was written, and the write can be repeated. */
+export const indexNotReady = (): HearsayError =>
+  new HearsayError('NotReady', 'A write rule needs an index that this member is still building. Retry.', {
+    awaitsIndex: true,
+  });
+
+export const awaitsIndex = (error: unknown): boolean =>
+  error instanceof HearsayError && error.facts['awaitsIndex'] === true;
 
 /** Read-only handles of one space. They are valid while the rule runs. A write throws `NotPermitted`. */
 export class SpaceReader extends Handles<never> {
-  /** Internal: counts work against `READS_MAX`, and throws beyond it. */
-  readonly countReads: (count: number) => void;
+  /** Internal. */
+  readonly judging: Judging;
+  readonly #source: RecordSource;
   readonly #createAfter: (() => SpaceReader) | undefined;
   #after: SpaceReader | undefined;
 
   /** Internal. */
-  constructor(records: RecordSource, nowMs: number, countReads: (count: number) => void, after?: () => SpaceReader) {
-    super({ ...counted(records, countReads), nowMs: () => nowMs, write: refuseWrite });
-    this.countReads = countReads;
+  constructor(records: RecordSource, nowMs: number, judging: Judging, after?: () => SpaceReader) {
+    super({ ...counted(records, judging), nowMs: () => nowMs, write: refuseWrite });
+    this.judging = judging;
+    this.#source = records;
     this.#createAfter = after;
   }
 
@@ -45,6 +73,16 @@ export class SpaceReader extends Handles<never> {
   get records(): Host<never> {
     return this.host;
   }
+
+  /** Internal: counts work against `READS_MAX`, and throws beyond it. */
+  countReads(count: number): void {
+    countReads(this.judging, count);
+  }
+
+  /** Internal: see `RecordSource.overlaid`. */
+  overlaid(start: Path, end: Path): Iterable<Path> {
+    return this.#source.overlaid?.(start, end) ?? [];
+  }
 }
 
 /** Returns the reader for one batch. `changed` has the records that the batch changes, as they will be. */
@@ -52,33 +90,34 @@ export function readerOf(
   stored: RecordSource,
   changed: () => Iterable<PathEntries>,
   nowMs: number,
-  tally: { readCount: number },
+  judging: Judging,
 ): SpaceReader {
-  const countReads = (count: number): void => {
-    tally.readCount += count;
-    if (tally.readCount > READS_MAX)
-      throw new RangeError(
-        `The rules have read over ${READS_MAX} records for one batch. Read by id instead of scanning.`,
-      );
-  };
-  const after = (): SpaceReader => new SpaceReader(overlaid(stored, changed()), nowMs, countReads);
-  return new SpaceReader(stored, nowMs, countReads, after);
+  const after = (): SpaceReader => new SpaceReader(overlaid(stored, changed()), nowMs, judging);
+  return new SpaceReader(stored, nowMs, judging, after);
+}
+
+function countReads(judging: Judging, count: number): void {
+  judging.readCount += count;
+  if (judging.readCount > READS_MAX)
+    throw new RangeError(
+      `The rules have read over ${READS_MAX} records for one batch. Read by id, or declare an index.`,
+    );
 }
 
 function refuseWrite(): never {
   throw new HearsayError('NotPermitted', 'A write rule cannot write.');
 }
 
-function counted(source: RecordSource, countReads: (count: number) => void): RecordSource {
+function counted(source: RecordSource, judging: Judging): RecordSource {
   return {
     entries(path) {
-      countReads(1);
+      countReads(judging, 1);
       return source.entries(path);
     },
     *scan(start, end, reverse) {
-      countReads(1);
+      countReads(judging, 1);
       for (const record of source.scan(start, end, reverse)) {
-        countReads(1);
+        countReads(judging, 1);
         yield record;
       }
     },
@@ -90,6 +129,10 @@ export function overlaid(base: RecordSource, records: Iterable<PathEntries>): Re
   for (const [path, entries] of records) changed.put(path, entries);
   return {
     entries: (path) => changed.get(path) ?? base.entries(path),
+    *overlaid(start, end) {
+      yield* base.overlaid?.(start, end) ?? [];
+      for (const [path] of changed.range(start, end)) yield path;
+    },
     *scan(start, end, reverse = false) {
       const own = changed.range(start, end, { reverse });
       let next = own.next();

@@ -9,7 +9,7 @@ import { decodeValue, registerValue } from '../../../../crdts/types/register.ts'
 import { isOn } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Grant } from '../../cluster/grants.ts';
-import type { SpaceReader } from './reader.ts';
+import type { RuleIndexes, SpaceReader } from './reader.ts';
 
 /** A change of one register, counter, flag or set element, or of a document or a stock. */
 export interface ProposedWrite {
@@ -64,6 +64,8 @@ export interface BatchRule {
   readonly needsRestores?: boolean;
   /** Internal: the definitions of the collections that it judges. The member keeps their indexes in every space. */
   readonly definitions?: readonly object[];
+  /** Internal: the code that keeps them, so that only a member with such a rule loads it. See rule-options.ts. */
+  readonly keepIndexes?: (...parts: never) => RuleIndexes;
 }
 
 /** What the option `validate` takes. */

@@ -31,7 +31,15 @@ import { repeatedRemoval } from './late-removals.ts';
 import { Notices } from './notices.ts';
 import { bytesOf } from '../../inspect/record-bytes.ts';
 import { Usage } from './quota.ts';
-import { overlaid, readerOf, READS_MAX, type RecordSource, type PathEntries } from './reader.ts';
+import {
+  indexNotReady,
+  overlaid,
+  readerOf,
+  READS_MAX,
+  type RecordSource,
+  type RuleIndexes,
+  type PathEntries,
+} from './reader.ts';
 import {
   type AnyRule,
   type BatchRule,
@@ -76,6 +84,8 @@ export interface RulesParts {
 export class Rules {
   /** The reads of all rules so far, without the free ones. */
   chargedReadCount = 0;
+  /** Set when the space starts, if a rule names collections. */
+  indexes: RuleIndexes | undefined;
   readonly inquiries: Inquiries;
   /** Null unless a rule needs them. */
   readonly restores: Restores | null;
@@ -181,7 +191,7 @@ export class Rules {
 
   /**
    * Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. The `earlier` changes count
-   * as stored, and a refusal reverts `whole` (forwarded.ts). Throws `RecordDamaged`.
+   * as stored, and a refusal reverts `whole` (forwarded.ts). Throws `RecordDamaged`, and `indexNotReady`.
    */
   evaluate(
     changes: readonly Change[],
@@ -235,8 +245,9 @@ export class Rules {
       this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each,
     );
     const stored = earlier.length === 0 ? this.#records : overlaid(this.#records, recordsAfter(earlier));
-    const tally = { readCount: 0 };
-    const reader = readerOf(stored, () => recordsAfter(changes), this.#parts.now().wallMs, tally);
+    this.indexes?.prepare();
+    const judging = { indexes: this.indexes, readCount: 0, awaitsIndex: false };
+    const reader = readerOf(stored, () => recordsAfter(changes), this.#parts.now().wallMs, judging);
     const isOwn = (entry: Entry): boolean =>
       this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
     let { path } = first;
@@ -247,10 +258,12 @@ export class Rules {
       for (const question of this.#questionsOf(batch)) {
         ({ path } = question);
         const reason = unlessCorrupt(() => reasonIn(question.ask()));
+        if (judging.awaitsIndex) throw indexNotReady();
         if (reason !== null) return { path, key: nameAt(path, 0), reason };
       }
       return null;
     } catch (error) {
+      if (judging.awaitsIndex) throw indexNotReady();
       const key = nameAt(path, 0);
       // The fault is this member's, so the write must not be refused for it.
       if (isCorruptionError(error)) {
@@ -263,7 +276,7 @@ export class Rules {
       return { path, key, reason: FAILED };
     } finally {
       this.#isEvaluating = false;
-      this.chargedReadCount += Math.max(0, Math.min(tally.readCount, READS_MAX) - FREE_READS * changes.length);
+      this.chargedReadCount += Math.max(0, Math.min(judging.readCount, READS_MAX) - FREE_READS * changes.length);
     }
   }
 
@@ -297,7 +310,7 @@ export class Rules {
     return { path, key: nameAt(path, 0), reason: `The quota of ${quota} bytes would be exceeded. Delete some data.` };
   }
 
-  /** Judges edits that this member is about to apply for a client. Throws `WriteRefused`. */
+  /** Judges edits that this member is about to apply for a client. Throws `WriteRefused`, and like `evaluate`. */
   check(edits: readonly Edit[], token: Grant | null | undefined, read: (path: Path) => readonly Entry[]): void {
     if (!this.applyTo(token)) return;
     const { engine } = this.#core;

@@ -1,0 +1,32 @@
+/**
+ * How a client reads the indexes of a collection from a member. The member only returns ranges of stored entries. The client
+ * chooses the ranges and decodes the entries, with the code of a store (src/app/collections/indexes/remote-finder.ts).
+ */
+
+export interface IndexRequest {
+  /** That of the client's definition (src/app/collections/indexes/signature.ts). It also covers the format of the entries. */
+  readonly signature: string;
+  /** The keys are byte strings: the number of the index, then the parts of an entry. */
+  readonly ranges: readonly { readonly start: string; readonly end: string }[];
+  readonly reverse: boolean;
+  /** Per range. */
+  readonly limit: number;
+}
+
+/** It describes one instant. */
+export interface IndexAnswer {
+  /** For each range. */
+  readonly entries: readonly (readonly (readonly [key: string, kinds: string])[])[];
+  /** The rows whose entries are missing or may be wrong. */
+  readonly unindexed: readonly string[];
+  /** The defaults that entries were made from. */
+  readonly defaults: readonly (readonly [name: string, encoded: string])[];
+}
+
+/** The entries of one answer. */
+export const INDEX_ENTRIES_MAX = 50_000;
+
+export interface ApiIndexes {
+  /** `prefix` is that of the rows' keys. Returns undefined if there is no such index yet, or the answer would be too large. */
+  read(prefix: string, request: IndexRequest): IndexAnswer | undefined;
+}

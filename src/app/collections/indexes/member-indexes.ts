@@ -1,0 +1,178 @@
+/**
+ * The indexes that a member keeps in one space for its write rules and its HTTP clients, whether or not its program uses the space.
+ *
+ * A collection that a rule names gets a keeper as soon as it has rows. Any other, such as one under a prefix, gets a keeper when it is
+ * asked for and is not small. So a space without such rows stores nothing, and costs one lookup per collection when it is loaded.
+ * A build does not keep the space loaded. It continues at the next load.
+ */
+import { hasCode } from '../../../../crdts/error.ts';
+import { endOfPrefix, keysPrefix, type Path } from '../../../../crdts/path.ts';
+import type { IndexesFeature } from '../../../api/store/features/feature.ts';
+import type { IndexedSpace } from '../../../api/store/space/context.ts';
+import { INDEX_ENTRIES_MAX, type IndexAnswer, type IndexRequest } from '../../../api/types/api-indexes.ts';
+import type { Replica } from '../../../core/replica/replica.ts';
+import type { Definition } from '../definition.ts';
+import { SETS_MAX } from './catalog.ts';
+import type { Keeper } from './keeper.ts';
+import { idOfName, Layout } from './layout.ts';
+import { CorruptIndex, type StoredSet } from './stored-set.ts';
+import { type Upkeep, upkeepIn } from './upkeep.ts';
+
+/** Reading a collection with fewer records costs about as much as using its index. */
+const SMALL_RECORDS = 100;
+
+/** Writers choose the prefixes, so those must leave room for the other collections. */
+const ASKED_MAX = SETS_MAX / 2;
+
+/** The keys of one answer over HTTP, and the rows that it names besides. */
+const ANSWER_BYTES_MAX = 4 * 2 ** 20;
+const UNINDEXED_MAX = 1_000;
+
+/** An index set that may be read until anything is written. */
+export interface Usable {
+  readonly layout: Layout;
+  readonly stored: StoredSet;
+  /** The rows whose entries are missing or may be wrong. */
+  readonly unindexed: ReadonlySet<string>;
+}
+
+const layouts = new WeakMap<Definition, Layout>();
+
+function layoutOf(definition: Definition): Layout {
+  if (!layouts.has(definition)) layouts.set(definition, new Layout(definition));
+  return layouts.get(definition)!;
+}
+
+export const isCorruptIndex = (error: unknown): boolean =>
+  error instanceof CorruptIndex || hasCode(error, ['Malformed']);
+
+/** For `BatchRule.keepIndexes`. */
+export const keepIndexes = (space: IndexedSpace, definitions: readonly Definition[]): MemberIndexes =>
+  new MemberIndexes(space, definitions);
+
+export class MemberIndexes implements IndexesFeature {
+  readonly #space: IndexedSpace;
+  readonly #replica: Replica;
+  readonly #definitions: readonly Definition[];
+  /** The collections of the rules that have no rows so far. */
+  readonly #empty: Set<Layout>;
+  /** The keepers that `prepare` has not seen yet. */
+  readonly #new: Keeper[] = [];
+  #askedCount = 0;
+  #upkeep: Upkeep | undefined;
+
+  constructor(space: IndexedSpace, definitions: readonly Definition[]) {
+    this.#space = space;
+    this.#replica = space.context.observed as Replica;
+    this.#definitions = definitions.filter(({ indexes }) => indexes.length > 0);
+    this.#empty = new Set(this.#definitions.map(layoutOf));
+    // It also deletes the indexes that the app had before.
+    if (this.#replica.indexSets.sets.size > 0) this.#upkeep = upkeepIn(space);
+    this.pathsChanged(null);
+  }
+
+  pathsChanged(paths: readonly Path[] | null): void {
+    for (const layout of this.#empty) {
+      const { prefix } = layout;
+      if (paths?.some((path) => path.startsWith(prefix)) ?? this.hasMoreRecords(prefix, 0)) this.#keep(layout);
+    }
+    this.#upkeep?.changed();
+  }
+
+  close(): undefined {
+    this.#upkeep?.stop();
+  }
+
+  #keep(layout: Layout): Keeper | undefined {
+    this.#empty.delete(layout);
+    const upkeep = (this.#upkeep ??= upkeepIn(this.#space));
+    upkeep.add(layout);
+    const keeper = upkeep.keeperOf(layout);
+    if (keeper !== undefined) this.#new.push(keeper);
+    return keeper;
+  }
+
+  /** An upload has thousands of batches in one turn. The first step of a build therefore cannot wait for the background. */
+  prepare(): void {
+    for (const keeper of this.#new.splice(0)) keeper.step();
+    this.#upkeep?.update();
+  }
+
+  hasMoreRecords(prefix: Path, count: number): boolean {
+    for (const _ of this.#replica.engine.storedRows(prefix, endOfPrefix(prefix))) if (--count < 0) return true;
+    return false;
+  }
+
+  /** The definition must have indexes. Returns 'later' while the index is built or a large delete runs, and undefined if the collection has to be scanned. */
+  usable(definition: Definition): Usable | 'later' | undefined {
+    const keeper = this.#keeperOf(definition);
+    if (keeper?.isAlive !== true) return undefined;
+    const layout = layoutOf(definition);
+    const stored = keeper.ready;
+    if (stored === undefined) this.#upkeep!.wake();
+    const unindexed = stored && this.#unindexed(layout, stored);
+    return stored && unindexed ? { layout, stored, unindexed } : 'later';
+  }
+
+  #keeperOf(definition: Definition): Keeper | undefined {
+    const known = layouts.get(definition);
+    const keeper = known && this.#upkeep?.keeperOf(known);
+    if (keeper !== undefined || !this.hasMoreRecords(keysPrefix(`${definition.name}/`), SMALL_RECORDS)) return keeper;
+    const layout = layoutOf(definition);
+    const hasRoom = (): boolean => this.#empty.has(layout) || this.#askedCount++ < ASKED_MAX;
+    return this.#upkeep?.keeperOf(layout) ?? (hasRoom() ? this.#keep(layout) : undefined);
+  }
+
+  #unindexed({ prefix }: Layout, stored: StoredSet): Set<string> | undefined {
+    const { indexSets, removals } = this.#replica;
+    const names = [...stored.marks(), ...(indexSets.open.get(prefix) ?? [])];
+    for (const { prefix: removed } of removals.notes.all) {
+      const rest = removed.startsWith(prefix) ? removed.slice(prefix.length) : undefined;
+      if (rest?.includes('\0')) names.push(rest.slice(0, rest.indexOf('\0')));
+      // A key with a further slash is no row.
+      else if (rest === undefined ? prefix.startsWith(removed) : !rest.includes('/')) return undefined;
+    }
+    return new Set(names.map(idOfName));
+  }
+
+  /** Call if `isCorruptIndex`. The index is built again. */
+  discard({ layout }: Usable): void {
+    this.#upkeep!.keeperOf(layout)!.discard();
+    this.#upkeep!.wake();
+  }
+
+  read(prefix: string, request: IndexRequest): IndexAnswer | undefined {
+    const named = this.#definitions.find(
+      (each) => `/${prefix}`.endsWith(`/${each.name}/`) && layoutOf(each).signature === request.signature,
+    );
+    if (named === undefined) return undefined;
+    const under = prefix.slice(0, -named.name.length - 1);
+    this.prepare();
+    const usable = this.usable(under === '' ? named : named.under(under));
+    if (typeof usable !== 'object' || usable.unindexed.size > UNINDEXED_MAX) return undefined;
+    try {
+      const entries = entriesIn(usable.stored, request);
+      return entries && { entries, unindexed: [...usable.unindexed], defaults: usable.stored.head.defaults };
+    } catch (error) {
+      if (!isCorruptIndex(error)) throw error;
+      this.discard(usable);
+      return undefined;
+    }
+  }
+}
+
+/** Returns undefined if there are too many. */
+function entriesIn(stored: StoredSet, { ranges, reverse, limit }: IndexRequest): IndexAnswer['entries'] | undefined {
+  const base = stored.prefixOf(0).slice(0, -1);
+  const found: [string, string][][] = [];
+  let [count, bytes] = [0, 0];
+  for (const { start, end } of ranges) {
+    const entries: [string, string][] = [];
+    for (const [key, kinds] of start < end ? stored.eachEntry(base + start, base + end, { reverse, limit }) : []) {
+      if (++count > INDEX_ENTRIES_MAX || (bytes += key.length) > ANSWER_BYTES_MAX) return undefined;
+      entries.push([key.slice(base.length), kinds]);
+    }
+    found.push(entries);
+  }
+  return found;
+}
