@@ -18,7 +18,7 @@ const HINT =
 const AUTHORIZE_HINT =
   "The file must export the function by name, as in: export async function authorize({ user, claims, space }) { return 'write'; }";
 const COLLECTIONS_HINT =
-  "The file must export definitions, as in: export const tasks = defineCollection('tasks', { … })";
+  "The file must export a schema or collections, as in: export const tasks = defineCollection('tasks', { … })";
 const BACKEND_HINT =
   "The file's default export must be an object, as in: export default { validate, authorize, functions }";
 const TOOL_HINT =
@@ -73,14 +73,19 @@ export async function backendIn(file: string): Promise<Backend> {
   throw usageFailure(`${oneLine(file)} exports no backend.`, BACKEND_HINT);
 }
 
-/** Returns the exported definitions of collections, also those in an exported array or in the default export. */
-export async function collectionsIn(file: string): Promise<NonNullable<MirrorOptions['collections']>> {
+type Collections = Extract<MirrorOptions['collections'], readonly unknown[]>;
+
+/** Returns the exported schemas and collections, also those in an exported array or in the default export. */
+export async function collectionsIn(file: string): Promise<Collections> {
   const exports = await load(file, 'the collections', COLLECTIONS_HINT);
   const values: unknown[] = [...Object.values(exports), ...Object.values(Object(exports.default) as object)];
-  const definitions = values.flat().filter((value) => Object(value).columns instanceof Map && 'under' in Object(value));
-  if (definitions.length === 0) throw usageFailure(`${oneLine(file)} exports no collection.`, COLLECTIONS_HINT);
-  return definitions as NonNullable<MirrorOptions['collections']>;
+  const found = values.flat().filter((value) => isCollection(Object(value)) || isSchema(Object(value)));
+  if (found.length === 0) throw usageFailure(`${oneLine(file)} exports no collection.`, COLLECTIONS_HINT);
+  return found as Collections;
 }
+
+const isCollection = (value: { columns?: unknown }): boolean => value.columns instanceof Map && 'under' in value;
+const isSchema = (value: { areas?: unknown }): boolean => Array.isArray(value.areas) && 'without' in value;
 
 async function load(file: string, what: string, usage: string): Promise<Exports> {
   const path = resolve(file);

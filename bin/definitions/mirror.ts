@@ -11,7 +11,7 @@ Keep the password out of the command line: set PGPASSWORD or HEARSAY_MIRROR_TO.`
 export function defineMirror(program: Command): void {
   addressCommand(program, 'mirror', 'Keep a copy of the data in Postgres, for SQL reports.')
     .addOption(new Option('--to <url>', 'postgres://user@host/database').env('HEARSAY_MIRROR_TO').makeOptionMandatory())
-    .option('--collections <file>', 'a module; each collection that it exports gets a table')
+    .option('--collections <file>', 'a module that exports a schema or collections; each gets a table')
     .option(
       '--collection <name>',
       'a table for the maps under name/, with a column for each field; repeatable',

@@ -1,9 +1,20 @@
-/** Describes records that were not saved in the app's terms: as changes to rows and documents. */
+/** Describes records that were not saved in the app's terms: as changes to rows, documents and files. */
 import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
 import { isStockField } from '../../../crdts/stock-path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Notice } from '../../core/cluster/notices.ts';
+import { descriptionIn } from '../../core/protocol/files.ts';
+import { check } from '../../platform/system/checks.ts';
 import type { Definition } from '../collections/definition.ts';
+import {
+  type Area,
+  contains,
+  definitionsIn,
+  isDefinition,
+  isSchema,
+  rowKeysOf,
+  type Schema,
+} from '../collections/schema.ts';
 
 /** A change to one row. */
 export interface UnsavedRow {
@@ -18,10 +29,29 @@ export interface UnsavedRow {
   readonly values: { readonly [name: string]: unknown };
 }
 
+/** The row that a document or a file belongs to. */
+export interface UnsavedOwner extends Pick<UnsavedRow, 'collection' | 'prefix' | 'id'> {
+  /** The name in the definition's `documents` or `files`. */
+  readonly name: string;
+}
+
 /** A change to a Yjs or Automerge document. `refusedDocument` has the content of a refused edit. */
 export interface UnsavedDocument {
   readonly key: string;
   readonly kind: 'edit' | 'delete';
+  /** Present if a collection declares the document. */
+  readonly owner?: UnsavedOwner;
+}
+
+/** A change to a file that a schema or a collection declares. `files.withheld()` lists the uploads that were refused. */
+export interface UnsavedFile {
+  readonly key: string;
+  /** `put` brings a file back in an undo, or chooses it in a conflict. */
+  readonly kind: 'put' | 'delete';
+  /** The name of the file. Absent for a delete. */
+  readonly name?: string;
+  /** Present if a collection declares the file. */
+  readonly owner?: UnsavedOwner;
 }
 
 /** A change to one register, counter, stock, flag or set element. */
@@ -34,11 +64,12 @@ export interface UnsavedWrite extends Pick<Notice, 'key' | 'fields' | 'element' 
   readonly value: Value | undefined;
 }
 
-/** Changes that were refused or withheld, grouped by row and document. */
+/** Changes that were refused or withheld, grouped by row, document and file. The delete of a row includes what it owns. */
 export interface Unsaved {
   readonly rows: readonly UnsavedRow[];
   readonly documents: readonly UnsavedDocument[];
-  /** The changes that belong to no row of the given collections, and to no document. */
+  readonly files: readonly UnsavedFile[];
+  /** The changes that belong to no row of the given collections, to no document and to no declared file. */
   readonly writes: readonly UnsavedWrite[];
 }
 
@@ -48,27 +79,57 @@ interface Draft extends UnsavedRow {
   isMoved?: true;
 }
 
+/** What the app has declared. */
+export interface Declared {
+  readonly definitions: readonly Definition[];
+  /** The entries of a schema that are no collections. */
+  readonly areas: readonly Area[];
+}
+
+/** Throws `InvalidOption`. */
+export function declaredIn(given: Schema | readonly (Schema | Definition)[]): Declared {
+  const all = isSchema(given) ? [given] : given;
+  const isList = Array.isArray(all) && all.every((each) => isSchema(each) || isDefinition(each));
+  check('collections', given, isList, 'a result of defineSchema, or an array of schemas and collections');
+  return {
+    definitions: all.flatMap((each) => (isSchema(each) ? definitionsIn(each) : each)),
+    areas: all.flatMap((each) => (isSchema(each) ? each.areas : [])).filter(({ kind }) => kind !== 'collection'),
+  };
+}
+
 /** For a document, a write's `value` is true unless it is a delete. */
-export function describe(records: readonly UnsavedWrite[], definitions: readonly Definition[]): Unsaved {
+export function describe(records: readonly UnsavedWrite[], { definitions, areas }: Declared): Unsaved {
   const rows = new Map<string, Draft>();
   const documents = new Map<string, UnsavedDocument>();
+  const files = new Map<string, UnsavedFile>();
   const writes: UnsavedWrite[] = [];
   for (const record of records) {
     const { key, type, value, isTooLarge } = record;
+    const area = areas.find((each) => contains(each, key));
+    const owner =
+      area === undefined ? ownerOf(key, type === 'document' ? 'document' : 'files', definitions) : undefined;
     if (type === 'document') {
       const isEdit = value !== undefined || isTooLarge === true || documents.get(key)?.kind === 'edit';
-      documents.set(key, { key, kind: isEdit ? 'edit' : 'delete' });
+      documents.set(key, { key, kind: isEdit ? 'edit' : 'delete', ...(owner && { owner }) });
       continue;
     }
-    const place = placeOf(key, definitions);
+    const file = area?.kind === 'files' || owner !== undefined ? fileOf(record) : undefined;
+    if (file !== undefined) {
+      files.set(key, { ...file, ...(owner && { owner }) });
+      continue;
+    }
+    const place = area === undefined ? placeOf(key, definitions) : undefined;
     const row: Draft | undefined = place && (rows.get(key) ?? { ...place.row, kind: 'update', values: {} });
     if (place !== undefined && row !== undefined && addTo(row, place.definition, record)) rows.set(key, row);
     else writes.push(record);
   }
   const isKept = ({ key, value }: UnsavedWrite): boolean => value !== undefined || rows.get(key)?.kind !== 'delete';
+  const isSeparate = ({ kind, owner }: UnsavedDocument | UnsavedFile): boolean =>
+    kind !== 'delete' || !owner || rows.get(`${owner.prefix}${owner.collection}/${owner.id}`)?.kind !== 'delete';
   return {
     rows: Array.from(rows.values(), finished),
-    documents: [...documents.values()],
+    documents: [...documents.values()].filter(isSeparate),
+    files: [...files.values()].filter(isSeparate),
     writes: withStocks(writes.filter(isKept)),
   };
 }
@@ -88,6 +149,29 @@ function withStocks(records: readonly UnsavedWrite[]): UnsavedWrite[] {
   const nameOf = ({ key, fields }: UnsavedWrite): string => JSON.stringify([key, fields]);
   const changed = new Set(writes.filter(({ type, value }) => type === 'stock' && value).map(nameOf));
   return writes.filter((write) => write.type !== 'stock' || write.value !== 0 || !changed.has(nameOf(write)));
+}
+
+/** The longest name wins, as in `placeOf`. */
+function ownerOf(
+  key: string,
+  kind: 'document' | 'files',
+  definitions: readonly Definition[],
+): UnsavedOwner | undefined {
+  return definitions
+    .flatMap((definition) =>
+      rowKeysOf(definition, key, true)
+        .filter((each) => each.kind === kind)
+        .map(({ prefix, id, name }) => ({ collection: definition.name, prefix, id, name })),
+    )
+    .sort((a, b) => b.collection.length - a.collection.length)[0];
+}
+
+/** Returns undefined if the record does not describe a file. */
+function fileOf({ key, fields, type, value, isTooLarge }: UnsavedWrite): UnsavedFile | undefined {
+  if (type !== 'register' || fields.length > 0 || isTooLarge === true) return undefined;
+  if (value === undefined) return { key, kind: 'delete' };
+  const name = descriptionIn(value)?.name;
+  return name === undefined ? undefined : { key, kind: 'put', name };
 }
 
 /** The longest name wins, so a definition that was made by `under` is preferred. */

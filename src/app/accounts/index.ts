@@ -1,5 +1,5 @@
 /** `hearsay/accounts`: hands writes that cannot be saved back to the app. See docs/apps/REFUSALS.md. */
-export type { Unsaved, UnsavedDocument, UnsavedRow, UnsavedWrite } from './describe.ts';
+export type { Unsaved, UnsavedDocument, UnsavedFile, UnsavedOwner, UnsavedRow, UnsavedWrite } from './describe.ts';
 export {
   type RefusedAction,
   type RefusedActions,

@@ -3,6 +3,7 @@ import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { batchOf, type Notice } from '../../core/cluster/notices.ts';
 import type { Definition } from '../collections/definition.ts';
+import type { Schema } from '../collections/schema.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
@@ -11,7 +12,7 @@ import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
-import { describe, inStockTerms, type Unsaved, type UnsavedWrite } from './describe.ts';
+import { type Declared, declaredIn, describe, inStockTerms, type Unsaved, type UnsavedWrite } from './describe.ts';
 
 /** One batch that a member refused, or several that continue each other. */
 export interface RefusedAction extends Unsaved {
@@ -54,24 +55,28 @@ const numbers = new WeakMap<Definition, number>();
 let numberCount = 0;
 
 /**
- * Returns the refused actions of a leaf, oldest first. Changes to the rows of `collections`, under any prefix, are
- * described as rows. Items survive restarts until they are dismissed. A member and a closed store list none. It is safe
- * to call in a render. Throws `InvalidOption`.
+ * Returns the refused actions of a leaf, oldest first. Changes to the rows and files that `collections` declare, under
+ * any prefix, are described as such. Items survive restarts until they are dismissed. A member and a closed store list
+ * none. It is safe to call in a render. Throws `InvalidOption`.
  */
-export function refusedActions(store: AppStore<Write>, collections: readonly Definition[] = []): RefusedActions {
+export function refusedActions(
+  store: AppStore<Write>,
+  collections: Schema | readonly (Schema | Definition)[] = [],
+): RefusedActions {
   const { source, values } = hubOf(store);
-  const isList = Array.isArray(collections) && collections.every((each) => each?.columns instanceof Map);
-  check('collections', collections, isList, 'an array of results of defineCollection');
-  const definitions = [...collections];
+  const declared = declaredIn(collections);
+  const { definitions, areas } = declared;
   for (const each of definitions) if (!numbers.has(each)) numbers.set(each, numberCount++);
-  return values.get(`refused actions ${definitions.map((each) => numbers.get(each)).join()}`, () =>
-    listOf(
-      refusalsOf(hostOf(source.store).context),
-      (stored) => groupsOf(stored).all.map((records) => actionOf(records, definitions)),
-      // The edits of a document may have grown since the app read the item.
-      (stored, id) =>
-        (groupsOf(stored).byBatch.get(id) ?? []).map((each) => each.id).filter((each) => batchOf(each) <= id),
-    ),
+  return values.get(
+    `refused actions ${definitions.map((each) => numbers.get(each)).join()} ${JSON.stringify(areas)}`,
+    () =>
+      listOf(
+        refusalsOf(hostOf(source.store).context),
+        (stored) => groupsOf(stored).all.map((records) => actionOf(records, declared)),
+        // The edits of a document may have grown since the app read the item.
+        (stored, id) =>
+          (groupsOf(stored).byBatch.get(id) ?? []).map((each) => each.id).filter((each) => batchOf(each) <= id),
+      ),
   );
 }
 
@@ -141,7 +146,7 @@ function groupsOf(stored: readonly StoredRefusal[]): Groups {
 const isDocumentDelete = ({ slot, value, isDropped }: StoredRefusal): boolean =>
   slot !== '' && value.length === 0 && !isDropped;
 
-function actionOf(records: readonly StoredRefusal[], definitions: readonly Definition[]): RefusedAction {
+function actionOf(records: readonly StoredRefusal[], declared: Declared): RefusedAction {
   const [{ reason, atMs }] = records as [StoredRefusal];
   const batches = [...new Map(records.map((each) => [batchOf(each.id), each])).values()];
   const lost = records.filter(({ isDropped, type, slot }) => isDropped || (type === 'document' && slot === ''));
@@ -152,7 +157,7 @@ function actionOf(records: readonly StoredRefusal[], definitions: readonly Defin
     id: batchOf((records.at(-1) as StoredRefusal).id),
     reason,
     atMs,
-    ...describe(writes, definitions),
+    ...describe(writes, declared),
     batchCount: batches.reduce((sum, { batchCount }) => sum + batchCount, 0),
     missingCount: batches.reduce((sum, { missingCount }) => sum + missingCount, lost.length),
   };

@@ -1,6 +1,7 @@
 /** The writes that a leaf cannot send because its token has stopped allowing them, as a live value. */
 import type { Value } from '../../../crdts/value.ts';
 import type { Definition } from '../collections/definition.ts';
+import type { Schema } from '../collections/schema.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
 import { hostOf, type Source, sourceOf } from '../live/source.ts';
@@ -8,7 +9,7 @@ import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { idle } from '../../platform/system/timers.ts';
-import { describe, type Unsaved, type UnsavedWrite } from './describe.ts';
+import { declaredIn, describe, type Unsaved, type UnsavedWrite } from './describe.ts';
 import { keyOfId, withheldIn, type WithheldWrite } from '../../api/store/space/withheld-items.ts';
 
 export type { WithheldWrite };
@@ -35,15 +36,18 @@ export function withheldWrites(store: AppStore<Write>): WithheldWrites {
   return lists.get(source) as WithheldWrites;
 }
 
-/** Describes withheld writes like a refused action: as changes to the rows of `collections`, documents and other keys. */
-export function describeWithheld(items: readonly WithheldWrite[], collections: readonly Definition[] = []): Unsaved {
+/** Describes withheld writes like a refused action: as changes to rows, documents, files and other keys. Throws `InvalidOption`. */
+export function describeWithheld(
+  items: readonly WithheldWrite[],
+  collections: Schema | readonly (Schema | Definition)[] = [],
+): Unsaved {
   const writes = items.map(({ key, fields, type, value, isDelete }): UnsavedWrite => {
     const isOn = isDelete ? undefined : true;
     if (type.startsWith('set')) return { key, fields, type, element: value as Value, value: isOn };
     if (type.startsWith('flag')) return { key, fields, type, value: value === true || undefined };
     return { key, fields, type, value: type === 'document' ? isOn : value };
   });
-  return describe(writes, collections);
+  return describe(writes, declaredIn(collections));
 }
 
 function listOf(source: Source): WithheldWrites {

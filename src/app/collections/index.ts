@@ -38,4 +38,14 @@ export {
 } from './row-rules.ts';
 export type { Problem } from './rows.ts';
 export { schemaRule, type SchemaRuleOptions } from './rule.ts';
+export { defineSchema, type Schema, type SchemaEntries, type SchemaEntry, type SchemaOptions } from './schema.ts';
+export {
+  type CollectionRules,
+  defineRules,
+  type FileRequest,
+  type KeyRequest,
+  type KeyRule,
+  type RulesOf,
+  type RulesOptions,
+} from './schema-rules.ts';
 export type { Issue } from './validation.ts';

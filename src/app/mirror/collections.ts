@@ -2,6 +2,7 @@
 import type { TypeName } from '../../../crdts/path.ts';
 import { ID } from '../../../crdts/row-layout.ts';
 import { defineCollection, type Definition } from '../collections/definition.ts';
+import { definitionsIn, isDefinition, isSchema } from '../collections/schema.ts';
 import { COLUMN_TYPES, type ColumnType } from './cells.ts';
 import { traitsOf, typeOfField } from './field-types.ts';
 import { hashOf, tableName } from './names.ts';
@@ -31,9 +32,13 @@ export class Collections {
 
   /** Throws `InvalidOption`. */
   constructor({ collections = [], types = {} }: Pick<MirrorOptions, 'collections' | 'types'>) {
-    if (!Array.isArray(collections) || !collections.every(isCollection))
-      throw invalidOption('The collections of a mirror must be an array of names or results of defineCollection().');
-    const given = [...new Set<Definition | string>(collections)].sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
+    const all = isSchema(collections) ? [collections] : collections;
+    if (!Array.isArray(all) || !all.every((each) => typeof each === 'string' || isDefinition(each) || isSchema(each)))
+      throw invalidOption(
+        'The collections of a mirror must be a schema, or an array of schemas, collections and names.',
+      );
+    const listed = all.flatMap((each) => (isSchema(each) ? definitionsIn(each) : each));
+    const given = [...new Set<Definition | string>(listed)].sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
     const names = given.map(nameOf);
     const twice = names.find((name, i) => name === names[i + 1]);
     if (twice !== undefined) throw invalidOption(`Two collections are named ${twice}. Pass only one to the mirror.`);
@@ -55,9 +60,6 @@ export class Collections {
     return this.#byName.get(name) ?? this.#withPatterns.find(({ pattern }) => pattern?.test(name));
   }
 }
-
-/** A definition may come from another copy of the package. */
-const isCollection = (value: unknown): boolean => typeof value === 'string' || Object(value).columns instanceof Map;
 
 const nameOf = (given: Definition | string): string => (typeof given === 'string' ? given : given.name);
 

@@ -3,6 +3,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import type { FeedScope, OpenFeed } from '../../runtime/feed/contract.ts';
 import type { Logger } from '../../runtime/node/logger.ts';
 import type { Definition } from '../collections/definition.ts';
+import type { Schema } from '../collections/schema.ts';
 import type { ColumnType } from './cells.ts';
 import { isIdentifier } from './names.ts';
 
@@ -14,8 +15,11 @@ export interface MirrorSource {
 export interface MirrorOptions {
   /** A `postgres://` URL. What it omits comes from `PGPASSWORD` and the other `PG*` variables. */
   readonly to: string;
-  /** Each gets a table. A name without a definition gets a column for each field that occurs. Default: none. */
-  readonly collections?: readonly (Definition | string)[] | undefined;
+  /**
+   * Each collection gets a table, also those of a schema. A name without a definition gets a column for each field that
+   * occurs. Default: none.
+   */
+  readonly collections?: Schema | readonly (Schema | Definition | string)[] | undefined;
   /** Overrides the types of columns, as in `{ 'tasks.due': 'timestamptz' }`. */
   readonly types?: Readonly<Record<string, ColumnType>> | undefined;
   /** The prefix of the spaces' names. Default: all spaces. */

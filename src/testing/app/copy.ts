@@ -14,7 +14,7 @@ import { Disk } from './disk.ts';
 import { Forwarded } from './forwarded.ts';
 import { violation } from './laws.ts';
 import { type Batch, describe } from './ledger.ts';
-import type { AppDevice, AppVersion, Collections, Definitions } from './options.ts';
+import type { AppDevice, Version, Collections, Definitions } from './options.ts';
 import { checkReceipt } from './receipts.ts';
 import type { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
@@ -51,7 +51,7 @@ interface Progress {
 /** A tab's status may lag this far behind the writes of another tab. */
 export const STATUS_LAG_MS = 1_000;
 
-export const collectionsOf = (store: Store | Space, { collections }: AppVersion): Collections<Definitions> =>
+export const collectionsOf = (store: Store | Space, { collections }: Version): Collections<Definitions> =>
   Object.fromEntries(Object.entries(collections).map(([name, definition]) => [name, collection(store, definition)]));
 
 export class Copy {

@@ -16,7 +16,7 @@ import { Drive } from './drive.ts';
 import { violation } from './laws.ts';
 import type { Batch } from './ledger.ts';
 import type { Line } from './network.ts';
-import type { App, AppDevice, AppVersion } from './options.ts';
+import type { App, AppDevice, Version } from './options.ts';
 import { checkSaving } from './rows.ts';
 import { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
@@ -60,7 +60,7 @@ export interface DeviceParts {
 interface Run {
   readonly process: Process;
   readonly store: Store;
-  readonly version: AppVersion;
+  readonly version: Version;
   /** The actions that have not finished. */
   readonly pending: Set<{ readonly name: string }>;
 }
@@ -183,7 +183,7 @@ export class Device {
   // ---------------------------------------------------------------- the app's life
 
   /** Starts the app, with all named spaces closed. The device stays online or offline. */
-  async start(version: AppVersion): Promise<void> {
+  async start(version: Version): Promise<void> {
     const { isUp = true, speed } = (this.line as Line | undefined) ?? {};
     const line = (this.line = this.#parts.connect());
     Object.assign(line, { isUp }, speed && { speed });
@@ -191,7 +191,7 @@ export class Device {
     for (let index = 0; index < Math.max(1, this.#parts.app.tabs); index++) await this.#startTab(index, version);
   }
 
-  async #startTab(index: number, version: AppVersion): Promise<void> {
+  async #startTab(index: number, version: Version): Promise<void> {
     const { scheduler, random } = this.line.process;
     const process = this.#browser ? new Process(scheduler, Random.of(random.int(2 ** 32))) : this.line.process;
     // A new page cannot tell storage that is away from storage that is denied.
@@ -200,7 +200,7 @@ export class Device {
     await process.run(() => this.#open(index, process, version));
   }
 
-  async #open(index: number, process: Process, version: AppVersion): Promise<void> {
+  async #open(index: number, process: Process, version: Version): Promise<void> {
     const { user, who, drive, issueToken } = this.#parts;
     const { line } = this;
     const token = async (): Promise<string> => {

@@ -5,6 +5,7 @@ import { generateKey } from '../../platform/auth/key.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import type { Collection } from '../../app/collections/collection.ts';
 import type { Definition } from '../../app/collections/definition.ts';
+import { isDefinition, isRecord, isSchema } from '../../app/collections/schema.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import { accessFrom, type Authorization } from '../../runtime/spaces/rights/authorize.ts';
 import { splitRules } from '../../api/store/features/rule-options.ts';
@@ -59,7 +60,8 @@ export interface AppDevice<D extends Definitions = Definitions, State = unknown>
 export type AppAction<D extends Definitions = Definitions, State = unknown> = (device: AppDevice<D, State>) => unknown;
 
 export interface AppVersion<D extends Definitions = Definitions, State = unknown> {
-  readonly collections: D;
+  /** A result of `defineSchema`, or collections under names of your choice. */
+  readonly collections: D | { readonly collections: D; readonly prefixes: readonly string[] };
   /** Runs whenever the app starts on a device. With `spaces`, it runs whenever a space is opened. Open documents here. */
   readonly start?: ((device: Omit<AppDevice<D>, 'state'>) => State | Promise<State>) | undefined;
   /** The names appear in the story of a failure. */
@@ -115,10 +117,15 @@ export interface AppTestOptions<
   readonly replay?: readonly number[] | undefined;
 }
 
+/** A validated version, with the collections of its schema. */
+export interface Version extends AppVersion {
+  readonly collections: Definitions;
+}
+
 /** Validated options, with defaults applied. */
 export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant' | 'space' | 'replay'> {
   /** The current version is first. */
-  readonly versions: readonly [AppVersion, ...AppVersion[]];
+  readonly versions: readonly [Version, ...Version[]];
   readonly users: ReadonlyMap<string, readonly IssueOptions[]>;
   /** By space and user. Empty without the option. */
   readonly spaces: ReadonlyMap<string, ReadonlyMap<string, readonly Authorization[]>>;
@@ -145,14 +152,12 @@ function refuse(isWrong: boolean, text: string): void {
   if (isWrong) throw new HearsayError('InvalidOption', text);
 }
 
-const isRecord = (value: unknown): boolean => typeof value === 'object' && value !== null && !Array.isArray(value);
-
 /** Rejects invalid options, so that a test cannot pass without testing anything. Throws `InvalidOption`. */
 export function checkApp(options: AppTestOptions): App {
-  checkVersion(options, 'testApp', OPTIONS);
+  const current = checkVersion(options, 'testApp', OPTIONS);
   const { previous, rules, setup, invariant, space, replay, hasUndo = false, members = 1, steps = 40 } = options;
   const { runs = replay === undefined ? 20 : 1, seed = Math.floor(Math.random() * 2 ** 31) } = options;
-  if (previous !== undefined) checkVersion(previous, '`previous`', VERSION_OPTIONS);
+  const earlier = previous === undefined ? [] : [checkVersion(previous, '`previous`', VERSION_OPTIONS)];
   checkFunctions({ setup, invariant });
   checkInteger('members', members, 1, 5);
   checkInteger('steps', steps, 1, 1_000);
@@ -166,11 +171,10 @@ export function checkApp(options: AppTestOptions): App {
     refuse(!Array.isArray(replay), '`replay` must be a list of step numbers.');
     for (const number of replay) checkInteger('replay', number, 1, steps);
   }
-  const versions: App['versions'] = previous === undefined ? [options] : [options, previous];
   const users = usersOf(options);
   const spaces = spacesOf(options, users);
   return {
-    versions,
+    versions: [current, ...earlier],
     users,
     spaces,
     rules,
@@ -201,19 +205,21 @@ function eventsOf(options: AppTestOptions): Pick<App, 'hasRedo' | 'tabs' | 'faul
   return { hasRedo, tabs: tabs ?? 0, faults };
 }
 
-function checkVersion(version: AppVersion, owner: string, names: readonly string[]): void {
+function checkVersion(version: AppVersion, owner: string, names: readonly string[]): Version {
   refuse(!isRecord(version), `${owner} takes an object with the options ${names.join(', ')}.`);
   for (const name of Object.keys(version))
     refuse(!names.includes(name), `${owner} has no option ${name}. Its options are ${names.join(', ')}.`);
-  const { collections, actions, start } = version;
+  const { actions, start } = version;
+  const collections = (isSchema(version.collections) ? version.collections : version).collections as Definitions;
   refuse(
-    !isRecord(collections) || !Object.values(collections).every((each) => each?.columns instanceof Map),
-    `${owner} needs \`collections\`: an object whose values come from defineCollection(), such as { todos }.`,
+    !isRecord(collections) || !Object.values(collections).every(isDefinition),
+    `${owner} needs \`collections\`: a schema, or an object whose values come from defineCollection(), such as { todos }.`,
   );
   refuse(!isRecord(actions) || Object.keys(actions).length === 0, `${owner} needs at least one action.`);
   for (const [name, action] of Object.entries(actions))
     refuse(typeof action !== 'function', `The action \`${name}\` must be a function.`);
   checkFunctions({ start });
+  return { collections, start, actions };
 }
 
 function checkFunctions(functions: Record<string, unknown>): void {

@@ -10,7 +10,7 @@ import { hostOf } from '../../app/live/source.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { violation } from './laws.ts';
-import type { AppVersion } from './options.ts';
+import type { Version } from './options.ts';
 import { nameOf, printed, shown } from './values.ts';
 
 interface Found {
@@ -34,7 +34,7 @@ function rowsOf(store: Store | Space, definition: Definition): Found[] {
  * Saves each row as it is shown, and again with one field taken from the row before it. The batches are abandoned, so the
  * app's data stays as it is. Returns the number of rows.
  */
-export function checkSaving(user: string, store: Store | Space, { collections }: AppVersion): number {
+export function checkSaving(user: string, store: Store | Space, { collections }: Version): number {
   let count = 0;
   for (const definition of Object.values(collections)) {
     let other: Readonly<Record<string, unknown>> | undefined;
@@ -94,7 +94,7 @@ function trySaving(
 }
 
 /** Each row on a member must have the required fields of at least one version. */
-export function checkRowsWhole(store: Store | Space, versions: readonly AppVersion[]): void {
+export function checkRowsWhole(store: Store | Space, versions: readonly Version[]): void {
   const found = versions.flatMap(({ collections }) =>
     Object.values(collections).flatMap((each) => rowsOf(store, each)),
   );

@@ -21,7 +21,7 @@ import { replaceGlobals } from './globals.ts';
 import { violation } from './laws.ts';
 import { describe } from './ledger.ts';
 import { FAST, Line, type Network, SLOW } from './network.ts';
-import type { App, AppMember, AppVersion } from './options.ts';
+import type { App, AppMember, Version } from './options.ts';
 import { checkRowsWhole } from './rows.ts';
 import { Process, Scheduler } from './scheduler.ts';
 import type { Step } from './story.ts';
@@ -244,7 +244,7 @@ export class World {
       note: this.#note,
     });
     if (version > 0) this.#note(`${user} has the previous version`, 'starts of the previous version');
-    await device.start(this.#app.versions[version] as AppVersion);
+    await device.start(this.#app.versions[version] as Version);
     this.#devices.set(owner, device);
   }
 
@@ -391,7 +391,7 @@ export class World {
     this.#note(`the app of ${device.who} ${how}, and starts again${which}`, how);
     if (isCrash) device.crash();
     else await device.close();
-    await device.start(versions[version] as AppVersion);
+    await device.start(versions[version] as Version);
   }
 
   async #interrupt(owner: string, device: Device, messageCount: number, isLost: boolean): Promise<void> {

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, expectTypeOf, test, vi } from 'vitest';
-import { counter, defineCollection } from '../../../src/app/collections/index.ts';
+import { counter, defineCollection, defineRules, defineSchema } from '../../../src/app/collections/index.ts';
 import { latest } from '../../../src/app/collections/ids.ts';
 import { undoHistory } from '../../../src/app/live/undo.ts';
 import type { HearsayError, Space } from '../../../src/index.ts';
@@ -68,6 +68,26 @@ describe('a run', () => {
     expect(first.length).toBeGreaterThan(0);
     expect(await observe(1)).toEqual(first);
     expect(await observe(2)).not.toEqual(first);
+  });
+
+  test('takes a schema for its collections', async () => {
+    const schema = defineSchema({ guests, name: { key: 'name' } });
+    const { counts } = await testApp({
+      collections: schema,
+      rules: defineRules(schema, { guests: { insert: () => true }, name: () => true }),
+      users: { ann: {} },
+      actions: {
+        book: ({ collections }) => {
+          expectTypeOf<keyof typeof collections>().toEqualTypeOf<'guests'>();
+          return collections.guests.insert({ seat: 1 });
+        },
+        count: ({ store }) => store.counter('count').add(1),
+      },
+      seed: 1,
+      runs: 1,
+      steps: 20,
+    });
+    expect(Math.min(counts['batches accepted'] ?? 0, counts['batches refused'] ?? 0)).toBeGreaterThan(0);
   });
 
   test('types the collections and the state of each version', async () => {

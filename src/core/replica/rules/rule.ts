@@ -84,6 +84,8 @@ export interface ProposedBatch {
   readonly isOwn: (entry: Entry) => boolean;
   /** Undefined unless a rule has `needsRestores`. */
   readonly restoreOf?: RestoreOf | undefined;
+  /** All rules of the member. */
+  readonly rules: readonly AnyRule[];
 }
 
 /** See restores.ts. */

@@ -46,7 +46,6 @@ import {
   type Change,
   isCounter,
   type ProposedBatch,
-  proposedWrites,
   type Question,
   type Refusal,
   writesOf,
@@ -54,8 +53,8 @@ import {
 import { Restores } from './restores.ts';
 import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
-import { isTransferPath, stockRecordAt } from '../../../../crdts/stock-path.ts';
-import { stockWrites } from './stocks.ts';
+import { isTransferPath } from '../../../../crdts/stock-path.ts';
+import { writesIn } from './stocks.ts';
 
 /** Longer reasons are cut. */
 const REASON_CHARACTERS_MAX = 500;
@@ -252,7 +251,8 @@ export class Rules {
       this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
     let { path } = first;
     const restoreOf = this.restores?.in(changes, token, reader);
-    const batch = { token, space: this.#core.space?.name, changes: changes.filter(isAsked), reader, isOwn, restoreOf };
+    const [space, rules] = [this.#core.space?.name, this.#rules];
+    const batch = { token, space, changes: changes.filter(isAsked), reader, isOwn, restoreOf, rules };
     this.#isEvaluating = true;
     try {
       for (const question of this.#questionsOf(batch)) {
@@ -282,14 +282,9 @@ export class Rules {
 
   /** The rules per record come first, so a rule for the batch sees only records that they allow. */
   *#questionsOf(batch: ProposedBatch): Generator<Question> {
-    const { changes, reader } = batch;
+    const { reader } = batch;
     const perRecord = this.#rules.filter((rule) => typeof rule === 'function');
-    for (const change of perRecord.length === 0 ? [] : changes) {
-      for (const write of stockRecordAt(change.path) === null ? proposedWrites(change, batch) : []) {
-        for (const rule of perRecord) yield { path: change.path, ask: () => rule(write, reader) };
-      }
-    }
-    for (const [path, write] of perRecord.length === 0 ? [] : stockWrites(batch))
+    for (const [path, write] of perRecord.length === 0 ? [] : writesIn(batch))
       for (const rule of perRecord) yield { path, ask: () => rule(write, reader) };
     for (const rule of this.#rules) if (typeof rule !== 'function') yield* questionsFrom(rule, batch);
   }

@@ -11,7 +11,7 @@ import { type Line, placeOfStock, stockRecordAt } from '../../../../crdts/stock-
 import { chainOf, counterValue } from '../../../../crdts/types/counter.ts';
 import type { Core } from '../../sync/core.ts';
 import { endsChain } from './forwarded.ts';
-import type { Change, ProposedBatch, ProposedWrite, Refusal } from './rule.ts';
+import { type Change, type ProposedBatch, type ProposedWrite, proposedWrites, type Refusal } from './rule.ts';
 
 const FOREIGN = "A device can write only its own lines of a stock's ledger.";
 const LOWERED = "The lines of a stock's ledger cannot be lowered or removed.";
@@ -66,14 +66,16 @@ function byStock(changes: readonly Change[]): Map<Path, { change: Change; line: 
   return stocks;
 }
 
+/** Yields what a rule per record is asked about, with its path. The records of a stock are one write. */
+export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]> {
+  for (const change of batch.changes)
+    if (stockRecordAt(change.path) === null)
+      for (const write of proposedWrites(change, batch)) yield [change.path, write];
+  yield* stockWrites(batch);
+}
+
 /** Yields one write for each stock that the batch adds to, takes from, creates or deletes, with one of its paths. */
-export function* stockWrites({
-  changes,
-  reader,
-  token,
-  space,
-  restoreOf,
-}: ProposedBatch): Generator<[Path, ProposedWrite]> {
+function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatch): Generator<[Path, ProposedWrite]> {
   for (const [map, ofStock] of byStock(changes)) {
     const [oldValue, newValue] = [reader, reader.after].map(({ records }) => {
       const ledger = new Ledger(records, map);

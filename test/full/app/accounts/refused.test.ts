@@ -241,6 +241,7 @@ test('withheld writes are described as rows too', async () => {
       },
     ],
     documents: [],
+    files: [],
     writes: [],
   });
 });

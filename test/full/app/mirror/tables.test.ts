@@ -7,6 +7,7 @@ import {
   collection,
   counter,
   defineCollection,
+  defineSchema,
   field,
   set,
   stock,
@@ -40,6 +41,16 @@ describe.skipIf(!hasPostgres)('the tables of a mirror', () => {
       target.sql<{ key: string; reason: string }>('SELECT key, reason FROM hearsay.mirror_problems ORDER BY key');
     return { ...target, store, copy, problems };
   }
+
+  test("a schema's collections get a table each", async () => {
+    const { sql, store, copy } = await setUp();
+    const team = defineSchema({ tasks, name: { key: 'name' } });
+    await collection(store, tasks).insert({ id: 'a', title: 'Tea' });
+    for (const collections of [team, [team, tasks, 'orders']]) {
+      await copy({ collections });
+      expect(await sql('SELECT id, title FROM hearsay.tasks')).toEqual([{ id: 'a', title: 'Tea' }]);
+    }
+  });
 
   test('a stock is its amount, and follows a take', async () => {
     const { sql, store, copy } = await setUp();

@@ -20,8 +20,8 @@ const SPACES = ['team:1', 'team:2', 'team:3', 'team:4'];
 const KEYS = Array.from({ length: 30 }, (_, i) => (i < 25 ? `tasks/${i}` : `setting:${i}`));
 const tasks = defineCollection('tasks', { title: '', rank: 0 });
 const SCHEMA = `
-  import { defineCollection } from ${JSON.stringify(new URL('../../../../dist/node/collections.js', import.meta.url).href)};
-  export const tasks = defineCollection('tasks', { title: '', rank: 0 });
+  import { defineCollection, defineSchema } from ${JSON.stringify(new URL('../../../../dist/node/collections.js', import.meta.url).href)};
+  export const team = defineSchema({ tasks: defineCollection('tasks', { title: '', rank: 0 }), name: { key: 'name' } });
   export const NAME = 'not a collection';`;
 
 async function startMember(dir: string, ...args: string[]): Promise<StartedNode> {
