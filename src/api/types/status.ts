@@ -71,6 +71,11 @@ export interface SpacesStatus {
   readonly unsaved?: UnsavedCounts;
   /** Only for a leaf's named space: whether the leaf reaches it, and why not. */
   readonly space?: SpaceStatus;
+  /**
+   * Only for a leaf's named space: false until this device has caught up with a member once, in any run. Until then, its
+   * copy may lack anything. It is false again after the user has lost the space.
+   */
+  readonly hasSynced?: boolean;
   /** Members only, while spaces are enabled: the connected leaves of spaces. They are not among `links`. */
   readonly spaceLeaves?: { readonly attached: number; readonly relayed: number };
 }

@@ -16,6 +16,7 @@ import type { ReplicaOptions } from '../../../core/replica/contract.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { Tallier } from '../device/tally.ts';
 import type { Feature } from './feature.ts';
+import { hasSynced } from './has-synced.ts';
 import type { StoreStatus } from '../../types/status.ts';
 
 /** How such a store differs from that of a leaf in the default space. */
@@ -55,6 +56,7 @@ export async function leafSpaceOf(name: string | undefined, storage: Storage): P
     signInChanged: () => leaf.signInChanged(),
     attachTo: (space) => {
       space.attach({ status: () => ({ space: leaf.status }) });
+      space.attach(hasSynced(space, storage.get(LEAF_SPACE_KEY) === undefined, () => leaf.rights.isLost));
       space.node.keep(LEAF_SPACE_KEY, encodeUtf8(name));
     },
     tallying,
