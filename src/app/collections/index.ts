@@ -1,4 +1,6 @@
 /** `hearsay/collections`: typed rows with live queries. See docs/apps/COLLECTIONS.md. */
+export type { MissingSpace } from '../live/space-state.ts';
+export { queryAcross, type RowInSpace, type RowsAcross } from './across.ts';
 export type { RowChange } from './changes.ts';
 export { type Collection, collection } from './collection.ts';
 export type { Range } from './conditions.ts';

@@ -33,3 +33,4 @@ export { useConflicts } from './use-conflicts.ts';
 export { type FieldState, useField } from './use-field.ts';
 export { useLive } from './use-live.ts';
 export { type PagedQuery, usePagedQuery } from './use-paged-query.ts';
+export { useQueryAcross } from './use-query-across.ts';

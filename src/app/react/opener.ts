@@ -70,7 +70,8 @@ export class Opener<Opened extends Closable> {
   }
 }
 
-async function close(opening: Promise<Closable | undefined>, kind: string): Promise<void> {
+/** Waits for the opening, and closes its result. Never rejects. */
+export async function close(opening: Promise<Closable | undefined>, kind: string): Promise<void> {
   // The provider has reported a failure to open, if it was still mounted.
   const opened = await opening.catch(() => undefined);
   try {

@@ -47,7 +47,7 @@ type Outcome<Opened> = { readonly opened: Opened } | { readonly error: unknown }
  * Insertion effects are the only ones that last while <Activity> hides a component. React added it in 19.2. Earlier
  * versions skip their cleanup if the component unmounts while it is suspended, so they must not hold the store there.
  */
-const CAN_HIDE = 'Activity' in React;
+export const CAN_HIDE = 'Activity' in React;
 
 const StoreContext = createContext<Store | null>(null);
 /** Null directly below a `StoreProvider`, even one that is inside a `SpaceProvider` of another store. */

@@ -1,0 +1,193 @@
+/**
+ * One live query over several spaces. Each space runs the query by itself, with its own indexes, and the first rows of
+ * their results are merged. Spaces share no batch, so each of them changes the result in steps of its own.
+ */
+import type { Space } from '../../api/store/space/space-api.ts';
+import { type Follow, type Live, LiveValue } from '../live/live.ts';
+import { isSameArray } from '../live/sharing.ts';
+import { sourceOf } from '../live/source.ts';
+import { liveSpaceState, type MissingSpace, type SpaceState } from '../live/space-state.ts';
+import { WeakCache } from '../live/weak-cache.ts';
+import { collection } from './collection.ts';
+import type { Definition } from './definition.ts';
+import type { Fields, Row } from './fields.ts';
+import type { Sorted } from './query.ts';
+import { keyOfQuery } from './query-key.ts';
+import { planOf, type QueryOptions, type QueryPlan } from './query-plan.ts';
+import type { ValidRow } from './row-list.ts';
+import type { AnyRow } from './rows.ts';
+import { compareRaw, invalidOption } from './sorting.ts';
+
+export interface RowInSpace<R> {
+  readonly space: Space;
+  readonly row: R;
+}
+
+/** The answer is complete if `isLoading` is false and `missing` is empty. */
+export interface RowsAcross<R> {
+  readonly rows: readonly RowInSpace<R>[];
+  /** The number of matching rows, whatever `limit` and `after` are. */
+  readonly count: number;
+  /** True while a space is opening or loading. The rows that are there already are included. */
+  readonly isLoading: boolean;
+  /** The spaces whose rows may be missing although they are not loading, by name. */
+  readonly missing: readonly MissingSpace[];
+}
+
+const values = new WeakCache<object>();
+
+/**
+ * Returns a live query over open spaces, which the caller closes. Rows that tie, also by id, follow the names of their
+ * spaces. A space that is listed twice counts once. Equal arguments give the same object. Throws `InvalidOption`.
+ */
+export function queryAcross<F extends Fields>(
+  spaces: readonly Space[],
+  definition: Definition<F>,
+  options: QueryOptions<F> = {},
+): Live<RowsAcross<Row<F>>> {
+  if (!Array.isArray(spaces) || !spaces.every((space) => typeof space?.name === 'string'))
+    throw invalidOption('queryAcross() takes an array of spaces from store.space().');
+  if (!(definition?.columns instanceof Map))
+    throw invalidOption('queryAcross() takes spaces and the result of defineCollection().');
+  const given = options as QueryOptions<Fields>;
+  const key = keyOfQuery([definition, options]);
+  const listed = distinct(spaces);
+  return values.get(`all ${keyOfQuery(listed)} ${key}`, () => {
+    const plan = planOf(definition, given);
+    // A query over another list reuses the parts of the spaces that stay.
+    const partOf = (space: Space): Part =>
+      values.get(`part ${keyOfQuery(space)} ${key}`, () => new Part(space, definition, given));
+    return merging(listed.map(partOf), plan);
+  }) as Live<RowsAcross<Row<F>>>;
+}
+
+/** Returns one handle of each space, by name. */
+function distinct(spaces: readonly Space[]): Space[] {
+  const byName = new Map<string, Space>();
+  for (const space of spaces) {
+    const first = byName.get(space.name) ?? space;
+    if (sourceOf(first) !== sourceOf(space))
+      throw invalidOption(`queryAcross() got two copies of the space ${JSON.stringify(space.name)}. Pass one.`);
+    byName.set(space.name, first);
+  }
+  return [...byName.values()].sort((a, b) => compareRaw(a.name, b.name));
+}
+
+interface Found {
+  readonly part: Part;
+  readonly stored: ValidRow;
+}
+
+interface Answer {
+  readonly state: SpaceState;
+  /** In order, up to the limit. It is the same array while the collection is unchanged. */
+  readonly found: readonly Found[];
+  readonly count: number;
+}
+
+const NONE: readonly never[] = Object.freeze([]);
+
+/** By space and row, so that an item keeps its identity also when the options or the list change. */
+const items = new WeakMap<Space, WeakMap<AnyRow, RowInSpace<AnyRow>>>();
+
+/** The query in one space. */
+class Part {
+  readonly #space: Space;
+  readonly #state: Live<SpaceState>;
+  readonly #create: () => Queries;
+  #queries: Queries | undefined;
+  #found: readonly Found[] = NONE;
+  #changeCount = -1;
+
+  constructor(space: Space, definition: Definition, options: QueryOptions<Fields>) {
+    this.#space = space;
+    this.#state = liveSpaceState(space);
+    this.#create = () => queriesOf(space, definition, options);
+    if (!items.has(space)) items.set(space, new WeakMap());
+  }
+
+  read(): Answer {
+    const state = this.#state.get();
+    // A member keeps the records of a deleted space for a while, and a closed space cannot be read.
+    if (typeof state === 'object' && state.reason !== 'unsynced') return { state, found: NONE, count: 0 };
+    const { sorted, plan, count } = (this.#queries ??= this.#create());
+    if (this.#changeCount !== sorted.changeCount()) {
+      this.#found = plan.limit === 0 ? NONE : sorted.first(plan.limit).map((stored) => ({ part: this, stored }));
+      this.#changeCount = sorted.changeCount();
+    }
+    return { state, found: this.#found, count: count?.get() ?? this.#found.length };
+  }
+
+  itemOf(row: AnyRow): RowInSpace<AnyRow> {
+    const own = items.get(this.#space)!;
+    if (!own.has(row)) own.set(row, Object.freeze({ space: this.#space, row }));
+    return own.get(row)!;
+  }
+
+  readonly follow: Follow = (wake) => {
+    const { sorted } = (this.#queries ??= this.#create());
+    const stops = [this.#state.subscribe(wake), sorted.cursor.follow(wake)];
+    return () => stops.forEach((stop) => stop());
+  };
+}
+
+function merging(parts: readonly Part[], plan: QueryPlan): Live<RowsAcross<AnyRow>> {
+  let lists: readonly (readonly Found[])[] = NONE;
+  let shown: RowsAcross<AnyRow> = Object.freeze({ rows: NONE, count: 0, isLoading: false, missing: NONE });
+  const get = (): RowsAcross<AnyRow> => {
+    const answers = parts.map((part) => part.read());
+    const found = answers.map((answer) => answer.found);
+    const rows = isSameArray(lists, found)
+      ? shown.rows
+      : merge(found, plan).map(({ part, stored }) => part.itemOf(stored.row));
+    lists = found;
+    const states = answers.map(({ state }) => state);
+    const next = {
+      rows: reuse(shown.rows, rows),
+      count: answers.reduce((sum, { count }) => sum + count, 0),
+      isLoading: states.includes('loading'),
+      missing: reuse(
+        shown.missing,
+        states.filter((state) => typeof state === 'object'),
+      ),
+    };
+    return isSameArray(Object.values(shown), Object.values(next)) ? shown : (shown = Object.freeze(next));
+  };
+  return new LiveValue(get, (wake) => {
+    const stops = parts.map((part) => part.follow(wake));
+    return () => stops.forEach((stop) => stop());
+  });
+}
+
+const reuse = <Item>(before: readonly Item[], next: readonly Item[]): readonly Item[] =>
+  before === next || isSameArray(before, next) ? before : Object.freeze(next);
+
+/** Returns the first rows of the sorted lists. Of rows that tie, those of the earlier list come first. */
+function merge(lists: readonly (readonly Found[])[], plan: QueryPlan): readonly Found[] {
+  if (lists.length < 2) return lists[0] ?? NONE;
+  const half = lists.length >> 1;
+  const [left, right] = [merge(lists.slice(0, half), plan), merge(lists.slice(half), plan)];
+  const merged: Found[] = [];
+  for (let [i, j] = [0, 0]; i + j < Math.min(plan.limit, left.length + right.length); ) {
+    const [a, b] = [left[i], right[j]];
+    const isLeft = b === undefined || (a !== undefined && plan.compare(a.stored, b.stored) <= 0);
+    merged.push(isLeft ? left[i++]! : right[j++]!);
+  }
+  return merged;
+}
+
+interface Queries {
+  readonly sorted: Sorted;
+  readonly plan: QueryPlan;
+  /** Undefined if the query has all matching rows. */
+  readonly count: Live<number> | undefined;
+}
+
+function queriesOf(space: Space, definition: Definition, options: QueryOptions<Fields>): Queries {
+  const rows = collection(space, definition);
+  const { orderBy: _, limit, after, ...filter } = options;
+  return {
+    ...rows.sorted(options),
+    count: limit === undefined && after === undefined ? undefined : rows.count(filter),
+  };
+}

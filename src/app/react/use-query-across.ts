@@ -1,0 +1,79 @@
+/** One query over a list of spaces, which the hook opens and closes itself. */
+import { useEffect, useInsertionEffect, useMemo } from 'react';
+import { HearsayError } from '../../../crdts/error.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
+import {
+  type Definition,
+  type Fields,
+  queryAcross,
+  type QueryOptions,
+  type Row,
+  type RowsAcross,
+} from '../collections/index.ts';
+import { compareRaw, invalidOption } from '../collections/sorting.ts';
+import { failedSpace, type MissingSpace } from '../live/space-state.ts';
+import { LISTED_SPACES_MAX, OpenSpaces } from './open-spaces.ts';
+import { CAN_HIDE, useStore } from './provider.ts';
+import { useLive } from './use-live.ts';
+
+/**
+ * Like `queryAcross`, for the names of spaces of the nearest `StoreProvider`'s store. It is loading until each space is
+ * open. The list may be inline and may change: the spaces that stay are not opened again. A space that fails to open is
+ * in `missing`, and is tried again when the list changes. `missing` also has those after the first 150.
+ * Throws `InvalidOption`.
+ */
+export function useQueryAcross<F extends Fields>(
+  names: readonly string[],
+  definition: Definition<F>,
+  options?: QueryOptions<F>,
+): RowsAcross<Row<F>> {
+  if (!Array.isArray(names) || !names.every((name) => typeof name === 'string'))
+    throw invalidOption('useQueryAcross() takes an array of the names of spaces.');
+  const { spaces, isOpening, unopened } = useOpenSpaces(names);
+  const answer = queryAcross(spaces, definition, options);
+  // Each part keeps its identity, also if an inline function makes a new query in every render.
+  const rows = useLive(answer, rowsIn);
+  const count = useLive(answer, countIn);
+  const isLoading = useLive(answer, isLoadingIn) || isOpening;
+  const missing = useLive(answer, (value) =>
+    [...value.missing, ...unopened].sort((a, b) => compareRaw(a.name, b.name)),
+  );
+  return useMemo(() => ({ rows, count, isLoading, missing }), [rows, count, isLoading, missing]);
+}
+
+const rowsIn = <R>({ rows }: RowsAcross<R>): RowsAcross<R>['rows'] => rows;
+const countIn = ({ count }: RowsAcross<unknown>): number => count;
+const isLoadingIn = ({ isLoading }: RowsAcross<unknown>): boolean => isLoading;
+
+function useOpenSpaces(names: readonly string[]): Opened {
+  const store = useStore();
+  const open = useMemo(() => new OpenSpaces(store), [store]);
+  const [listed, excess] = useMemo(() => {
+    const all = [...new Set(names)];
+    return [all.slice(0, LISTED_SPACES_MAX), all.slice(LISTED_SPACES_MAX).map(tooMany)];
+  }, [JSON.stringify(names)]);
+  useInsertionEffect(() => (CAN_HIDE ? open.hold(listed) : undefined), [open, listed]);
+  useEffect(() => {
+    const release = open.hold(listed);
+    open.open(listed);
+    return release;
+  }, [open, listed]);
+  const byName = useLive(open.outcomes);
+  const outcomes = listed.flatMap((name) => byName.get(name) ?? []);
+  return {
+    spaces: outcomes.flatMap((outcome) => ('space' in outcome ? outcome.space : [])),
+    isOpening: outcomes.length < listed.length,
+    unopened: [...outcomes.flatMap((outcome) => ('missing' in outcome ? outcome.missing : [])), ...excess],
+  };
+}
+
+interface Opened {
+  readonly spaces: readonly Space[];
+  readonly isOpening: boolean;
+  readonly unopened: readonly MissingSpace[];
+}
+
+function tooMany(name: string): MissingSpace {
+  const text = `useQueryAcross() opens at most ${LISTED_SPACES_MAX} spaces. Pass fewer.`;
+  return failedSpace(name, new HearsayError('Overloaded', text, { limit: LISTED_SPACES_MAX }));
+}
