@@ -7,12 +7,12 @@ import { ExactSum } from './sum.ts';
 import type { Table } from './table.ts';
 
 /** Tells `note` of each row that may have changed, with undefined if it does not match. It calls `reset` before it starts over. */
-function following(
+export function following<Result>(
   table: Table,
   plan: QueryPlan,
   finder: Finder | undefined,
-  { reset, note, result }: Aggregate,
-): Live<number> {
+  { reset, note, result }: Aggregate<Result>,
+): Live<Result> {
   const cursor = table.cursor();
   const apply = (ids: ReadonlySet<string> | null): void => {
     if (ids === null) {
@@ -31,10 +31,10 @@ function following(
   }, cursor.follow);
 }
 
-interface Aggregate {
+interface Aggregate<Result> {
   readonly reset: () => void;
   readonly note: (id: string, row: AnyRow | undefined) => void;
-  readonly result: () => number;
+  readonly result: () => Result;
 }
 
 /** It holds the ids of the matching rows, so that a change costs one row. */

@@ -17,30 +17,34 @@ import {
   suffixOf,
 } from '../../../crdts/row-layout.ts';
 import { StockHandle } from '../../../crdts/stock.ts';
-import { setRegister, writeTombstone } from '../../../crdts/types/register.ts';
+import { setRegister } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
-import { type Hub, hubOf } from '../live/hub.ts';
+import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { hostOf } from '../live/source.ts';
 import { share } from '../live/sharing.ts';
-import { WeakCache } from '../live/weak-cache.ts';
-import { overLeftovers, unclaimedIn } from '../../core/replica/outcomes/lost-rows.ts';
+import type { WeakCache } from '../live/weak-cache.ts';
+import { overLeftovers } from '../../core/replica/outcomes/lost-rows.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { liveCount, liveSum } from './aggregates.ts';
 import { liveProblems, onChange, type RowChange } from './changes.ts';
 import { type Conflicts, liveConflicts, resolveEdits } from './conflicts.ts';
+import { checkEdits } from './constraints.ts';
 import type { Definition } from './definition.ts';
-import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits } from './edits.ts';
-import type { Editable, Fields, Input, NumberName, Patch, Row, StockName } from './fields.ts';
-import { Indexes } from './indexes/finder.ts';
+import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits, withCleared } from './edits.ts';
+import type { Editable, Fields, Input, NumberName, Patch, Row, StockName, UniqueName } from './fields.ts';
+import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from './include.ts';
+import { Includes } from './includes.ts';
+import type { Indexes } from './indexes/finder.ts';
 import { inputOf, shows } from './inputs.ts';
 import { liveLoadedRows, type LoadedRows } from './loaded-rows.ts';
-import { ManualOrder, type Placement, unordered } from './order.ts';
+import { type ManualOrder, type Placement, unordered } from './order.ts';
 import type { Page } from './page-cursor.ts';
+import { type Parts, partsOf } from './parts.ts';
 import { LiveQuery, type Query, Sorted } from './query.ts';
-import { deleteOnLeaf } from './row-delete.ts';
+import { deleteRow } from './row-delete.ts';
 import { keyOfQuery } from './query-key.ts';
 import {
   type CountOptions,
@@ -55,30 +59,17 @@ import {
 import { Readings } from './readings.ts';
 import { isRemote, type Remote, RemoteCollection } from './remote-collection.ts';
 import type { Problem } from './rows.ts';
-import { Table } from './table.ts';
+import type { Table } from './table.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
+import { type Duplicate, holdersOf, liveDuplicates, uniqueColumn } from './unique.ts';
 
-/** What the collections of a store and of its views share. */
-interface Shared {
-  readonly table: Table;
-  readonly indexes: Indexes;
-  readonly order: ManualOrder;
-  readonly values: WeakCache<object>;
-}
-
-const shared = new WeakMap<Hub, WeakMap<Definition, Shared>>();
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
 
-function cached<Owner extends object, Item>(
-  cache: WeakMap<Owner, WeakMap<Definition, Item>>,
-  owner: Owner,
-  definition: Definition,
-  create: () => Item,
-): Item {
-  const items = cache.get(owner) ?? new WeakMap<Definition, Item>();
-  cache.set(owner, items);
+function cached(owner: object, definition: Definition, create: () => object): object {
+  const items = collections.get(owner) ?? new WeakMap<Definition, object>();
+  collections.set(owner, items);
   if (!items.has(definition)) items.set(definition, create());
-  return items.get(definition) as Item;
+  return items.get(definition) as object;
 }
 
 /** Returns the collection over HTTP, for a `Client`, one of its spaces or a session. Throws `InvalidOption`. */
@@ -91,27 +82,25 @@ export function collection<F extends Fields>(store: AppStore, definition: Defini
 export function collection(store: AppStore | Remote, definition: Definition): object {
   if (!(definition?.columns instanceof Map))
     throw new HearsayError('InvalidOption', 'collection() takes a store and the result of defineCollection().');
-  if (isRemote(store))
-    return cached(collections, store, definition, () => new RemoteCollection(store.rows, definition));
-  const hub = hubOf(store);
-  const parts = cached(shared, hub, definition, () => {
-    const table = new Table(hub, definition);
-    return { table, indexes: new Indexes(table), order: new ManualOrder(table), values: new WeakCache() };
-  });
-  return cached(collections, store, definition, () => new Collection(hostOf(store), definition, parts));
+  if (isRemote(store)) return cached(store, definition, () => new RemoteCollection(store.rows, definition));
+  const parts = partsOf(hubOf(store), definition);
+  return cached(store, definition, () => new Collection(hostOf(store), definition, parts));
 }
 
 /** The methods are bound, so they can be destructured. Inside `store.batch`, writes become part of the batch. */
 export class Collection<F extends Fields> {
   readonly definition: Definition<F>;
   readonly #host: WritingHost;
+  readonly #parts: Parts;
   readonly #table: Table;
   readonly #indexes: Indexes;
   readonly #order: ManualOrder;
   readonly #values: WeakCache<object>;
 
   /** Internal: use `collection`. */
-  constructor(host: WritingHost, definition: Definition<F>, { table, indexes, order, values }: Shared) {
+  constructor(host: WritingHost, definition: Definition<F>, parts: Parts) {
+    const { table, indexes, order, values } = parts;
+    this.#parts = parts;
     this.definition = definition;
     this.#host = host;
     this.#table = table;
@@ -125,6 +114,13 @@ export class Collection<F extends Fields> {
   /** Returns the row, or undefined if there is none. */
   readonly get = (id: string): Row<F> | undefined => this.#table.current(id)?.row as Row<F> | undefined;
 
+  /**
+   * Returns the row that has this value in a unique field, or undefined if there is none. Of several, it returns the one
+   * with the lowest id. Throws `InvalidOption`.
+   */
+  readonly getBy = <Name extends UniqueName<F>>(name: Name, value: Row<F>[Name & keyof Row<F>]): Row<F> | undefined =>
+    holdersOf(this.#parts, uniqueColumn(this.definition, name), value)[0] as Row<F> | undefined;
+
   /** Returns the live value of one row. */
   readonly row = (id: string): Live<Row<F> | undefined> =>
     this.#values.get(
@@ -136,21 +132,26 @@ export class Collection<F extends Fields> {
    * Returns a live query. Equal options give the same object, where functions are compared by identity. A query
    * that fits no index decodes all rows and keeps them in memory. Throws `InvalidOption`.
    */
-  readonly query = (options: QueryOptions<F> = {}): Query<Row<F>> => {
+  readonly query = <I extends Include = Nothing>(
+    options: QueryOptions<F> & Including<I> = {},
+  ): Query<RowWith<F, I>> => {
     warnOfUndefined(this.definition, options.where);
-    return this.#values.get(
-      `query ${keyOfQuery(options)}`,
-      () => new LiveQuery(this.#sorted(planOf(this.definition, options as QueryOptions<Fields>))),
-    ) as unknown as Query<Row<F>>;
+    return this.#values.get(`query ${keyOfQuery(options)}`, () => {
+      const { include, ...rest } = options;
+      const sorted = this.#sorted(planOf(this.definition, rest as QueryOptions<Fields>));
+      return new LiveQuery(sorted, this.includes(include)?.over(sorted.rows, sorted.cursor.follow));
+    }) as unknown as Query<RowWith<F, I>>;
   };
 
   /** Like `query`, but the live value also has the cursor of the next page. Throws `InvalidOption`. */
-  readonly page = (options: PageOptions<F>): Live<Page<Row<F>>> => {
+  readonly page = <I extends Include = Nothing>(options: PageOptions<F> & Including<I>): Live<Page<RowWith<F, I>>> => {
     warnOfUndefined(this.definition, options?.where);
     return this.#values.get(`page ${keyOfQuery(options)}`, () => {
-      const sorted = this.#sorted(planOfPage(this.definition, options as PageOptions<Fields>));
-      return new LiveValue(sorted.page as () => Page<Row<F>>, sorted.cursor.follow);
-    });
+      const { include, ...rest } = options ?? {};
+      const sorted = this.#sorted(planOfPage(this.definition, rest as PageOptions<Fields>));
+      const page = new LiveValue(sorted.page, sorted.cursor.follow);
+      return this.includes(include)?.within(page) ?? page;
+    }) as Live<Page<RowWith<F, I>>>;
   };
 
   /** Returns the live number of matching rows. Equal options give the same object. Throws `InvalidOption`. */
@@ -175,10 +176,19 @@ export class Collection<F extends Fields> {
   };
 
   /** Internal: use `usePagedQuery`. */
-  loadedRows(options: QueryOptions<F>, countMax: number): Live<LoadedRows<Row<F>>> {
+  loadedRows<I extends Include>(
+    { include, ...options }: QueryOptions<F> & Including<I>,
+    countMax: number,
+  ): Live<LoadedRows<RowWith<F, I>>> {
     warnOfUndefined(this.definition, options.where);
     const plan = planOf(this.definition, options as QueryOptions<Fields>);
-    return liveLoadedRows(this.#sorted({ ...plan, limit: plan.limit + 1 }), plan, countMax) as Live<LoadedRows<Row<F>>>;
+    const rows = liveLoadedRows(this.#sorted({ ...plan, limit: plan.limit + 1 }), plan, countMax);
+    return (this.includes(include)?.within(rows) ?? rows) as Live<LoadedRows<RowWith<F, I>>>;
+  }
+
+  /** Internal. Throws `InvalidOption`. */
+  includes(include: Include | undefined): Includes | undefined {
+    return include === undefined ? undefined : new Includes(this.#table.hub, plansOfInclude(this.definition, include));
   }
 
   /** Internal: use `queryAcross`. */
@@ -239,10 +249,19 @@ export class Collection<F extends Fields> {
 
   /**
    * The stored rows that do not fit the schema, by id. They stay in the store. Other reads show such a row with
-   * defaults for its invalid fields, and leave it out if one of those has no default.
+   * defaults for its invalid fields, and leave it out if one of those has no default. They also leave out a row whose
+   * cascading reference leads to no row.
    */
   get problems(): Live<readonly Problem[]> {
     return this.#values.get('problems', () => liveProblems(this.#table));
+  }
+
+  /**
+   * The rows that have the value of a unique field although a row with a lower id has it too, as after a partition. They
+   * stay visible, and leave this list when either row is changed or deleted.
+   */
+  get duplicates(): Live<readonly Duplicate<Row<F>>[]> {
+    return this.#values.get('duplicates', () => liveDuplicates(this.#parts)) as Live<readonly Duplicate<Row<F>>[]>;
   }
 
   /** Calls `listener` with all rows at once, and then with the rows that each step changes. Returns a function that stops it. */
@@ -253,7 +272,7 @@ export class Collection<F extends Fields> {
 
   /**
    * Adds a row, with defaults for the fields that are left out. The result has the row's `id`, which is generated unless
-   * `values` has one. Throws `InvalidRow`, `RowExists`, `ItemUnknown`, and the errors of any write.
+   * `values` has one. Throws `InvalidRow`, also for a reference to no row and a unique value that is taken, `RowExists`, `ItemUnknown`, and the errors of any write.
    */
   readonly insert = (values: Input<F>, { after }: Placement = {}): Write & { readonly id: string } => {
     const { definition } = this;
@@ -270,6 +289,7 @@ export class Collection<F extends Fields> {
     const mayExist = removals.length > 0 || (isProvided && this.#table.exists(id));
     if (mayExist && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
+    checkEdits(this.#parts, id, fields);
     if (definition.isOrdered || after !== undefined)
       for (const edit of this.#place(id, after))
         edits.push(after === undefined ? { ...edit, origin: 'default' } : edit);
@@ -312,25 +332,30 @@ export class Collection<F extends Fields> {
   readonly move = (id: string, { after }: Placement): Write =>
     this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
 
-  /** Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. */
-  readonly delete = (id: string): Write => {
-    if (!isId(id)) return this.#host.write([]);
-    const map = this.#table.pathOf(id);
-    // The row is deleted already, and this delete has not seen the edits that it hides.
-    if (unclaimedIn(this.#host, map).length > 0) return this.#host.write([writeTombstone(map + ID_SUFFIX)]);
-    return this.#table.hub.source.isLeaf ? deleteOnLeaf(this.#host, map) : this.#host.removeUnder(map);
-  };
+  /**
+   * Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. The
+   * same batch deletes the row's declared documents and files, and cascades or clears the references to it. Throws
+   * `BatchTooLarge` if those are too many, and the errors of any write.
+   */
+  readonly delete = (id: string): Write => (isId(id) ? deleteRow(this.#host, this.#parts, id) : this.#host.write([]));
 
   /** Internal. */
   targetOf(id: string): Target {
     const table = this.#table;
     // A row that the table has not read was never shown, and the table would never forget its readings.
     const readings = table.hasRead(id) ? table.readings : new Readings();
-    return { id, map: table.pathOf(id), stored: storedIn(table.hub.source), readings };
+    const map = table.pathOf(id);
+    return {
+      id,
+      map,
+      stored: withCleared(storedIn(table.hub.source), this.definition, map, table.isMissing),
+      readings,
+    };
   }
 
   #update(target: Target, given: object, fields: readonly FieldEdit[]): Write {
     const { id, map } = target;
+    checkEdits(this.#parts, id, fields, () => this.#table.exists(id));
     const edits = fields.filter(isRecordEdit).map((edit) => editOf(map, edit));
     const stocks = fields.filter(isStockEdit);
     if (stocks.length === 0) {

@@ -1,5 +1,5 @@
 /** What decoding and validation need of a collection's definition. */
-import type { Fields } from './fields.ts';
+import type { Fields, ReferenceField } from './fields.ts';
 import type { Validator } from './validator.ts';
 
 /** A field in a uniform shape. The schema of a set is that of its elements. */
@@ -8,6 +8,8 @@ export interface Column {
   readonly storedName: string;
   readonly type: 'register' | 'counter' | 'stock' | 'set';
   readonly schema: Validator;
+  readonly reference?: Pick<ReferenceField, 'parent' | 'onDelete'>;
+  readonly isUnique?: true;
 }
 
 /** The result of `defineCollection`. */

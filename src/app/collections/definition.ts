@@ -16,7 +16,7 @@ import { WeakCache } from '../live/weak-cache.ts';
 import type { Column } from './column.ts';
 import { decodeRow } from './decode-row.ts';
 import { isDevelopment } from './development.ts';
-import { type Field, type Fields, type Row, schemaOf } from './fields.ts';
+import { type Field, type Fields, type ReferenceField, type ReferenceOptions, type Row, schemaOf } from './fields.ts';
 import { type OrderBy, type Sorts, sortsOf } from './sorting.ts';
 import { describe } from './validation.ts';
 import type { Validator } from './validator.ts';
@@ -31,6 +31,8 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   readonly indexes?: readonly OrderBy<F>[] | undefined;
   /** Change it to rebuild the indexes, when a validator depends on something outside its own code that has changed. */
   readonly indexVersion?: string | number | undefined;
+  /** The text fields, or sets of text, in which the query option `search` looks. Their words get an index. */
+  readonly search?: readonly (keyof F & string)[] | undefined;
   /** The names of each row's documents. `body` stands for the key `<name>/<id>/body`. They are deleted with the row. */
   readonly documents?: readonly string[] | undefined;
   /** The names of each row's folders of files. `files` stands for the keys under `<name>/<id>/files/`. They are deleted with the row. */
@@ -39,10 +41,23 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
 
 export type { Column };
 
+/** A field of `child` that holds the id of a row of `parent`. */
+export interface Reference extends Pick<ReferenceOptions, 'onDelete'> {
+  readonly column: Column;
+  readonly child: Definition;
+  readonly parent: Definition;
+}
+
 /** Each index costs a stored entry per row. */
 const INDEXES_MAX = 16;
 
 export type RowOf<D> = D extends Definition<infer F> ? Row<F> : never;
+
+/** What `under` has made a definition from. */
+interface Origin {
+  readonly base: Definition;
+  readonly prefix: string;
+}
 
 export class Definition<F extends Fields = Fields> {
   /** The keys of the rows start with this name and a slash. */
@@ -53,15 +68,23 @@ export class Definition<F extends Fields = Fields> {
   readonly files: readonly string[];
   /** Internal. */
   readonly columns: ReadonlyMap<string, Column>;
-  /** Internal. */
+  /** Internal. The declared indexes, and one for each reference or unique field that none of those begins with. */
   readonly indexes: readonly Sorts[];
   /** Internal. */
   readonly indexVersion: string | number | undefined;
+  /** Internal. */
+  readonly search: readonly string[];
+  /** Internal: the references of this collection's rows. */
+  readonly references: readonly Reference[];
+  readonly #options: DefinitionOptions<Fields>;
+  readonly #origin: Origin | undefined;
   readonly #prefixed = new WeakCache<Definition<F>>();
+  /** By the child's name and field. A later definition, as after a hot reload, replaces an earlier one. */
+  readonly #referrers = new Map<string, Reference>();
 
   /** Internal: use `defineCollection`. */
-  constructor(name: string, fields: F, options: DefinitionOptions<Fields>) {
-    const { isOrdered = false, indexes = [], indexVersion, documents = [], files = [] } = options;
+  constructor(name: string, fields: F, options: DefinitionOptions<Fields>, origin?: Origin) {
+    const { isOrdered = false, indexes = [], indexVersion, search = [], documents = [], files = [] } = options;
     if (typeof name !== 'string' || name === '') throw invalid('A collection needs a name.');
     if (typeof fields !== 'object' || fields === null || '~standard' in fields)
       throw invalid(`The fields of ${name} must be an object with one entry per field. With zod, pass schema.shape.`);
@@ -82,10 +105,50 @@ export class Definition<F extends Fields = Fields> {
       if (stored.has(`${type} ${storedName}`)) throw invalid(`Two fields of ${this.name} are stored as ${storedName}.`);
       stored.add(`${type} ${storedName}`);
     }
-    if (!Array.isArray(indexes) || indexes.length > INDEXES_MAX)
-      throw invalid(`The indexes of ${name} must be an array of at most ${INDEXES_MAX} indexes.`);
+    const isText = (each: string): boolean => ['register', 'set'].includes(this.columns.get(each)?.type ?? '');
+    if (!Array.isArray(search) || !search.every(isText))
+      throw invalid(`The option search of ${name} must be an array with the names of its text fields.`);
+    this.search = [...new Set<string>(search)];
+    if (!Array.isArray(indexes)) throw invalid(`The indexes of ${name} must be an array.`);
     this.indexVersion = indexVersion;
-    this.indexes = indexes.map((index: OrderBy<Fields>) => this.#checkedIndex(index));
+    this.indexes = this.#withImplied(indexes.map((index: OrderBy<Fields>) => this.#checkedIndex(index)));
+    if (this.indexes.length > INDEXES_MAX)
+      throw invalid(`${name} can have at most ${INDEXES_MAX} indexes, with those of references and unique fields.`);
+    this.#options = { isOrdered, indexes: this.indexes, indexVersion, search: this.search, documents, files };
+    this.#origin = origin;
+    this.references = [...this.columns.values()].flatMap((column) => this.#referenceOf(column) ?? []);
+    for (const each of origin === undefined ? this.references : [])
+      each.parent.#referrers.set(JSON.stringify([name, each.column.storedName]), each);
+  }
+
+  #referenceOf(column: Column): Reference | undefined {
+    if (column.reference === undefined) return undefined;
+    const { parent, onDelete } = column.reference;
+    if (parent === 'self') return { column, child: this, parent: this, onDelete };
+    if (!(parent instanceof Definition))
+      throw invalid(`The field ${column.name} must refer to the result of defineCollection(), or to 'self'.`);
+    const origin = this.#origin;
+    const moved = origin?.base.references.find((each) => each.column.name === column.name)!.parent.under(origin.prefix);
+    return { column, child: this, parent: moved ?? parent, onDelete };
+  }
+
+  /** Internal: the references to this collection's rows, from all collections that are defined so far. */
+  get referrers(): Reference[] {
+    const origin = this.#origin;
+    const moved = origin?.base.referrers.map(
+      ({ child, column }) => child.under(origin.prefix).references.find((each) => each.column.name === column.name)!,
+    );
+    return [...this.#referrers.values(), ...(moved ?? [])];
+  }
+
+  #withImplied(declared: readonly Sorts[]): Sorts[] {
+    const plain = declared.filter((sorts) => sorts.every(([name]) => this.columns.get(name)?.type !== 'set'));
+    const implied = [...this.columns.values()]
+      .filter(
+        ({ name, reference, isUnique }) => (reference ?? isUnique) && !plain.some(([first]) => first?.[0] === name),
+      )
+      .map(({ name }): Sorts => [[name, 'asc']]);
+    return [...declared, ...implied];
   }
 
   #checkedIndex(index: OrderBy<Fields>): Sorts {
@@ -97,10 +160,15 @@ export class Definition<F extends Fields = Fields> {
     return sorts;
   }
 
-  /** Returns the same collection with `prefix` before its keys, such as `user:7/`. It is safe to call in a render. */
+  /**
+   * Returns the same collection with `prefix` before its keys, such as `user:7/`. Its references lead to rows under that
+   * prefix too. It is safe to call in a render.
+   */
   under(prefix: string): Definition<F> {
     if (typeof prefix !== 'string') throw invalid(`The prefix of ${this.name} must be a string.`);
-    return this.#prefixed.get(prefix, () => new Definition(prefix + this.name, this.fields, this));
+    const create = (): Definition<F> =>
+      new Definition(prefix + this.name, this.fields, this.#options, { base: this, prefix });
+    return this.#prefixed.get(prefix, create);
   }
 
   /** Internal: decodes a key for a feed. It returns the row that a collection shows, or the reason why it shows none. */
@@ -136,7 +204,7 @@ export function defineCollection<F extends Fields>(
   return definition;
 }
 
-const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'documents', 'files'];
+const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'search', 'documents', 'files'];
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 
@@ -159,10 +227,20 @@ function columnOf(name: string, storedName: string, field: Field): Column {
   if (typeof field === 'string' || typeof field === 'number' || typeof field === 'boolean')
     return { name, storedName, type: 'register', schema: ofType(field) };
   if (field !== null && field !== undefined) {
-    if ('~standard' in field) return { name, storedName, type: 'register', schema: field };
+    if ('~standard' in field) {
+      const reference = field['~standard'].vendor === 'hearsay' && 'onDelete' in field && (field as ReferenceField);
+      return { name, storedName, type: 'register', schema: field, ...(reference && { reference }) };
+    }
+    if (field.kind === 'unique') {
+      const column = columnOf(name, storedName, field.field);
+      if (column.type === 'register') return { ...column, isUnique: true };
+      throw invalid(`The field ${name} is a ${column.type}, which cannot be unique.`);
+    }
     if (field.kind === 'renamed') return columnOf(name, field.storedName, field.field);
     if (field.kind === 'counter') return { name, storedName, type: 'counter', schema: INTEGER };
     if (field.kind === 'stock') return { name, storedName, type: 'stock', schema: AMOUNT };
+    if (field.kind === 'set' && 'onDelete' in Object(field.element))
+      throw invalid(`The field ${name} is a set, which cannot hold references. Use a collection with two references.`);
     if (field.kind === 'set') return { name, storedName, type: 'set', schema: field.element };
   }
   throw invalid(

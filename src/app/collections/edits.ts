@@ -16,12 +16,13 @@ import { registerValue, rivals } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Source } from '../live/source.ts';
-import type { Column, Definition } from './definition.ts';
+import type { Column, Definition, Reference } from './definition.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { AsInput } from './fields.ts';
 import { newId } from './ids.ts';
 import { inputFor, inputOf, shows } from './inputs.ts';
 import { Readings } from './readings.ts';
+import type { IsMissing } from './rows.ts';
 import { describe, type Issue, type Reading, readingOf, validate } from './validation.ts';
 
 /** A row that is written. */
@@ -53,6 +54,29 @@ export const storedIn = (records: Pick<Source, 'entries' | 'scan'>): StoredField
       .filter(([, entries]) => isOn(entries, Date.now()))
       .map(([element]) => element),
 });
+
+/** A clearing reference to a missing row shows as empty, so it is edited as if it were. */
+export function withCleared(
+  stored: StoredFields,
+  definition: Definition,
+  map: Path,
+  isMissing: IsMissing,
+): StoredFields {
+  if (definition.references.length === 0) return stored;
+  return {
+    ...stored,
+    register(path) {
+      const register = stored.register(path);
+      const isCleared = ({ column, onDelete }: Reference): boolean =>
+        onDelete === 'clear' &&
+        path === map + suffixOf(column.storedName, 'register') &&
+        isMissing(column, register.value as string);
+      return isId(register.value) && definition.references.some(isCleared)
+        ? { ...register, value: undefined }
+        : register;
+    },
+  };
+}
 
 const NOTHING = storedIn({ entries: () => [], scan: () => [] });
 /** An insert reads no field, so this stays empty. */

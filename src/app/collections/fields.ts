@@ -1,4 +1,6 @@
 /** The fields of a collection's schema, and the types of rows that follow from them. */
+import { HearsayError } from '../../../crdts/error.ts';
+import { isId } from '../../../crdts/row-layout.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
 import type { Parts } from './equality.ts';
 import type { InputOf, OutputOf, Validator, ValidationResult } from './validator.ts';
@@ -22,8 +24,28 @@ export interface RenamedField<Inner extends PlainField = PlainField> {
   readonly field: Inner;
 }
 
+export interface UniqueField<Inner extends Validator | string | number = Validator | string | number> {
+  readonly kind: 'unique';
+  readonly field: Inner;
+}
+
+export interface ReferenceOptions {
+  /** What the delete of the referenced row does: `cascade` deletes this row too, and `clear` empties this field. */
+  readonly onDelete: 'cascade' | 'clear';
+  /** Whether the field may be empty. Default: true for `clear` and for a reference to `'self'`. */
+  readonly isOptional?: boolean | undefined;
+}
+
+/** The result of `defineCollection`, whose file imports this one. */
+type Referenced = { readonly name: string; readonly fields: Fields };
+
+export interface ReferenceField<In = unknown, Out = In> extends Validator<In, Out> {
+  readonly parent: Referenced | 'self';
+  readonly onDelete: ReferenceOptions['onDelete'];
+}
+
 /** A string, number or boolean is the field's default, and gives its type. */
-type PlainField = Validator | string | number | boolean | CounterField | StockField | SetField;
+type PlainField = Validator | string | number | boolean | CounterField | StockField | SetField | UniqueField;
 
 export type Field = PlainField | RenamedField;
 
@@ -59,6 +81,42 @@ export function set(element: Validator = field()): SetField {
   return { kind: 'set', element };
 }
 
+type OptionalReference = ReferenceField<string | null | undefined, string | undefined>;
+
+/**
+ * The id of a row of another collection, or of this one with `'self'`. The field gets an index. An optional reference
+ * shows undefined when it is empty, and takes null and `''` for that too. Throws `InvalidOption`.
+ */
+export function ref(
+  parent: Referenced,
+  options: { readonly onDelete: 'cascade'; readonly isOptional?: false | undefined },
+): ReferenceField<string>;
+export function ref(parent: Referenced | 'self', options: ReferenceOptions): OptionalReference;
+export function ref(parent: Referenced | 'self', options: ReferenceOptions): ReferenceField {
+  const { onDelete, isOptional } = options ?? {};
+  if (onDelete !== 'cascade' && onDelete !== 'clear')
+    throw new HearsayError('InvalidOption', "ref() needs the option onDelete, which is 'cascade' or 'clear'.");
+  const mustBeOptional = onDelete === 'clear' || parent === 'self';
+  if (mustBeOptional && isOptional === false)
+    throw new HearsayError('InvalidOption', "A reference that is cleared, or that is to 'self', must be optional.");
+  const schema = schemaOf((value) => {
+    if (isId(value)) return { value };
+    const isEmpty = value === undefined || value === null || value === '';
+    if (isEmpty && (mustBeOptional || isOptional === true)) return { value: undefined };
+    return { issues: [{ message: 'expected the id of a row' }] };
+  });
+  return { ...schema, parent, onDelete };
+}
+
+/**
+ * A field in which no two rows have the same value, as the rows show it. Any number of rows may have undefined, null or
+ * `''`. The field gets an index.
+ */
+export const unique = <Inner extends Validator | string | number>(field: Inner): UniqueField<Inner> => ({
+  kind: 'unique',
+  field,
+});
+
 /**
  * Renames a field in the app while it keeps its name in the store. Old and new versions of the app then edit the same
  * record, and nothing has to be migrated.
@@ -88,7 +146,9 @@ export class AsInput<T = unknown> {
  */
 export const asInput = <T>(input: T): AsInput<T> => new AsInput(input);
 
-type Plain<F> = F extends RenamedField<infer Inner> ? Inner : F;
+type Unnamed<F> = F extends RenamedField<infer Inner> ? Inner : F;
+
+type Plain<F> = Unnamed<F> extends UniqueField<infer Inner> ? Inner : Unnamed<F>;
 
 type Widened<F> = F extends string ? string : F extends number ? number : boolean;
 
@@ -133,7 +193,7 @@ type MixedParts<In, Out> = Out extends readonly (infer Item)[]
       : never
     : never;
 
-type Flat<T> = { [Name in keyof T]: T[Name] } & {};
+export type Flat<T> = { [Name in keyof T]: T[Name] } & {};
 
 type Optional<F> = { [Name in keyof F]: undefined extends Given<Plain<F[Name]>> ? Name : never }[keyof F];
 
@@ -157,6 +217,11 @@ export type Patch<F extends Fields> = {
 /** The names of the stock fields. */
 export type StockName<F extends Fields> = {
   [Name in keyof F & string]: Plain<F[Name]> extends StockField ? Name : never;
+}[keyof F & string];
+
+/** The names of the unique fields. */
+export type UniqueName<F extends Fields> = {
+  [Name in keyof F & string]: Unnamed<F[Name]> extends UniqueField ? Name : never;
 }[keyof F & string];
 
 /** The names of the fields that can hold a number. */

@@ -16,12 +16,16 @@ export {
   type Fields,
   type Input,
   type Patch,
+  ref,
+  type ReferenceOptions,
   type Row,
   set,
   stock,
   storedAs,
+  unique,
 } from './fields.ts';
 export { type Filter, has, isEmpty, type Match, not, oneOf, startsWith } from './filter.ts';
+export { childCount, children, type Include, type Including, type Inclusion, parent, type RowWith } from './include.ts';
 export type { Placement } from './order.ts';
 export type { Page } from './page-cursor.ts';
 export type { Query } from './query.ts';
@@ -29,6 +33,7 @@ export type { CountOptions, PageOptions, QueryOptions } from './query-plan.ts';
 export { type ReadRows, readRows, type RowFilter } from './read-rows.ts';
 export type { RemoteCollection } from './remote-collection.ts';
 export {
+  type Changed,
   type RowDelete,
   type RowInsert,
   type RowRequest,
@@ -50,4 +55,5 @@ export {
   type RulesOf,
   type RulesOptions,
 } from './schema-rules.ts';
+export type { Duplicate } from './unique.ts';
 export type { Issue } from './validation.ts';

@@ -9,7 +9,7 @@ import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import type { SpaceReader, PathEntries } from '../../core/replica/rules/reader.ts';
 import type { Change, RestoreOf } from '../../core/replica/rules/rule.ts';
 import { except } from '../../core/replica/rules/values.ts';
-import { type Column, defineCollection, type Definition } from './definition.ts';
+import type { Column, Definition } from './definition.ts';
 import { recordsOf } from './read-rows.ts';
 import { type AnyRow, RowReader, STORED_AS_REGISTER, type StoredRow } from './rows.ts';
 import type { Issue } from './validation.ts';
@@ -38,16 +38,16 @@ export class RowDecoder {
 
   /** `records` must include the row's id. Throws if one of them is corrupt. */
   decode(id: string, map: Path, records: readonly PathEntries[]): RowState {
-    const read = (part: Definition): StoredRow => new RowReader(part).read(id, map, records, undefined) as StoredRow;
-    const { name, fields } = this.definition;
-    const { row, problem, position } = read(this.definition);
+    const read = (columns: Definition['columns']): StoredRow =>
+      new RowReader({ columns }).read(id, map, records, undefined) as StoredRow;
+    const { row, problem, position } = read(this.definition.columns);
     // To a rule, such a register is an unknown field, which another version of the app may write.
     const issues = problem?.issues.filter(({ message }) => message !== STORED_AS_REGISTER) ?? [];
     const corrupt = issues.find(({ field }) => field === '');
     if (corrupt !== undefined) throw new Error(corrupt.message);
     if (row !== undefined) return { row, issues, position };
     // The author of an invalid row must still be able to repair or delete it.
-    const parts = Object.entries(fields).map(([field, type]) => read(defineCollection(name, { [field]: type })).row);
+    const parts = Array.from(this.definition.columns, (column) => read(new Map([column])).row);
     return { row: Object.freeze(Object.assign({ id }, ...parts)), issues, position };
   }
 }
@@ -71,6 +71,12 @@ export class ProposedRow {
     this.#reader = reader;
     this.#key = `${prefix}${decoder.definition.name}/${id}`;
     this.#map = typed(keyPrefix(this.#key), 'map');
+  }
+
+  /** The collection under the row's prefix. */
+  get definition(): Definition {
+    const { definition } = this.#decoder;
+    return this.prefix === '' ? definition : definition.under(this.prefix);
   }
 
   /** Null if the row does not exist. */

@@ -19,6 +19,7 @@ import {
   withTies,
 } from './sorting.ts';
 import { cannotHold } from './value-kinds.ts';
+import { type Search, searchOf } from './words.ts';
 
 export interface CountOptions<F extends Fields> {
   /**
@@ -31,6 +32,11 @@ export interface CountOptions<F extends Fields> {
     | undefined;
   /** The bounds of fields, as in `{ due: { gte: monday, lt: friday } }`. A value of another kind, or none, is outside them. */
   readonly range?: { readonly [N in keyof Row<F>]?: Range<NonNullable<Row<F>[N]>> | undefined } | undefined;
+  /**
+   * What a user has typed. Each of its words must begin a word in one of the definition's `search` fields, ignoring case
+   * and accents. Blank text matches every row.
+   */
+  readonly search?: string | undefined;
   /** How `orderBy` and `range` compare text: a language tag, or 'binary' for UTF-16 code units. Default: 'en'. */
   readonly locale?: string | undefined;
 }
@@ -62,8 +68,9 @@ export interface QueryPlan {
   readonly byId: Direction | undefined;
   /** The parts of `matches` that each read one field. */
   readonly conditions: readonly Condition[];
-  /** True if `matches` also calls a function of the app. */
+  /** True if `matches` tests more than `conditions`: it calls a function of the app, or searches. */
   readonly hasFunction: boolean;
+  readonly search: Search | undefined;
   /** What `compare` reads, up to the id. Undefined if it calls a function of the app. */
   readonly sorts: Sorts | undefined;
   readonly locale: string;
@@ -72,10 +79,21 @@ export interface QueryPlan {
 /** Throws `InvalidOption`. */
 export function planOf(definition: Definition, options: QueryOptions<Fields>): QueryPlan {
   // A fixed default locale, so that every device and a rendering server agree.
-  const { where, range, orderBy, locale = 'en', limit = Number.POSITIVE_INFINITY, after, ...rest } = options;
+  const {
+    where,
+    range,
+    search: text,
+    orderBy,
+    locale = 'en',
+    limit = Number.POSITIVE_INFINITY,
+    after,
+    ...rest
+  } = options;
   const [unknown] = Object.keys(rest);
   if (unknown !== undefined)
-    throw invalidOption(`Unknown query option ${unknown}. Use where, range, orderBy, locale, limit or after.`);
+    throw invalidOption(
+      `Unknown query option ${unknown}. Use where, range, search, orderBy, locale, limit, after or include.`,
+    );
   if (!(limit >= 0) || Math.floor(limit) !== limit) throw invalidOption('limit must be an integer, 0 or more.');
   const compareValues = orderOfValues(locale);
   const hasFunction = typeof where === 'function';
@@ -83,19 +101,21 @@ export function planOf(definition: Definition, options: QueryOptions<Fields>): Q
     ...filtersOf(definition, hasFunction ? {} : where || {}),
     ...boundsOf(definition, range ?? {}, compareValues),
   ];
+  const search = searchOf(definition, text);
   const isByFunction = typeof orderBy === 'function';
   const all = withTies(isByFunction ? [] : sortsOf(definition, 'orderBy', orderBy ?? []), definition.isOrdered);
   const bySorts = comparerOf(all, compareValues);
   const sorts = isByFunction ? undefined : all;
   if (after !== undefined && sorts === undefined) throw noCursor();
   return {
-    matches: (row) => meetsAll(conditions, row) && (!hasFunction || where(row)),
+    matches: (row) => meetsAll(conditions, row) && (search?.matches(row) ?? true) && (!hasFunction || where(row)),
     compare: isByFunction ? (a, b) => orderBy(a.row, b.row) || bySorts(a, b) : bySorts,
     limit,
     after: after === undefined ? undefined : rowOfCursor(after, all, locale),
     byId: sorts?.[0]?.[0] === 'id' ? sorts[0][1] : undefined,
     conditions,
-    hasFunction,
+    hasFunction: hasFunction || search !== undefined,
+    search,
     sorts,
     locale,
   };
@@ -112,11 +132,11 @@ export function planOfPage(definition: Definition, options: PageOptions<Fields>)
 
 /** Throws `InvalidOption`. */
 export function planOfCount(definition: Definition, options: CountOptions<Fields>): QueryPlan {
-  const { where, range, locale, ...rest } = options;
+  const { where, range, search, locale, ...rest } = options;
   const [unknown] = Object.keys(rest);
   if (unknown !== undefined)
-    throw invalidOption(`Unknown option ${unknown} of a count or sum. Use where, range or locale.`);
-  return planOf(definition, { where, range, locale });
+    throw invalidOption(`Unknown option ${unknown} of a count or sum. Use where, range, search or locale.`);
+  return planOf(definition, { where, range, search, locale });
 }
 
 /** Throws `InvalidOption`. */
@@ -127,6 +147,13 @@ export function planOfSum(definition: Definition, name: string, options: CountOp
   // With this condition, an index decides alone only if it has the field.
   return { ...plan, conditions: [...plan.conditions, { name, test: () => true }] };
 }
+
+/** Returns the plan with one more condition. */
+export const withCondition = (plan: QueryPlan, condition: Condition): QueryPlan => ({
+  ...plan,
+  conditions: [condition, ...plan.conditions],
+  matches: (row) => condition.test(row[condition.name]) && plan.matches(row),
+});
 
 const noCursor = (): Error => invalidOption('Paging by cursor needs an orderBy of fields, not a function.');
 

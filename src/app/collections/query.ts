@@ -168,8 +168,9 @@ export class Sorted {
 export class LiveQuery extends LiveValue<readonly AnyRow[]> implements Query<AnyRow> {
   readonly ids: Live<readonly string[]>;
 
-  constructor(sorted: Sorted) {
-    super(sorted.rows, sorted.cursor.follow);
+  /** `rows` is the result if that is more than the sorted rows. */
+  constructor(sorted: Sorted, rows = { get: sorted.rows, follow: sorted.cursor.follow }) {
+    super(rows.get, rows.follow);
     // Referring to `this` keeps the query cached while an app holds only its ids.
     this.ids = Object.assign(new LiveValue(sorted.ids, sorted.cursor.follow), { query: this });
   }

@@ -1,18 +1,79 @@
 /**
- * Deletes a row on a leaf. A member may yet refuse this device's earlier removal of a tag or an optional value, and
- * would then put that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
+ * Deletes a row, with what belongs to it.
+ *
+ * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
+ * that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
  */
-import { endOfPrefix, type Path, typeOf } from '../../../crdts/path.ts';
+import { endOfPrefix, keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typeOf } from '../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../crdts/row-layout.ts';
-import { writeTombstone } from '../../../crdts/types/register.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
+import { removeRecord, writeTombstone } from '../../../crdts/types/register.ts';
 import { isProvisional } from '../../api/store/space/provisional.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { unsentIn } from '../../api/store/space/withheld-items.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
+import { unclaimedIn } from '../../core/replica/outcomes/lost-rows.ts';
+import { BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import type { Write } from '../../runtime/node/write.ts';
+import type { Definition } from './definition.ts';
+import { type Parts, partsOf } from './parts.ts';
 
-export function deleteOnLeaf(host: WritingHost, map: Path): Write {
+/** Also deletes the row's documents, files and cascading children, and clears the other references to them all. */
+export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
+  const { definition, hub } = parts.table;
+  if (definition.referrers.length + definition.documents.length + definition.files.length === 0)
+    return deleteMap(host, parts.table.pathOf(id), hub.source.isLeaf);
+  return host.batch(() => {
+    const { deleted, cleared } = cascadeOf(parts, id);
+    // A clearing does not mark its row as edited. It leaves nothing behind if it meets the delete of that row.
+    void host.write(cleared.map(removeRecord));
+    for (const [map, row] of deleted) {
+      void deleteMap(host, map, hub.source.isLeaf);
+      for (const prefix of belongingsOf(row.parts.table.definition, row.id)) void host.removeUnder(prefix);
+    }
+  });
+}
+
+/** Returns the paths under which a row has its documents and files. */
+export function belongingsOf({ name, documents, files }: Definition, id: string): Path[] {
+  const fits = (key: string): boolean => keysPrefix(key).length < PATH_BYTES_MAX;
+  const keysOf = (names: readonly string[], end: string): string[] =>
+    names.map((each) => `${name}/${id}/${each}${end}`).filter(fits);
+  return [...keysOf(documents, '').map(keyPrefix), ...keysOf(files, '/').map(keysPrefix)];
+}
+
+interface Cascade {
+  /** By the path of the row's map. */
+  readonly deleted: ReadonlyMap<Path, { readonly parts: Parts; readonly id: string }>;
+  readonly cleared: readonly Path[];
+}
+
+function cascadeOf(root: Parts, rootId: string): Cascade {
+  const deleted = new Map([[root.table.pathOf(rootId), { parts: root, id: rootId }]]);
+  const cleared: { readonly map: Path; readonly suffix: Path }[] = [];
+  // The children of a row that is not here may be waiting for it.
+  for (const { parts, id } of root.table.exists(rootId) ? deleted.values() : []) {
+    for (const { child, column, onDelete } of parts.table.definition.referrers) {
+      const others = partsOf(root.table.hub, child);
+      for (const other of others.indexes.lookupOf(column).idsWith([id])) {
+        const map = others.table.pathOf(other);
+        if (onDelete === 'cascade') deleted.set(map, { parts: others, id: other });
+        else cleared.push({ map, suffix: suffixOf(column.storedName, 'register') });
+      }
+    }
+    // The batch is refused for its size, so the rest does not matter.
+    if (deleted.size + cleared.length > BATCH_OPERATIONS_MAX) break;
+  }
+  return { deleted, cleared: cleared.filter(({ map }) => !deleted.has(map)).map(({ map, suffix }) => map + suffix) };
+}
+
+function deleteMap(host: WritingHost, map: Path, isLeaf: boolean): Write {
+  // The row is deleted already, and this delete has not seen the edits that it hides.
+  if (unclaimedIn(host, map).length > 0) return host.write([writeTombstone(map + ID_SUFFIX)]);
+  return isLeaf ? deleteOnLeaf(host, map) : host.removeUnder(map);
+}
+
+function deleteOnLeaf(host: WritingHost, map: Path): Write {
   const paths = ownRemovals(host, map);
   if (paths.length === 0 || ofKind(host.entries(map + ID_SUFFIX), 'live').length === 0) return host.removeUnder(map);
   return host.batch(() => [host.removeUnder(map), host.write(paths.map(writeTombstone))]);

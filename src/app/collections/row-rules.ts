@@ -14,6 +14,8 @@
  *
  * `restore` is asked first about a row that returns (src/core/replica/rules/restores.ts). It can only allow more.
  *
+ * relation-rules.ts adds what references and unique fields need.
+ *
  * Known limit: a member judges against its own copy. Batches that two members accept at the same time are both kept.
  */
 import { HearsayError } from '../../../crdts/error.ts';
@@ -26,6 +28,7 @@ import type { Column, Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
 import { keepIndexes } from './indexes/member-indexes.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
+import { checkParents, checkUnique, followsParent } from './relation-rules.ts';
 import { describe, type Issue } from './validation.ts';
 
 export interface RowRequest {
@@ -62,7 +65,15 @@ export interface RowUpdate<F extends Fields> extends RowInsert<F>, RowDelete<F> 
    * What the batch writes: the names of fields, `~order` for a move, `/body` for the key `<row>/body`, and `/` for a
    * file or document at the row's own key.
    */
-  readonly changed: readonly string[];
+  readonly changed: Changed<F>;
+}
+
+/** A field that the schema lacks, which another version of the app may write, appears under its stored name. */
+export type ChangedName<F extends Fields> = (keyof F & string) | 'id' | '~order' | `/${string}`;
+
+/** Comparing an item with a name that is not a field is a type error, so renaming a field cannot disable its rule. */
+export interface Changed<F extends Fields> extends ReadonlyArray<ChangedName<F>> {
+  includes<Name extends string>(name: Name & (string extends Name ? unknown : ChangedName<F>)): boolean;
 }
 
 /** Each function answers like a `Rule`. Without a function, that operation is refused. */
@@ -92,7 +103,8 @@ const NO_CLAIMS: AppClaims = Object.freeze({});
 
 /**
  * Returns a rule for the option `validate` that judges whole rows. Before it calls a function, it refuses a row that
- * lacks a required field or is given an invalid value. Throws `InvalidOption`.
+ * lacks a required field, is given an invalid value, or whose cascading reference leads to no row. It also refuses a
+ * unique value that is taken. Throws `InvalidOption`.
  *
  *     rowRules(todos, {
  *       insert: ({ user, after }) => after.author === user,
@@ -114,7 +126,7 @@ export function rowRules<F extends Fields>(
       );
   const decoder = new RowDecoder(definition);
   return {
-    needsRestores: rules.restore !== undefined,
+    needsRestores: rules.restore !== undefined || definition.references.length > 0,
     definitions: [definition],
     keepIndexes,
     judgeBatch(batch) {
@@ -177,6 +189,7 @@ class RowChecker {
     }
     // When the value expired, the row would change without any rule being asked.
     if (row.hasTtl) return `The rows of ${name} cannot have a time to live.`;
+    if (followsParent(row, this.#batch, this.#allowsInexactRestores)) return true;
     if (before !== null && idChange !== undefined && isRemoval(idChange)) {
       const answer = this.#ask('delete', row, { before: before.row });
       if (answer !== true) return answer;
@@ -192,10 +205,13 @@ class RowChecker {
     const { before } = row;
     const issues = before === null ? after.issues : row.columns.flatMap((column) => newIssues(column, before, after));
     if (issues.length > 0) return `Invalid row for ${this.#definition.name}: ${describe(issues)}.`;
+    const asChild = checkParents(row, after.row, this.#batch);
+    if (asChild !== true) return asChild;
     const asRestore = this.#checkRestore(row, after);
-    if (!isRefusal(asRestore)) return asRestore;
-    const answer = this.#checkWrite(row, after);
-    return isRefusal(answer) ? asRestore || answer : answer;
+    const answer = isRefusal(asRestore) ? this.#checkWrite(row, after) : asRestore;
+    if (isRefusal(answer)) return asRestore || answer;
+    // This comes last, so that only a permitted write learns which values are taken.
+    return answer === true ? checkUnique(row, after.row, this.#batch) : answer;
   }
 
   /** Returns false if it is no restore. Other writes under the row are judged as if they came in the next batch. */

@@ -67,16 +67,29 @@ export const fieldValues = (values: ReadonlyMap<Path, Value | undefined>, all: F
 /** The issue of a counter or set field that a writer without the schema has filled. */
 export const STORED_AS_REGISTER = 'the value is stored as a register, which a counter or set does not read';
 
+/** The issue of a cascading reference whose row is missing. See relations.ts. */
+export const ORPHANED = 'the row that it refers to is deleted, or has not arrived';
+
+/** Says whether the row that a reference names is missing. */
+export type IsMissing = (column: Column, id: string) => boolean;
+
 export class RowReader {
   /** For each counter, stock and set: its suffix, that of a register with its name, and the column. */
   readonly #twins: readonly (readonly [Path, Path, Column])[];
   readonly #columns: readonly (readonly [Path, Column])[];
+  readonly #references: readonly Column[];
   readonly #readings: Readings | undefined;
+  readonly #isMissing: IsMissing | undefined;
 
-  /** With `readings`, a field shows the same output while its stored value is the same. */
-  constructor({ columns }: Pick<Shape, 'columns'>, readings?: Readings) {
+  /**
+   * With `readings`, a field shows the same output while its stored value is the same. Without `isMissing`, references
+   * show as they are stored.
+   */
+  constructor({ columns }: Pick<Shape, 'columns'>, readings?: Readings, isMissing?: IsMissing) {
     this.#readings = readings;
+    this.#isMissing = isMissing;
     this.#columns = Array.from(columns.values(), (column) => [suffixOf(column.storedName, column.type), column]);
+    this.#references = [...columns.values()].filter(({ reference }) => reference !== undefined);
     this.#twins = this.#columns
       .filter(([, { type }]) => type !== 'register')
       .map(([suffix, column]) => [suffix, suffixOf(column.storedName, 'register'), column]);
@@ -117,6 +130,14 @@ export class RowReader {
         if (isValid(column, undefined)) row[column.name] = this.#output(id, column, undefined, []);
         else isUsable = false;
       }
+    }
+    for (const column of this.#references) {
+      const { name, reference } = column;
+      if (row[name] === undefined || this.#isMissing?.(column, row[name] as string) !== true) continue;
+      row[name] = undefined;
+      if (reference?.onDelete === 'clear') continue;
+      issues.push({ field: name, message: ORPHANED });
+      isUsable = false;
     }
     for (const [suffix, twin, { name, type }] of this.#twins) {
       if (!fields.has(twin) || (type === 'set' ? fields.elements(suffix).length > 0 : fields.has(suffix))) continue;

@@ -14,8 +14,10 @@ import { declareCollection } from '../live/row-keys.ts';
 import type { Records } from '../live/tree.ts';
 import type { Definition } from './definition.ts';
 import { Leftovers } from './leftovers.ts';
+import { parentsOf } from './parents.ts';
 import { Readings } from './readings.ts';
-import { type AnyRow, RowReader, type StoredRow, warnOfProblem } from './rows.ts';
+import { missingFor } from './relations.ts';
+import { type AnyRow, type IsMissing, ORPHANED, RowReader, type StoredRow, warnOfProblem } from './rows.ts';
 
 /** One reader's progress through the changes of a table. */
 export interface TableCursor {
@@ -34,6 +36,7 @@ export class Table {
   isQuiet = false;
   readonly readings = new Readings();
   readonly prefix: Path;
+  readonly isMissing: IsMissing;
   readonly #cursor: Cursor;
   readonly #reader: RowReader;
   readonly #leftovers: Leftovers;
@@ -57,7 +60,8 @@ export class Table {
     this.definition = definition;
     this.prefix = keysPrefix(`${definition.name}/`);
     this.#cursor = new Cursor(hub, this.prefix);
-    this.#reader = new RowReader(definition, this.readings);
+    this.isMissing = missingFor(definition, (parent, id) => parentsOf(hub).isMissing(parent, id));
+    this.#reader = new RowReader(definition, this.readings, this.isMissing);
     this.#leftovers = new Leftovers(hub.source);
     declareCollection(hub.source, definition.name);
   }
@@ -77,7 +81,7 @@ export class Table {
   }
 
   /** Returns undefined for a path that belongs to no row. A key with a further slash may belong to a nested collection. */
-  #idOf(path: Path): string | undefined {
+  idOf(path: Path): string | undefined {
     if (path[endOfName(path, 0)] !== 'm') return undefined;
     const id = nameAt(path, 0).slice(this.definition.name.length + 1);
     return isId(id) ? id : undefined;
@@ -86,7 +90,7 @@ export class Table {
   #idsOf(paths: ReadonlySet<Path>): Set<string> {
     const ids = new Set<string>();
     for (const path of paths) {
-      const id = this.#idOf(path);
+      const id = this.idOf(path);
       if (id !== undefined) ids.add(id);
     }
     return ids;
@@ -200,7 +204,7 @@ export class Table {
     let map = '';
     let records: (readonly [Path, readonly Entry[]])[] = [];
     const finish = (): void => {
-      const id = records.length === 0 ? undefined : this.#idOf(map);
+      const id = records.length === 0 ? undefined : this.idOf(map);
       const row = id === undefined ? undefined : this.#decode(id, map, records, this.#known(id));
       if (row !== undefined) rows.set(row.id, row);
       records = [];
@@ -227,9 +231,10 @@ export class Table {
       this.#leftovers.add(map);
       return undefined;
     }
-    if (row?.problem !== undefined && !this.isQuiet && !this.hub.source.isLoading) {
+    const isInvalid = row?.problem?.issues.some(({ message }) => message !== ORPHANED) === true;
+    if (isInvalid && !this.isQuiet && !this.hub.source.isLoading) {
       this.isQuiet = true;
-      warnOfProblem(this.definition, row.problem);
+      warnOfProblem(this.definition, row.problem!);
     }
     return row;
   }

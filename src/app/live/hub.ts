@@ -26,6 +26,8 @@ export class Hub {
   readonly source: Source;
   /** The live values of this store, so that asking twice gives the same one. */
   readonly values = new WeakCache<object>();
+  /** Adds to the paths of a step those of the rows that read differently because of them. Returns null if any may. */
+  withDependents: ((paths: readonly Path[] | null) => readonly Path[] | null) | undefined;
   readonly #index = new PrefixIndex<Cursor>();
   readonly #held = new Set<Cursor>();
   readonly #due = new Set<() => void>();
@@ -65,7 +67,8 @@ export class Hub {
     if (paths?.length !== 0) this.#note(paths);
   }
 
-  #note(paths: readonly Path[] | null, due?: Set<() => void>): void {
+  #note(changed: readonly Path[] | null, due?: Set<() => void>): void {
+    const paths = this.withDependents === undefined ? changed : this.withDependents(changed);
     const dropped = paths === null ? this.#log.length + 1 : this.#log.length - LOG_PATHS;
     if (paths === null || dropped > LOG_PATHS) {
       this.#start += dropped;

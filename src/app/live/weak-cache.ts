@@ -5,9 +5,13 @@ export class WeakCache<Item extends object> {
     if (this.#items.get(key)?.deref() === undefined) this.#items.delete(key);
   });
 
+  find(key: string): Item | undefined {
+    return this.#items.get(key)?.deref();
+  }
+
   /** Returns the item under `key`, and calls `create` if there is none. */
   get<Kind extends Item>(key: string, create: () => Kind): Kind {
-    let item = this.#items.get(key)?.deref();
+    let item = this.find(key);
     if (item === undefined) {
       item = create();
       this.#items.set(key, new WeakRef(item));

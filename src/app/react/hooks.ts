@@ -13,6 +13,7 @@ import {
   type Row,
 } from '../collections/index.ts';
 import type { NumberName } from '../collections/fields.ts';
+import type { Include, Including, Nothing, RowWith } from '../collections/include.ts';
 import { live, type LiveItem, type LiveKey, type LiveStatus, liveStatus } from '../live/index.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -45,7 +46,10 @@ export function useRow<F extends Fields>(definition: Definition<F>, id: string):
  * Returns the matching rows. The options may be inline. A new `where` or `orderBy` function runs over all rows again,
  * so memoize it for a large collection.
  */
-export function useQuery<F extends Fields>(definition: Definition<F>, options?: QueryOptions<F>): readonly Row<F>[] {
+export function useQuery<F extends Fields, I extends Include = Nothing>(
+  definition: Definition<F>,
+  options?: QueryOptions<F> & Including<I>,
+): readonly RowWith<F, I>[] {
   return useLive(useCollection(definition).query(options));
 }
 

@@ -3,7 +3,8 @@
  * is set from them: each new query takes its length from the list on the screen.
  */
 import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
-import type { Definition, Fields, QueryOptions, Row } from '../collections/index.ts';
+import type { Definition, Fields, QueryOptions } from '../collections/index.ts';
+import type { Include, Including, Nothing, RowWith } from '../collections/include.ts';
 import type { LoadedRows } from '../collections/loaded-rows.ts';
 import { keyOfQuery } from '../collections/query-key.ts';
 import { invalidOption } from '../collections/sorting.ts';
@@ -36,26 +37,26 @@ interface List<R> {
 /**
  * Like `useQuery`, for a list with "load more". `limit` is the size of a page. All pages are one live query, so a row
  * that moves is never missing or shown twice. After `loadMore`, new rows lengthen the list. It returns to one page when
- * an option other than a function changes. For a time in `range`, it does so only if none of its rows is left.
+ * an option other than a function or `include` changes. For a time in `range`, it does so only if none of its rows is left.
  */
-export function usePagedQuery<F extends Fields>(
+export function usePagedQuery<F extends Fields, I extends Include = Nothing>(
   definition: Definition<F>,
-  options: QueryOptions<F> & { readonly limit: number },
-): PagedQuery<Row<F>> {
+  options: QueryOptions<F> & Including<I> & { readonly limit: number },
+): PagedQuery<RowWith<F, I>> {
   const source = useCollection(definition);
   if (!(Number.isSafeInteger(options?.limit) && options.limit > 0))
     throw invalidOption('usePagedQuery needs a limit that is an integer, 1 or more.');
   const { limit, where, orderBy, range } = options;
   const key = keyOfQuery([
     source,
-    { ...options, where: dataOf(where), orderBy: dataOf(orderBy), range: untimed(range) },
+    { ...options, where: dataOf(where), orderBy: dataOf(orderBy), range: untimed(range), include: undefined },
   ]);
   const [loadCount, setLoadCount] = useState(0);
-  const shown = useRef<List<Row<F>>>(undefined);
+  const shown = useRef<List<RowWith<F, I>>>(undefined);
 
   const list = useMemo(() => {
     const rangeKey = keyOfQuery(range);
-    const listOf = (asked: number, length = 0): List<Row<F>> => {
+    const listOf = (asked: number, length = 0): List<RowWith<F, I>> => {
       const countMax = asked > limit ? asked + GROWTH_MAX : limit;
       const live = source.loadedRows({ ...options, limit: Math.max(asked, length) }, countMax);
       return { key, rangeKey, loadCount, asked, live };

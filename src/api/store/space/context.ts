@@ -33,6 +33,8 @@ export interface Observer {
 export interface Observed {
   readonly engine: Engine;
   readonly indexSets: IndexSets;
+  /** The key prefixes that a leaf holds, or null for all. It is the same object until they change. */
+  readonly interests?: readonly string[] | null;
   /** True for a mirror, which must not be written. */
   readonly isMirror?: boolean;
   readonly isDoubtful?: boolean;

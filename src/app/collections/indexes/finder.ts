@@ -6,7 +6,8 @@
  *
  * - have a stale mark, or were changed by the open batch;
  * - the view shows differently: it holds back a remote change, or adds a write that the engine does not have yet;
- * - a large delete is hiding.
+ * - a large delete is hiding;
+ * - show a reference as cleared, although it is stored (relations.ts).
  *
  * Without a complete index, or with too many exceptions, the answer comes from a scan of all rows.
  *
@@ -18,15 +19,19 @@ import type { HearsayError } from '../../../../crdts/error.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
+import type { Column } from '../column.ts';
 import { type Finder, isSelected } from '../query.ts';
 import type { QueryPlan } from '../query-plan.ts';
 import { type ValidRow, valueIn } from '../row-list.ts';
 import type { AnyRow, StoredRow } from '../rows.ts';
+import type { Sorts } from '../sorting.ts';
 import type { Table } from '../table.ts';
 import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit } from './fit.ts';
 import { hasSameDefaults } from './keeper.ts';
 import { entriesIn, idOfName, Layout, nameOfId } from './layout.ts';
+import { Lookup, type WithEntries } from './lookup.ts';
+import { wayOf } from './search.ts';
 import { CorruptIndex, StoredSet } from './stored-set.ts';
 import { type Upkeep, upkeepOf } from './upkeep.ts';
 
@@ -54,31 +59,47 @@ export class Indexes {
   readonly #upkeep: Upkeep;
   readonly #layout: Layout | undefined;
   readonly #batches = new WeakMap<object, InBatch>();
+  readonly #lookups = new Map<Column, Lookup>();
 
   constructor(table: Table) {
     this.#table = table;
     // It also runs for a collection without indexes, to delete those that the app had before.
     this.#upkeep = upkeepOf(table.hub.source);
-    if (table.definition.indexes.length === 0) return;
+    if (table.definition.indexes.length + table.definition.search.length === 0) return;
     this.#layout = new Layout(table.definition);
     this.#upkeep.add(this.#layout);
   }
 
-  /** Returns undefined if the query names no ids and fits no index. */
+  /** False while queries have to scan. */
+  get isReady(): boolean {
+    return this.#layout !== undefined && this.#withIndex(() => true) === true;
+  }
+
+  /** `column` must be a reference or unique. */
+  lookupOf(column: Column): Lookup {
+    if (!this.#lookups.has(column)) {
+      const index = this.#layout!.indexes.find(({ fields, set }) => fields[0]![0] === column.name && set === undefined);
+      const withEntries: WithEntries = (read) =>
+        this.#withSet((observed, stored) => read(stored, () => this.#staleIds(observed, stored)));
+      this.#lookups.set(column, new Lookup(this.#table, column, index!, withEntries));
+    }
+    return this.#lookups.get(column)!;
+  }
+
+  /** Returns undefined if the query names no ids, has no search, and fits no index. */
   finderOf(plan: QueryPlan, wanted: 'rows' | 'ids'): Finder | undefined {
     const ids = plan.conditions.find(({ name, values }) => name === 'id' && values !== undefined)?.values;
     if (ids !== undefined) return this.#finderById(plan, ids);
     const fit = this.#layout && bestFit(this.#layout.indexes, plan, wanted);
-    return (
-      fit && {
-        canStop: fit.coversOrder,
-        rows: (after, count) =>
-          this.#withIndex((usable) => this.#rows(usable, fit, plan, after, count)) ??
-          firstOf(this.#table.allForNow().values(), plan, after, count),
-        all: () =>
-          this.#withIndex((usable) => this.#all(usable, fit, plan)) ?? allOf(this.#table.allForNow().values(), plan),
-      }
-    );
+    if (fit === undefined && plan.search === undefined) return undefined;
+    return {
+      canStop: fit?.coversOrder ?? plan.byId !== undefined,
+      rows: (after, count) =>
+        this.#withIndex((usable) => this.#rows(usable, fit, plan, after, count)) ??
+        firstOf(this.#table.allForNow().values(), plan, after, count),
+      all: () =>
+        this.#withIndex((usable) => this.#all(usable, fit, plan)) ?? allOf(this.#table.allForNow().values(), plan),
+    };
   }
 
   #finderById(plan: QueryPlan, values: readonly unknown[]): Finder {
@@ -94,12 +115,20 @@ export class Indexes {
 
   /** Returns undefined if the caller has to scan. */
   #withIndex<Result>(read: (usable: Usable) => Result): Result | undefined {
+    return this.#withSet((observed, stored) => {
+      const exceptions = this.#exceptions(observed, stored);
+      if (exceptions === undefined) return undefined;
+      this.#table.shrink();
+      return read({ engine: observed.engine, stored, exceptions });
+    });
+  }
+
+  #withSet<Result>(read: (observed: Observed, stored: StoredSet) => Result | undefined): Result | undefined {
     try {
-      const usable = this.#usable();
-      if (usable !== undefined) {
-        this.#table.shrink();
-        return read(usable);
-      }
+      const { observed } = this.#upkeep;
+      const stored = observed && this.#completeSet(observed);
+      const result = stored && read(observed, stored);
+      if (result !== undefined) return result;
     } catch (error) {
       if (!(error instanceof CorruptIndex || (error as HearsayError).code === 'Malformed')) throw error;
       this.#upkeep.keeperOf(this.#layout!)?.discard();
@@ -112,16 +141,11 @@ export class Indexes {
     if (this.#upkeep.keeperOf(this.#layout!)?.stored?.head.buildFrom === null) this.#table.shrink();
   };
 
-  #usable(): Usable | undefined {
+  #completeSet({ engine, indexSets }: Observed): StoredSet | undefined {
     const layout = this.#layout!;
-    const { observed } = this.#upkeep;
-    if (observed === undefined) return undefined;
-    const { engine, indexSets } = observed;
     if ((indexSets.open.get(layout.prefix)?.size ?? 0) > OPEN_ROWS_MAX) this.#upkeep.update();
     const stored = StoredSet.find(engine.store, indexSets, layout.prefix, layout.signature);
-    if (stored?.head.buildFrom !== null || !hasSameDefaults(stored, layout)) return undefined;
-    const exceptions = this.#exceptions(observed, stored);
-    return exceptions && { engine, stored, exceptions };
+    return stored?.head.buildFrom === null && hasSameDefaults(stored, layout) ? stored : undefined;
   }
 
   /** Returns undefined if there are too many. */
@@ -144,7 +168,13 @@ export class Indexes {
     return exceptions;
   }
 
-  #exceptionsOfStore({ engine, indexSets }: Observed, stored: StoredSet): Exceptions | undefined {
+  #exceptionsOfStore(observed: Observed, stored: StoredSet): Exceptions | undefined {
+    const ids = this.#staleIds(observed, stored);
+    return ids && new Map(ids.map((id) => [id, this.#table.lend(id)]));
+  }
+
+  /** Returns the exceptions besides those of a running batch, or undefined if there are too many. */
+  #staleIds({ engine, indexSets }: Observed, stored: StoredSet): string[] | undefined {
     const { prefix } = this.#layout!;
     const names = new Set([...stored.marks(), ...(indexSets.open.get(prefix) ?? [])]);
     for (const path of this.#table.hub.source.overlaid(prefix))
@@ -153,33 +183,77 @@ export class Indexes {
       if (removed.startsWith(prefix) && removed.includes('\0')) names.add(nameIn(removed, prefix));
       else if (removed.startsWith(prefix) || prefix.startsWith(removed)) return undefined;
     }
-    if (names.size > MARKS_MAX) return undefined;
-    return new Map(Array.from(names, idOfName).map((id) => [id, this.#table.lend(id)]));
+    return names.size > MARKS_MAX ? undefined : Array.from(names, idOfName);
   }
 
-  #rows(usable: Usable, fit: Fit, plan: QueryPlan, after: ValidRow | undefined, count: number): ValidRow[] {
-    const found = [...usable.exceptions.values()];
-    const { stored, exceptions } = usable;
+  #rows(usable: Usable, fit: Fit | undefined, plan: QueryPlan, after: ValidRow | undefined, count: number): ValidRow[] {
+    const { stored } = usable;
+    const way = wayOf(stored, this.#layout!, fit, plan, after);
+    const exceptions = way.fit ? this.#withCleared(usable.exceptions, way.fit, plan) : usable.exceptions;
+    const found = [...exceptions.values()];
     let left = count;
-    for (const candidate of fit.coversOrder
-      ? sortedCandidates(stored, fit, plan, after)
-      : allCandidates(stored, fit, plan)) {
-      if (exceptions.has(candidate.values.id)) continue;
-      const row = this.#table.lend(candidate.values.id);
+    if (way.fit === undefined) {
+      for (const id of way.ids) {
+        if (exceptions.has(id)) continue;
+        const row = this.#table.lend(id);
+        found.push(row);
+        if (plan.byId !== undefined && isSelected(plan, row, after) && --left === 0) break;
+      }
+      return firstOf(found, plan, after, count);
+    }
+    const { coversOrder } = way.fit;
+    for (const each of coversOrder
+      ? sortedCandidates(stored, way.fit, plan, after)
+      : allCandidates(stored, way.fit, plan)) {
+      const { id } = each.values;
+      if (exceptions.has(id) || way.among?.has(id) === false) continue;
+      const row = this.#table.lend(id);
       found.push(row);
-      if (this.#isInPlace(usable, fit, candidate, row) && isSelected(plan, row, after) && --left === 0) break;
+      const isFound = this.#isInPlace(usable, way.fit, each, row) && isSelected(plan, row, after);
+      if (coversOrder && isFound && --left === 0) break;
     }
     return firstOf(found, plan, after, count);
   }
 
-  #all(usable: Usable, fit: Fit, plan: QueryPlan): AnyRow[] {
-    const found = allOf(usable.exceptions.values(), plan);
+  #all(usable: Usable, fit: Fit | undefined, plan: QueryPlan): AnyRow[] {
+    if (fit === undefined || !fit.coversFilter)
+      return this.#rows(usable, fit && { ...fit, coversOrder: false }, plan, undefined, Infinity).map(({ row }) => row);
+    const exceptions = this.#withCleared(usable.exceptions, fit, plan);
+    const found = allOf(exceptions.values(), plan);
+    const hasParents = this.#parentTest();
     for (const { values } of allCandidates(usable.stored, fit, plan)) {
-      if (usable.exceptions.has(values.id)) continue;
-      const stored = fit.coversFilter ? values : this.#table.lend(values.id);
-      if (fit.coversFilter || isSelected(plan, stored, undefined)) found.push(stored!.row!);
+      if (exceptions.has(values.id)) continue;
+      const stored = hasParents(values.row) ? values : this.#table.lend(values.id);
+      if (stored === values || isSelected(plan, stored, undefined)) found.push(stored.row!);
     }
     return found;
+  }
+
+  /** Returns a test of whether all references of an entry lead to rows. It looks for each of those once. */
+  #parentTest(): (row: AnyRow) => boolean {
+    const tests = this.#table.definition.references.map(({ column }) => {
+      const known = new Map<string | undefined, boolean>([[undefined, true]]);
+      return (row: AnyRow): boolean => {
+        const id = row[column.name] as string;
+        if (!known.has(id)) known.set(id, !this.#table.isMissing(column, id));
+        return known.get(id)!;
+      };
+    });
+    return (row) => tests.every((test) => test(row));
+  }
+
+  /** A row whose reference shows as cleared has its entries in the wrong place. That matters if the query may want it. */
+  #withCleared(exceptions: Exceptions, { fields }: Fit, { conditions, sorts }: QueryPlan): Exceptions {
+    const table = this.#table;
+    const ids = table.definition.references.flatMap(({ column, onDelete }) => {
+      const isIt = ([name]: Sorts[number]): boolean => name === column.name;
+      const own = conditions.filter(({ name }) => name === column.name);
+      const isWanted = own.length === 0 ? sorts?.some(isIt) : own.every(({ test }) => test(undefined));
+      if (onDelete !== 'clear' || !isWanted || !fields.some(isIt)) return [];
+      const lookup = this.lookupOf(column);
+      return lookup.idsWith(lookup.values().filter((id) => id !== undefined && table.isMissing(column, id as string)));
+    });
+    return ids.length === 0 ? exceptions : new Map([...exceptions, ...ids.map((id) => [id, table.lend(id)] as const)]);
   }
 
   /**

@@ -48,6 +48,7 @@ export function bestFit(indexes: readonly Index[], plan: QueryPlan, wanted: 'row
   const canStop = (fit: Fit): boolean => fit.coversOrder && Number.isFinite(plan.limit);
   const savesRows = (fit: Fit): boolean => (wanted === 'ids' ? fit.coversFilter : canStop(fit));
   const meritsOf = (fit: Fit): number[] => [
+    +isSelective(fit),
     +(savesRows(fit) && fit.coversFilter),
     fit.fixedCount,
     Math.sign(fit.bounds.length),
@@ -60,6 +61,12 @@ export function bestFit(indexes: readonly Index[], plan: QueryPlan, wanted: 'row
     .map((fit) => ({ fit, merits: meritsOf(fit) }))
     .sort((a, b) => b.merits.map((merit, i) => merit - a.merits[i]!).find((lead) => lead !== 0) ?? 0)[0]?.fit;
 }
+
+/** True if the fit reads only the rows with certain values of a reference or a unique field. */
+const isSelective = ({ fields, fixedCount, selective, runs }: Fit): boolean =>
+  fields
+    .slice(0, fixedCount)
+    .some(([name], at) => selective.includes(name) && runs.every((run) => run[at]![1] !== undefined));
 
 /** Sorting all entries only pays if it spares reading the rows. */
 const isWorthwhile = (fit: Fit, wanted: 'rows' | 'ids'): boolean =>

@@ -2,10 +2,14 @@
  * What the indexes of one definition hold for a row. It reads only the fields that matter, and from the engine: an
  * index describes the store, and a query adds what its view shows differently (finder.ts).
  *
- * An index with a set has one entry per element, or one with an absent value if the set is empty.
+ * An index with a set has one entry per element, or one with an absent value if the set is empty. The index of words
+ * follows the others, and has an entry for each word of the `search` fields (words.ts).
+ *
+ * Entries do not depend on other rows, so an orphan has them too (relations.ts). They end with the row's cascading
+ * references, by which a count leaves orphans out without reading rows.
  *
  * A row is *irregular* if entries cannot describe it: a field that matters expires or is corrupt, an indexed value is an
- * object or too long for a key, a set is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
+ * object or too long for a key, a set or a text is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
  */
 import { readStored } from '../../../../crdts/corruption.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
@@ -24,6 +28,7 @@ import type { Column, Definition } from '../definition.ts';
 import { outputsOf } from '../rows.ts';
 import { POSITION, type Sorts, withTies } from '../sorting.ts';
 import { isValid, type Reading, readingOf } from '../validation.ts';
+import { keysIn } from '../words.ts';
 import { kindOf, partOf } from './keys.ts';
 import { signatureOf } from './signature.ts';
 
@@ -32,12 +37,15 @@ export const PARTS_BYTES_MAX = 1_500;
 
 /** Each change of a row rewrites the list of all its entries. */
 const ELEMENTS_MAX = 256;
+const WORDS_MAX = 4_096;
 
 export interface Index {
   /** Its place in the definition. */
   readonly number: number;
-  /** Up to the id. */
+  /** Up to the id, and then the cascading references that are not among those. */
   readonly fields: Sorts;
+  /** Its references and unique fields. Few rows share a value of those. */
+  readonly selective: readonly string[];
   /** The field that is a set, if any. */
   readonly set: string | undefined;
 }
@@ -61,12 +69,10 @@ export class Layout {
 
   constructor(definition: Definition) {
     this.#definition = definition;
-    this.indexes = definition.indexes.map((sorts, number) => {
-      const fields = withTies(sorts, definition.isOrdered);
-      return { number, fields, set: fields.find(([name]) => definition.columns.get(name)?.type === 'set')?.[0] };
-    });
+    this.indexes = definition.indexes.map((sorts, number) => indexOf(definition, sorts, number));
     this.prefix = keysPrefix(`${definition.name}/`);
     const indexed = new Set(this.indexes.flatMap(({ fields }) => fields.map(([name]) => name)));
+    for (const name of definition.search) indexed.add(name);
     const columns = [...definition.columns.values()]
       .filter((column) => indexed.has(column.name) || (column.type === 'register' && !isValid(column, undefined)))
       .sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -93,12 +99,28 @@ export class Layout {
       if (values === IRREGULAR) return null;
       values.set('id', idOfName(name));
       const entries = this.indexes.map((index) => entriesIn(index, (field) => values.get(field)));
-      if (!entries.every((each) => each !== undefined)) return null;
-      return [...entries.map(([first]) => first!), ...entries.flatMap((each) => each.slice(1))];
+      const words = this.#wordEntries(values);
+      if (words === undefined || !entries.every((each) => each !== undefined)) return null;
+      return [...entries.map(([first]) => first!), ...entries.flatMap((each) => each.slice(1)), ...words];
     } catch (error) {
       if (['RecordDamaged', 'Malformed'].includes((error as HearsayError).code)) return null;
       throw error;
     }
+  }
+
+  /** Returns undefined if entries cannot describe the words. */
+  #wordEntries(values: ReadonlyMap<string, unknown>): readonly IndexEntry[] | undefined {
+    const { search } = this.#definition;
+    if (search.length === 0) return NO_ENTRIES;
+    const keys = keysIn(search.map((name) => values.get(name)));
+    if (keys.size > WORDS_MAX) return undefined;
+    const id = partOf(values.get('id'), 'asc')!;
+    const entries = Array.from(keys, (key) => ({
+      index: this.indexes.length,
+      parts: partOf(key, 'asc') + id,
+      kinds: '',
+    }));
+    return entries.every(({ parts }) => parts.length <= PARTS_BYTES_MAX) ? entries : undefined;
   }
 
   /** A validator may itself replace an invalid value with its default, as zod's `catch` does. */
@@ -150,6 +172,18 @@ export class Layout {
     }
     return isExpiring ? IRREGULAR : values;
   }
+}
+
+function indexOf({ columns, references, isOrdered }: Definition, declared: Sorts, number: number): Index {
+  const sorts = withTies(declared, isOrdered);
+  const names = sorts.map(([name]) => name);
+  const parents = references.filter(({ column, onDelete }) => onDelete === 'cascade' && !names.includes(column.name));
+  return {
+    number,
+    fields: [...sorts, ...parents.map(({ column }) => [column.name, 'asc'] as const)],
+    selective: names.filter((name) => columns.get(name)?.reference ?? columns.get(name)?.isUnique),
+    set: names.find((name) => columns.get(name)?.type === 'set'),
+  };
 }
 
 function elementsAt(engine: Engine, prefix: Path): Value[] | typeof IRREGULAR {

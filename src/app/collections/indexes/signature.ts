@@ -1,7 +1,7 @@
 /**
  * Decides what counts as a changed index. Stored entries are used only by a definition with the same *signature*.
  *
- * The signature covers the declared indexes, `isOrdered`, `indexVersion`, and the fields that decide a row's entries:
+ * The signature covers the indexes, references, `search`, `isOrdered`, `indexVersion`, and the fields that decide a row's entries:
  * those in an index, and those without a default, which hide a row when they are invalid. Of each it covers the name,
  * the stored name, the type and the validator. Defaults are compared separately (stored-set.ts).
  *
@@ -23,9 +23,13 @@ const LIBRARIES = ['zod', 'valibot', 'arktype', 'effect'];
 /** The libraries' own functions, the texts of errors, and zod's getter for a default, which may return the current time. */
 const IGNORED = ['~run', 'reference', 'when', 'error', 'message', 'defaultValue'];
 
-export function signatureOf({ indexes, isOrdered, indexVersion }: Definition, columns: readonly Column[]): string {
+export function signatureOf(definition: Definition, columns: readonly Column[]): string {
+  const { indexes, isOrdered, indexVersion, search, references } = definition;
   const fields = columns.map((column) => [column.name, column.storedName, column.type, describeValidator(column)]);
-  const text = JSON.stringify([LAYOUT_VERSION, indexes, isOrdered, String(indexVersion), fields]);
+  // A definition without these keeps the signature that earlier releases gave it.
+  const later = [search, references.map(({ column, onDelete }) => [column.name, onDelete])];
+  const parts = [LAYOUT_VERSION, indexes, isOrdered, String(indexVersion), fields];
+  const text = JSON.stringify(later.flat().length === 0 ? parts : [...parts, ...later]);
   return [hashOf(text, 1), hashOf(text, 2)].join();
 }
 

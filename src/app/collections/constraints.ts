@@ -1,0 +1,29 @@
+/** Checks the references and unique values of a write against the rows that this store has. Members check them again (relation-rules.ts). */
+import type { FieldEdit } from '../../../crdts/row-layout.ts';
+import { invalidRow } from './edits.ts';
+import type { Parts } from './parts.ts';
+import { holdersOf, TAKEN } from './unique.ts';
+import { type Issue, readingOf } from './validation.ts';
+
+/** An update of a row that does not exist writes nothing, so it passes `isWritten`. Throws `InvalidRow`. */
+export function checkEdits(
+  parts: Parts,
+  id: string,
+  edits: readonly FieldEdit[],
+  isWritten = (): boolean => true,
+): void {
+  const { definition, isMissing } = parts.table;
+  const issues: Issue[] = [];
+  for (const column of definition.columns.values()) {
+    const { name, storedName, reference, isUnique } = column;
+    const edit =
+      (reference ?? isUnique) && edits.find(({ field, type }) => field === storedName && type === 'register');
+    const value = edit && readingOf(column, edit.value)?.output;
+    if (value === undefined) continue;
+    if (reference && isMissing(column, value as string))
+      issues.push({ field: name, message: `there is no row with the id ${value as string}` });
+    else if (isUnique && holdersOf(parts, column, value).some((row) => row.id !== id))
+      issues.push({ field: name, message: TAKEN });
+  }
+  if (issues.length > 0 && isWritten()) throw invalidRow(definition, issues);
+}

@@ -1,0 +1,163 @@
+/**
+ * Finds the rows that have a value in a reference or a unique field. Unlike a query, it decodes no rows, also finds
+ * orphans, and sees the earlier writes of a running batch.
+ *
+ * The index gives *candidates*, and so do the rows whose entries may be out of date (finder.ts). Each candidate's field
+ * is then read. Without an index, the candidates of all values are collected once and kept up to date, so that a loop
+ * of inserts does not scan again and again.
+ */
+import { hasCode } from '../../../../crdts/error.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import { ID_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { registerValue } from '../../../../crdts/types/register.ts';
+import { Cursor } from '../../live/hub.ts';
+import type { Column } from '../column.ts';
+import { keyOf } from '../equality.ts';
+import type { Table } from '../table.ts';
+import { readingOf } from '../validation.ts';
+import { partOf, PartReader } from './keys.ts';
+import { type Index, PARTS_BYTES_MAX } from './layout.ts';
+import type { StoredSet } from './stored-set.ts';
+
+/** Calls `read` if the index is complete. `staleIds` gives undefined if the index cannot be used after all. */
+export type WithEntries = <Result>(
+  read: (stored: StoredSet, staleIds: () => readonly string[] | undefined) => Result | undefined,
+) => Result | undefined;
+
+/** Rows that have had a value, by its key. */
+type Candidates = Map<string, { readonly value: unknown; readonly ids: Set<string> }>;
+
+export class Lookup {
+  readonly #table: Table;
+  readonly #column: Column;
+  readonly #suffix: Path;
+  readonly #index: Index;
+  readonly #withEntries: WithEntries;
+  /** By the paths of a running batch: its candidates, and how many of the paths they reflect. */
+  readonly #batches = new WeakMap<object, { readonly candidates: Candidates; pathCount: number; hasStale: boolean }>();
+  /** While there is no index. */
+  #scanned: { readonly cursor: Cursor; readonly candidates: Candidates } | undefined;
+
+  constructor(table: Table, column: Column, index: Index, withEntries: WithEntries) {
+    this.#table = table;
+    this.#column = column;
+    this.#suffix = suffixOf(column.storedName, 'register');
+    this.#index = index;
+    this.#withEntries = withEntries;
+  }
+
+  /** Returns the ids of the stored rows that have one of the values, in any order. */
+  idsWith(values: readonly unknown[]): string[] {
+    if (values.length === 0) return [];
+    const keys = new Set(values.map((value) => keyOf(value)));
+    const candidates = this.#collect(
+      (stored) => values.flatMap((value) => this.#idsIn(stored, value)),
+      (others) => [...keys].flatMap((key) => [...(others.get(key)?.ids ?? [])]),
+    );
+    return candidates.filter((id) => keys.has(keyOf(this.#valueOf(id))) && this.#exists(id));
+  }
+
+  /** Returns every value that a row has, and maybe others. It costs one read for each. */
+  values(): unknown[] {
+    return this.#collect(
+      (stored) => [...this.#valuesIn(stored)],
+      (others) => Array.from(others.values(), ({ value }) => value),
+    );
+  }
+
+  #collect<Item>(inIndex: (stored: StoredSet) => Item[], inOthers: (others: Candidates) => Item[]): Item[] {
+    const batch = this.#batch();
+    const indexed = this.#withEntries((stored, staleIds) => {
+      // Nothing else changes during a batch.
+      const ids = batch.hasStale ? [] : staleIds();
+      if (ids === undefined) return undefined;
+      this.#add(batch.candidates, ids);
+      batch.hasStale = true;
+      this.#scanned = undefined;
+      return inIndex(stored);
+    });
+    return [...new Set([...(indexed ?? inOthers(this.#scan())), ...inOthers(batch.candidates)])];
+  }
+
+  #batch(): { readonly candidates: Candidates; hasStale: boolean } {
+    const paths = this.#table.hub.source.touched ?? [];
+    const batch = this.#batches.get(paths) ?? { candidates: new Map(), pathCount: 0, hasStale: false };
+    if (batch.pathCount === 0) this.#batches.set(paths, batch);
+    this.#add(batch.candidates, this.#idsAt(paths.slice(batch.pathCount)));
+    batch.pathCount = paths.length;
+    return batch;
+  }
+
+  #scan(): Candidates {
+    const { hub, prefix } = this.#table;
+    const { cursor, candidates } = (this.#scanned ??= { cursor: new Cursor(hub, prefix), candidates: new Map() });
+    cursor.pull((paths) => {
+      if (paths === null) candidates.clear();
+      const all = paths ?? Array.from(hub.source.scan(prefix, endOfPrefix(prefix)), ([path]) => path);
+      this.#add(candidates, this.#idsAt(all));
+    });
+    return candidates;
+  }
+
+  #idsAt(paths: Iterable<Path>): string[] {
+    const table = this.#table;
+    return [...paths]
+      .filter((path) => path.startsWith(table.prefix) && (path.endsWith(this.#suffix) || path.endsWith(ID_SUFFIX)))
+      .flatMap((path) => table.idOf(path) ?? []);
+  }
+
+  #add(candidates: Candidates, ids: readonly string[]): void {
+    for (const id of new Set(ids)) {
+      const value = this.#valueOf(id);
+      const key = keyOf(value);
+      if (candidates.get(key)?.ids.add(id) === undefined) candidates.set(key, { value, ids: new Set([id]) });
+    }
+  }
+
+  #valueOf(id: string): unknown {
+    const column = this.#column;
+    const input = unlessDamaged(() =>
+      registerValue(this.#table.hub.source.entries(this.#table.pathOf(id) + this.#suffix), Date.now()),
+    );
+    return (readingOf(column, input) ?? readingOf(column, undefined))?.output;
+  }
+
+  #exists(id: string): boolean {
+    return unlessDamaged(() => this.#table.exists(id)) ?? true;
+  }
+
+  #idsIn(stored: StoredSet, value: unknown): string[] {
+    const { number, fields } = this.#index;
+    const part = partOf(value, fields[0]![1]);
+    // A row with such a value has no entries.
+    if (part === undefined || part.length > PARTS_BYTES_MAX) return [];
+    const start = stored.prefixOf(number) + part;
+    const upToId = fields.slice(1, fields.findIndex(([name]) => name === 'id') + 1);
+    return stored.entries(start, endOfKeys(start), {}).map(([key]) => {
+      const reader = new PartReader(key, start.length);
+      return upToId.map(([, direction]) => reader.value(direction, '')).at(-1) as string;
+    });
+  }
+
+  *#valuesIn(stored: StoredSet): Generator {
+    const prefix = stored.prefixOf(this.#index.number);
+    for (let start = prefix; ; ) {
+      const [[key, kinds] = []] = stored.entries(start, endOfKeys(prefix), { limit: 1 });
+      if (key === undefined) return;
+      const reader = new PartReader(key, prefix.length);
+      yield reader.value(this.#index.fields[0]![1], kinds!.charAt(0));
+      start = endOfKeys(key.slice(0, reader.at));
+    }
+  }
+}
+
+/** Whoever reads the row reports the record. */
+function unlessDamaged<Result>(read: () => Result): Result | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (hasCode(error, ['RecordDamaged', 'Malformed'])) return undefined;
+    throw error;
+  }
+}

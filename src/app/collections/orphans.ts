@@ -1,0 +1,215 @@
+/**
+ * Hands back the orphans of a leaf: rows whose cascading reference it has written, and whose parent is missing
+ * (relations.ts). A member that already has the delete refuses such a row. This covers a row that reached it first.
+ *
+ *     orphan ──all writes have a verdict──▶ listed ──the app dismisses it──▶ removed
+ *                                             └──the parent returns──▶ no longer listed
+ *
+ * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. An unlisted
+ * *note* among the stored refusals tells a dismissed row from one that was never listed. All of this is derived from
+ * stored state, so any tab can do it, also after a restart.
+ */
+import { Clock } from '../../../crdts/clock.ts';
+import { isPresent, removalsUnder } from '../../../crdts/host.ts';
+import { endOfName, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
+import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
+import { EDITED, ORDER } from '../../../crdts/row-layout.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { encodeValue, rivals } from '../../../crdts/types/register.ts';
+import type { Observed } from '../../api/store/space/context.ts';
+import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
+import { savedIdentity } from '../../core/cluster/identity.ts';
+import { pathOfNode, recordOf } from '../../core/cluster/node-record.ts';
+import { digits, idOf } from '../../core/cluster/notices.ts';
+import { refusalsIn, UNLISTED } from '../../core/replica/outcomes/stored-refusals.ts';
+import { idle, soon } from '../../platform/system/timers.ts';
+import { Cursor } from '../live/hub.ts';
+import { hostOf, type Source } from '../live/source.ts';
+import { unrecorded } from '../live/unrecorded.ts';
+import { decidesExistence, parentsOf } from './parents.ts';
+import { isCascading, ORPHAN_REASON, parentIdOf, suffixOfReference } from './relations.ts';
+import type { Table } from './table.ts';
+
+/** The work of one turn of the event loop. */
+const TURN_ROWS = 200;
+const TURN_DOTS = 2_000;
+
+/** The interval at which the end of a wait is noticed. */
+const POLL_MS = 250;
+
+export class Orphans {
+  readonly #table: Table;
+  readonly #source: Source;
+  readonly #refusals: Refusals;
+  readonly #cursor: Cursor;
+  readonly #suspects = new Set<string>();
+  /** The orphans that wait for the verdicts. */
+  readonly #waiting = new Set<string>();
+  /** This leaf's events that are still to be searched for references. */
+  #unsearched = new Clock();
+  #hasRefusalNews = true;
+  /** Set while rows are listed. */
+  #unsubscribe: (() => void) | undefined;
+  #due: 'soon' | 'later' | undefined;
+
+  constructor(table: Table) {
+    this.#table = table;
+    this.#source = table.hub.source;
+    this.#refusals = refusalsOf(hostOf(this.#source.store).context);
+    this.#cursor = new Cursor(table.hub, table.prefix);
+    this.#cursor.follow(() => this.#schedule('soon'));
+    this.#schedule('soon');
+  }
+
+  #schedule(when: 'soon' | 'later'): void {
+    if (this.#due === when || this.#due === 'soon') return;
+    this.#due = when;
+    const run = (): void => void (this.#due === when && this.#run());
+    if (when === 'soon') soon(run);
+    else idle(setTimeout(run, POLL_MS));
+  }
+
+  #run(): void {
+    this.#due = undefined;
+    const observed = hostOf(this.#source.store).context?.observed;
+    if (this.#source.isClosed || observed === undefined) return;
+    try {
+      if (this.#source.isSettled && !this.#source.isLoading && !observed.engine.isWidened) return this.#work(observed);
+    } catch {
+      // The store has failed, has a corrupt record, or is moving to another tab. It reports that itself.
+    }
+    this.#schedule('later');
+  }
+
+  #work(observed: Observed): void {
+    const own = ownEventsOf(observed);
+    this.#cursor.pull((paths) => (paths === null ? void (this.#unsearched = own.clone()) : this.#suspect(paths)));
+    this.#suspect(observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path));
+    const notes = this.#notes();
+    for (const id of this.#hasRefusalNews ? notes.keys() : []) this.#suspects.add(id);
+    this.#hasRefusalNews = false;
+    const isDecided = (): boolean => this.#source.store.status().leaf?.onlyHere === 0;
+    const mayList = this.#waiting.size > 0 && isDecided();
+    for (const id of mayList ? this.#waiting : []) this.#suspects.add(id);
+    let left = TURN_ROWS;
+    for (const id of this.#suspects) {
+      this.#examine(observed, id, this.#lostReference(id, own), notes.get(id), mayList);
+      this.#suspects.delete(id);
+      if (--left === 0) break;
+    }
+    this.#followRefusals(notes.size > 0);
+    if (this.#suspects.size > 0 || !this.#unsearched.isEmpty) this.#schedule('soon');
+    else if (this.#waiting.size > 0) this.#schedule(isDecided() ? 'soon' : 'later');
+  }
+
+  #suspect(paths: Iterable<Path>): void {
+    const table = this.#table;
+    for (const path of paths) {
+      const isIt =
+        path.startsWith(table.prefix) && decidesExistence(table.definition, path.slice(endOfName(path, 0) + 1));
+      const id = isIt ? table.idOf(path) : undefined;
+      if (id !== undefined) this.#suspects.add(id);
+    }
+  }
+
+  /** Returns the ids of the notes, by the id of the row. */
+  #notes(): Map<string, string> {
+    const start = `${this.#table.definition.name}/`;
+    const notes = this.#refusals.unlisted.filter(
+      ({ key, reason }) => reason === ORPHAN_REASON && key.startsWith(start),
+    );
+    return new Map(
+      notes.map(({ key, id }) => [key.slice(start.length), id] as const).filter(([id]) => !id.includes('/')),
+    );
+  }
+
+  #followRefusals(isNeeded: boolean): void {
+    if (isNeeded === (this.#unsubscribe !== undefined)) return;
+    this.#unsubscribe?.();
+    this.#unsubscribe = isNeeded ? this.#refusals.subscribe(this.#noteRefusalNews) : undefined;
+  }
+
+  readonly #noteRefusalNews = (): void => {
+    this.#hasRefusalNews = true;
+    this.#schedule('soon');
+  };
+
+  /** Returns this leaf's write that makes the row an orphan, if there is one and no member has refused it. */
+  #lostReference(id: string, own: Clock): Entry | undefined {
+    const table = this.#table;
+    for (const reference of table.definition.references.filter(isCascading)) {
+      const [entry] = rivals(this.#source.entries(table.pathOf(id) + suffixOfReference(reference)), Date.now());
+      if (entry === undefined || !own.has(entry.actor, entry.n) || this.#refusals.dots.has(entry.actor, entry.n))
+        continue;
+      const parent = parentIdOf(parentsOf(table.hub).records, reference, id);
+      if (parent !== undefined && table.isMissing(reference.column, parent) && table.exists(id)) return entry;
+    }
+    return undefined;
+  }
+
+  #examine(
+    { engine }: Observed,
+    id: string,
+    lost: Entry | undefined,
+    note: string | undefined,
+    mayList: boolean,
+  ): void {
+    const name = lost && idOf(lost.time, lost);
+    this.#waiting.delete(id);
+    if (note === undefined) {
+      if (name !== undefined && mayList) this.#change([], this.#recordsOf(id, name));
+      else if (name !== undefined) this.#waiting.add(id);
+      return;
+    }
+    const start = note.slice(UNLISTED.length);
+    const listed = Array.from(refusalsIn(engine.store, `${start}-`, `${start}.`), (each) => each.id);
+    // What was handed back stays listed if somebody else has removed the row.
+    if (name !== start) this.#change(this.#table.exists(id) ? [note, ...listed] : [note], []);
+    else if (listed.length === 0) this.#remove(id);
+    if (name !== start && name !== undefined) this.#waiting.add(id);
+  }
+
+  #change(removed: readonly string[], added: readonly StoredRefusal[]): void {
+    // The store reports its own failure.
+    this.#refusals.change(removed, added).then(this.#noteRefusalNews, () => {});
+  }
+
+  #remove(id: string): void {
+    const host = hostOf(this.#source.store);
+    try {
+      unrecorded(this.#source, () => host.write(removalsUnder(host, this.#table.pathOf(id)))).catch(() => {});
+    } catch {
+      // The user may no longer write the row. It stays hidden.
+    }
+  }
+
+  /** Returns the whole row as one refused insert, and its note. */
+  #recordsOf(id: string, name: string): StoredRefusal[] {
+    const map = this.#table.pathOf(id);
+    const nowMs = Date.now();
+    const records = [...this.#source.scan(map, endOfPrefix(map))].flatMap(([path, entries]) => {
+      const { key, fields, type, element } = parsePath(path);
+      if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs))
+        return [];
+      const value =
+        type === 'register'
+          ? Uint8Array.from(rivals(entries, nowMs)[0]!.body)
+          : encodeValue(type !== 'counter' || Number(counterValue(entries)));
+      return { key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element), value };
+    });
+    const verdict = { reason: ORPHAN_REASON, atMs: nowMs, batchSize: records.length, batchCount: 1, missingCount: 0 };
+    return [
+      ...records.map((record, at) => ({ ...record, ...verdict, id: `${name}-${digits(at, 6)}`, isDropped: false })),
+      { ...records[0]!, ...verdict, id: UNLISTED + name, value: NO_BYTES, isDropped: true },
+    ];
+  }
+}
+
+/** A follower tab has no identity, so this reads the stored one. */
+function ownEventsOf({ engine }: Observed): Clock {
+  const node = savedIdentity(engine.store)?.node ?? '';
+  const own = new Clock();
+  for (const { actor } of recordOf(node, engine.storedRecord(pathOfNode(node)))?.runs ?? [])
+    if (engine.clock.max(actor) > 0) own.add(actor, 1, engine.clock.max(actor));
+  return own;
+}

@@ -1,0 +1,40 @@
+/** What all users of one collection in one store share. Using a collection also starts those that it is related to. */
+import type { Hub } from '../live/hub.ts';
+import { WeakCache } from '../live/weak-cache.ts';
+import type { Definition } from './definition.ts';
+import { Indexes } from './indexes/finder.ts';
+import { ManualOrder } from './order.ts';
+import { Orphans } from './orphans.ts';
+import { parentsOf } from './parents.ts';
+import { isCascading } from './relations.ts';
+import { Table } from './table.ts';
+
+export interface Parts {
+  readonly table: Table;
+  readonly indexes: Indexes;
+  readonly order: ManualOrder;
+  /** The live values, so that asking twice gives the same one. */
+  readonly values: WeakCache<object>;
+  /** What has to live as long as the collection. */
+  readonly held: object[];
+}
+
+const all = new WeakMap<Hub, WeakMap<Definition, Parts>>();
+
+export function partsOf(hub: Hub, definition: Definition): Parts {
+  if (!all.has(hub)) all.set(hub, new WeakMap());
+  const known = all.get(hub)!.get(definition);
+  if (known !== undefined) return known;
+  const table = new Table(hub, definition);
+  const indexes = new Indexes(table);
+  const parts: Parts = { table, indexes, order: new ManualOrder(table), values: new WeakCache(), held: [] };
+  all.get(hub)!.set(definition, parts);
+  for (const reference of definition.references) {
+    const lookup = indexes.lookupOf(reference.column);
+    parts.held.push(parentsOf(hub).add({ reference, childrenOf: (ids) => lookup.idsWith(ids) }));
+    parts.held.push(partsOf(hub, reference.parent));
+  }
+  for (const { child } of definition.referrers) parts.held.push(partsOf(hub, child));
+  if (hub.source.isLeaf && definition.references.some(isCascading)) parts.held.push(new Orphans(table));
+  return parts;
+}

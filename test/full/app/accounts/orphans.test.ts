@@ -1,0 +1,223 @@
+/** References and unique fields across replicas: what each shows, what rules allow, and what is handed back. */
+import 'fake-indexeddb/auto';
+import { describe, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { refusedActions } from '../../../../src/app/accounts/index.ts';
+import {
+  collection,
+  counter,
+  defineCollection,
+  ref,
+  rowRules,
+  set,
+  unique,
+} from '../../../../src/app/collections/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
+import { open as openPage } from '../../../../src/browser/open.ts';
+import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { openLeaf, openProxied } from '../../../support/files.ts';
+import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { spacesOption } from '../../../support/spaces.ts';
+import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+afterEachTidy();
+
+const key = generateKey();
+const tasks = defineCollection('tasks', { author: '', slug: unique(''), above: ref('self', { onDelete: 'cascade' }) });
+const comments = defineCollection('comments', {
+  task: ref(tasks, { onDelete: 'cascade' }),
+  author: '',
+  text: '',
+  likes: counter(),
+  tags: set<string>(),
+});
+const pins = defineCollection('pins', { task: ref(tasks, { onDelete: 'clear' }), author: '' });
+const own = {
+  insert: ({ user, after }: any) => after.author === user || 'Not yours.',
+  update: ({ user, before }: any) => before.author === user || 'Not yours.',
+  delete: ({ user, before }: any) => before.author === user || 'Not yours.',
+};
+const RULES = [rowRules(tasks, own), rowRules(comments, own), rowRules(pins, own)];
+const COMMENT = { task: 'a', author: 'ann', text: 'an hour of notes', likes: 2, tags: ['late'] };
+
+const refusedOn = (store: Store) => refusedActions(store, [tasks, comments, pins]);
+const listedOn = (store: Store) =>
+  refusedOn(store)
+    .get()
+    .flatMap(({ rows }) => rows.map(({ values }) => values));
+const shownOn = (store: Store) => collection(store, comments).count().get();
+const verdictOn = async (write: any): Promise<string> =>
+  (await write).replicated({ copies: 1 }).then(
+    () => 'accepted',
+    (error: Error) => error.message,
+  );
+let pageCount = 0;
+
+async function openFollower(options: OpenOptions): Promise<Store> {
+  const name = `orphans ${pageCount++}`;
+  const tabs = [await openPage({ name, ...options }), await openPage({ name, ...options })] as const;
+  for (const tab of tabs) later(() => tab.close());
+  return tabs[1];
+}
+
+/** Bob has inserted the task a, and Ann has it. `away` is the one whom `proxy` can cut off. */
+async function setUp(validate: OpenOptions['validate'], away: 'ann' | 'bob', place = 'Node') {
+  const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+  const space = place === 'a named space' ? 'team' : undefined;
+  if (space) await member.spaces.enable({ copies: 1 });
+  const dir = temporaryDir();
+  const as = (user: string) => ({
+    space,
+    token: issueToken(key, { user, write: [''], spaces: [{ name: 'team', mode: 'write' }] }),
+    join: [user === away ? proxy.url : `ws://127.0.0.1:${member.port}`],
+  });
+  const openAnn = () =>
+    place === 'a follower tab' ? openFollower(as('ann')) : openStore({ ...as('ann'), dir, role: 'leaf' });
+  const [ann, bob] = [await openAnn(), await openStore({ ...as('bob'), storage: 'memory', role: 'leaf' })];
+  await collection(bob, tasks).insert({ id: 'a', author: 'bob' });
+  await bob.synced();
+  await until(() => collection(ann, tasks).get('a') !== undefined);
+  const hub = space ? ((await member.space(space)) as unknown as Store) : member;
+  return { hub, ann, bob, proxy, openAnn };
+}
+
+describe.each([
+  ['no rules', undefined],
+  ['rules', RULES],
+])('with %s', (_, validate) => {
+  describe.each(['ann', 'bob'] as const)('and %s offline', (away) => {
+    test.each(['Node', 'a follower tab', 'a named space'])(
+      'a comment on a deleted task is handed back in %s',
+      async (place) => {
+        const { hub, ann, bob, proxy } = await setUp(validate, away, place);
+        const stores = [hub, ann, bob];
+        const orphans: unknown[] = [];
+        for (const store of stores)
+          collection(store, tasks)
+            .count()
+            .subscribe((count) => count === 0 && shownOn(store) > 0 && orphans.push(stores.indexOf(store)));
+        proxy.cut();
+        await collection(ann, comments).insert(COMMENT);
+        await collection(bob, tasks).delete('a');
+        await (away === 'ann' ? bob : ann).synced();
+        proxy.mend();
+        await until(() => listedOn(ann).length > 0);
+        await Promise.all([ann.synced(), bob.synced()]);
+        expect([listedOn(ann), listedOn(bob), stores.map(shownOn), orphans]).toEqual([[COMMENT], [], [0, 0, 0], []]);
+        await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
+        await until(() => stores.every((store) => [...store.keys('comments/')].length === 0));
+        await ann.synced();
+        expect(listedOn(ann)).toEqual([]);
+      },
+    );
+  });
+
+  test('an orphan is found after a restart, and leaves the list when its task returns', async () => {
+    const { hub, ann, bob, proxy, openAnn } = await setUp(validate, 'bob');
+    proxy.cut();
+    await collection(ann, comments).insert(COMMENT);
+    await ann.synced();
+    await ann.close();
+    const history = undoHistory(bob);
+    await collection(bob, tasks).delete('a');
+    proxy.mend();
+    await bob.synced();
+    const unaware = await openAnn();
+    await unaware.synced();
+    await unaware.close();
+    const again = await openAnn();
+    collection(again, tasks);
+    await until(() => listedOn(again).length === 1);
+    await history.undo();
+    await until(() => listedOn(again).length === 0 && [hub, again, bob].every((store) => shownOn(store) === 1));
+  });
+});
+
+test("the task's rules judge a cascade over other users' rows, and its undo", async () => {
+  const { hub, ann, bob } = await setUp(RULES, 'bob');
+  await ann.batch(() => {
+    void collection(ann, tasks).insert({ id: 'b', author: 'ann', above: 'a' });
+    void collection(ann, comments).insert({ ...COMMENT, id: 'c', task: 'b' });
+    void collection(ann, pins).insert({ id: 'p', task: 'b', author: 'ann' });
+  });
+  await until(() => shownOn(bob) === 1);
+  expect(await verdictOn(collection(ann, tasks).delete('a'))).toContain('Not yours.');
+  await Promise.all([ann.synced(), bob.synced()]);
+  expect(await verdictOn(collection(bob, comments).delete('c'))).toContain('Not yours.');
+  expect(await verdictOn(collection(bob, pins).update('p', { task: undefined }))).toContain('Not yours.');
+  await bob.synced();
+
+  const history = undoHistory(bob);
+  expect(await verdictOn(collection(bob, tasks).delete('a'))).toBe('accepted');
+  expect([[...hub.keys()], hub.map('pins/p').has('task')]).toEqual([['pins/p'], false]);
+  expect(await verdictOn(history.undo())).toBe('accepted');
+  expect([collection(hub, comments).get('c'), collection(hub, pins).get('p')?.task]).toEqual([
+    { ...COMMENT, id: 'c', task: 'b' },
+    'b',
+  ]);
+});
+
+test('a cycle of references does not let its rows be deleted without a rule', async () => {
+  const { member } = await openProxied({ key, validate: rowRules(tasks, { insert: () => true, update: () => true }) });
+  const leaf = await openLeaf(`ws://127.0.0.1:${member.port}`, {
+    token: issueToken(key, { user: 'ann', write: [''] }),
+  });
+  const { insert, update, delete: remove } = collection(leaf, tasks);
+  await leaf.batch(() => [insert({ id: 'a' }), insert({ id: 'b', above: 'a' }), update('a', { above: 'b' })]);
+  expect(await verdictOn(remove('a'))).toContain('cannot be deleted');
+});
+
+test('a device that may not read the tasks shows their comments, and hands none back', async () => {
+  const { member } = await openProxied({ key, validate: RULES, pace: QUICK });
+  await collection(member, tasks).insert({ id: 'a' });
+  const token = issueToken(key, { user: 'ann', write: ['comments/'] });
+  const ann = await openLeaf(`ws://127.0.0.1:${member.port}`, { token });
+  expect(await verdictOn(collection(ann, comments).insert(COMMENT))).toBe('accepted');
+  expect(await verdictOn(collection(ann, comments).insert({ ...COMMENT, task: 'none' }))).toContain('was deleted');
+  await ann.synced();
+  expect([shownOn(ann), listedOn(ann)]).toEqual([1, [{ ...COMMENT, task: 'none' }]]);
+});
+
+test('a leaf that stops holding the tasks keeps showing their comments', async () => {
+  const { ann } = await setUp(undefined, 'bob');
+  await collection(ann, comments).insert(COMMENT);
+  const counts: number[] = [];
+  collection(ann, comments)
+    .count()
+    .subscribe((count) => counts.push(count));
+  await ann.hold(['comments/']);
+  await until(() => !ann.has('tasks/a'));
+  await ann.synced();
+  expect([counts, listedOn(ann)]).toEqual([[1], []]);
+});
+
+test('a member refuses a unique value that a device could not know to be taken', async () => {
+  const { hub, ann, bob, proxy } = await setUp(RULES, 'ann');
+  proxy.cut();
+  await collection(ann, tasks).insert({ author: 'ann', slug: 'tea' });
+  expect(await verdictOn(collection(bob, tasks).update('a', { slug: 'tea' }))).toBe('accepted');
+  proxy.mend();
+  await ann.synced();
+  expect(refusedOn(ann).get()).toMatchObject([{ reason: 'Invalid row for tasks: slug: another row has this value.' }]);
+  expect(collection(hub, tasks).count().get()).toBe(1);
+});
+
+test('after a partition, both members keep both rows and name the same winner', async () => {
+  const { member, proxy } = await openProxied({ key, pace: QUICK });
+  const other = await openStore({ storage: 'memory', key, pace: QUICK, join: [proxy.url] });
+  await other.synced();
+  proxy.cut();
+  await collection(member, tasks).insert({ id: 'b', slug: 'tea' });
+  await collection(other, tasks).insert({ id: 'a', slug: 'tea' });
+  proxy.mend();
+  for (const { count, getBy, duplicates } of [member, other].map((store) => collection(store, tasks))) {
+    await until(() => count().get() === 2);
+    expect([getBy('slug', 'tea')?.id, duplicates.get()]).toMatchObject([
+      'a',
+      [{ field: 'slug', winner: { id: 'a' }, row: { id: 'b' } }],
+    ]);
+  }
+  await collection(member, tasks).update('b', { slug: 'mate' });
+  await until(() => collection(other, tasks).duplicates.get().length === 0);
+});
