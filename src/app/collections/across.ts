@@ -10,7 +10,9 @@ import { liveSpaceState, type MissingSpace, type SpaceState } from '../live/spac
 import { WeakCache } from '../live/weak-cache.ts';
 import { collection } from './collection.ts';
 import type { Definition } from './definition.ts';
-import type { Fields, Row } from './fields.ts';
+import type { Fields } from './fields.ts';
+import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from './include.ts';
+import type { Includes } from './includes.ts';
 import type { Sorted } from './query.ts';
 import { keyOfQuery } from './query-key.ts';
 import { planOf, type QueryOptions, type QueryPlan } from './query-plan.ts';
@@ -34,31 +36,36 @@ export interface RowsAcross<R> {
   readonly missing: readonly MissingSpace[];
 }
 
+type Options = QueryOptions<Fields> & Including<Include>;
+
 const values = new WeakCache<object>();
 
 /**
  * Returns a live query over open spaces, which the caller closes. Rows that tie, also by id, follow the names of their
  * spaces. A space that is listed twice counts once. Equal arguments give the same object. Throws `InvalidOption`.
  */
-export function queryAcross<F extends Fields>(
+export function queryAcross<F extends Fields, I extends Include = Nothing>(
   spaces: readonly Space[],
   definition: Definition<F>,
-  options: QueryOptions<F> = {},
-): Live<RowsAcross<Row<F>>> {
+  options: QueryOptions<F> & Including<I> = {},
+): Live<RowsAcross<RowWith<F, I>>> {
   if (!Array.isArray(spaces) || !spaces.every((space) => typeof space?.name === 'string'))
     throw invalidOption('queryAcross() takes an array of spaces from store.space().');
   if (!(definition?.columns instanceof Map))
     throw invalidOption('queryAcross() takes spaces and the result of defineCollection().');
-  const given = options as QueryOptions<Fields>;
+  const given = options as Options;
   const key = keyOfQuery([definition, options]);
   const listed = distinct(spaces);
   return values.get(`all ${keyOfQuery(listed)} ${key}`, () => {
-    const plan = planOf(definition, given);
+    // The options are checked even if the list is empty.
+    const { include = {}, ...rest } = given;
+    const plan = planOf(definition, rest);
+    plansOfInclude(definition, include);
     // A query over another list reuses the parts of the spaces that stay.
     const partOf = (space: Space): Part =>
       values.get(`part ${keyOfQuery(space)} ${key}`, () => new Part(space, definition, given));
     return merging(listed.map(partOf), plan);
-  }) as Live<RowsAcross<Row<F>>>;
+  }) as Live<RowsAcross<RowWith<F, I>>>;
 }
 
 /** Returns one handle of each space, by name. */
@@ -74,13 +81,13 @@ function distinct(spaces: readonly Space[]): Space[] {
 }
 
 interface Found {
-  readonly part: Part;
   readonly stored: ValidRow;
+  readonly item: RowInSpace<AnyRow>;
 }
 
 interface Answer {
   readonly state: SpaceState;
-  /** In order, up to the limit. It is the same array while the collection is unchanged. */
+  /** In order, up to the limit. It is the same array while nothing has changed. */
   readonly found: readonly Found[];
   readonly count: number;
 }
@@ -97,9 +104,11 @@ class Part {
   readonly #create: () => Queries;
   #queries: Queries | undefined;
   #found: readonly Found[] = NONE;
+  /** The rows of `#found`. */
+  #rows: readonly AnyRow[] = NONE;
   #changeCount = -1;
 
-  constructor(space: Space, definition: Definition, options: QueryOptions<Fields>) {
+  constructor(space: Space, definition: Definition, options: Options) {
     this.#space = space;
     this.#state = liveSpaceState(space);
     this.#create = () => queriesOf(space, definition, options);
@@ -110,24 +119,28 @@ class Part {
     const state = this.#state.get();
     // A member keeps the records of a deleted space for a while, and a closed space cannot be read.
     if (typeof state === 'object' && state.reason !== 'unsynced') return { state, found: NONE, count: 0 };
-    const { sorted, plan, count } = (this.#queries ??= this.#create());
-    if (this.#changeCount !== sorted.changeCount()) {
-      this.#found = plan.limit === 0 ? NONE : sorted.first(plan.limit).map((stored) => ({ part: this, stored }));
+    const { sorted, includes, count } = (this.#queries ??= this.#create());
+    const rows = includes?.attach(sorted.rows()) ?? sorted.rows();
+    // A row that moves in the manual order may keep its identity and its place in this space.
+    if (rows !== this.#rows || this.#changeCount !== sorted.changeCount()) {
+      const first = rows.length === 0 ? NONE : sorted.first(rows.length);
+      this.#found = first.map((stored, at) => ({ stored, item: this.#itemOf(rows[at]!) }));
+      this.#rows = rows;
       this.#changeCount = sorted.changeCount();
     }
     return { state, found: this.#found, count: count?.get() ?? this.#found.length };
   }
 
-  itemOf(row: AnyRow): RowInSpace<AnyRow> {
+  #itemOf(row: AnyRow): RowInSpace<AnyRow> {
     const own = items.get(this.#space)!;
     if (!own.has(row)) own.set(row, Object.freeze({ space: this.#space, row }));
     return own.get(row)!;
   }
 
   readonly follow: Follow = (wake) => {
-    const { sorted } = (this.#queries ??= this.#create());
-    const stops = [this.#state.subscribe(wake), sorted.cursor.follow(wake)];
-    return () => stops.forEach((stop) => stop());
+    const { sorted, includes } = (this.#queries ??= this.#create());
+    const stops = [this.#state.subscribe(wake), sorted.cursor.follow(wake), includes?.follow(wake)];
+    return () => stops.forEach((stop) => stop?.());
   };
 }
 
@@ -137,9 +150,7 @@ function merging(parts: readonly Part[], plan: QueryPlan): Live<RowsAcross<AnyRo
   const get = (): RowsAcross<AnyRow> => {
     const answers = parts.map((part) => part.read());
     const found = answers.map((answer) => answer.found);
-    const rows = isSameArray(lists, found)
-      ? shown.rows
-      : merge(found, plan).map(({ part, stored }) => part.itemOf(stored.row));
+    const rows = isSameArray(lists, found) ? shown.rows : merge(found, plan).map(({ item }) => item);
     lists = found;
     const states = answers.map(({ state }) => state);
     const next = {
@@ -178,16 +189,17 @@ function merge(lists: readonly (readonly Found[])[], plan: QueryPlan): readonly 
 
 interface Queries {
   readonly sorted: Sorted;
-  readonly plan: QueryPlan;
+  readonly includes: Includes | undefined;
   /** Undefined if the query has all matching rows. */
   readonly count: Live<number> | undefined;
 }
 
-function queriesOf(space: Space, definition: Definition, options: QueryOptions<Fields>): Queries {
+function queriesOf(space: Space, definition: Definition, { include, ...options }: Options): Queries {
   const rows = collection(space, definition);
   const { orderBy: _, limit, after, ...filter } = options;
   return {
-    ...rows.sorted(options),
+    sorted: rows.sorted(options).sorted,
+    includes: rows.includes(include),
     count: limit === undefined && after === undefined ? undefined : rows.count(filter),
   };
 }

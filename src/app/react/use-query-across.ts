@@ -2,14 +2,8 @@
 import { useEffect, useInsertionEffect, useMemo } from 'react';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
-import {
-  type Definition,
-  type Fields,
-  queryAcross,
-  type QueryOptions,
-  type Row,
-  type RowsAcross,
-} from '../collections/index.ts';
+import { type Definition, type Fields, queryAcross, type QueryOptions, type RowsAcross } from '../collections/index.ts';
+import type { Include, Including, Nothing, RowWith } from '../collections/include.ts';
 import { compareRaw, invalidOption } from '../collections/sorting.ts';
 import { failedSpace, type MissingSpace } from '../live/space-state.ts';
 import { LISTED_SPACES_MAX, OpenSpaces } from './open-spaces.ts';
@@ -22,11 +16,11 @@ import { useLive } from './use-live.ts';
  * in `missing`, and is tried again when the list changes. `missing` also has those after the first 150.
  * Throws `InvalidOption`.
  */
-export function useQueryAcross<F extends Fields>(
+export function useQueryAcross<F extends Fields, I extends Include = Nothing>(
   names: readonly string[],
   definition: Definition<F>,
-  options?: QueryOptions<F>,
-): RowsAcross<Row<F>> {
+  options?: QueryOptions<F> & Including<I>,
+): RowsAcross<RowWith<F, I>> {
   if (!Array.isArray(names) || !names.every((name) => typeof name === 'string'))
     throw invalidOption('useQueryAcross() takes an array of the names of spaces.');
   const { spaces, isOpening, unopened } = useOpenSpaces(names);

@@ -1,13 +1,15 @@
 /** `queryAcross`: its rows, and whether it says that they are complete. In React: test/full/e2e/browser/react-across.test.ts. */
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, expectTypeOf, test } from 'vitest';
 import { WebSocket } from 'ws';
 import {
+  childCount,
   collection,
   defineCollection,
   has,
   queryAcross,
+  ref,
   type RowsAcross,
   set,
 } from '../../../../src/app/collections/index.ts';
@@ -152,6 +154,31 @@ test('each space reads at most `limit` rows, and none again for another list', a
   expect(textOf(queryAcross(spaces, tasks, { ...options, after }).get())).toBe('a/t199 b/t199 c/t199 of 600');
 });
 
+test('it searches, includes from the same space, and follows the manual order', async () => {
+  const notes = defineCollection('notes', { text: '' }, { search: ['text'], isOrdered: true });
+  const stars = defineCollection('stars', { note: ref(notes, { onDelete: 'cascade' }) });
+  const [a, b] = (await openSpaces('a', 'b')) as [Space, Space];
+  for (const space of [a, b])
+    for (const text of ['Tea', 'Rice', 'Téapot']) void collection(space, notes).insert({ id: text, text });
+  const live = queryAcross([a, b], notes, {
+    search: 'tea',
+    orderBy: 'id',
+    limit: 3,
+    include: { n: childCount(stars) },
+  });
+  const seen = following(live);
+  const before = seen.value;
+  expect(textOf(before)).toBe('a/Tea b/Tea a/Téapot of 4');
+  void collection(b, stars).insert({ note: 'Tea' });
+  expectTypeOf(seen.value.rows[0]!.row.n).toEqualTypeOf<number>();
+  expect(seen.value.rows.map(({ row }) => row.n)).toEqual([0, 1, 0]);
+  expect(seen.value.rows.map((item, at) => item === before.rows[at])).toEqual([true, false, true]);
+
+  const ordered = following(queryAcross([a, b], notes, { where: { id: 'Rice' } }));
+  void collection(a, notes).move('Rice', { after: 'Téapot' });
+  expect(textOf(ordered.value)).toBe('b/Rice a/Rice of 2');
+});
+
 test('it refuses wrong arguments, also with an empty list', async () => {
   const [[a], [otherA]] = [await openSpaces('a'), await openSpaces('a')];
   const store = await openStore();
@@ -161,6 +188,7 @@ test('it refuses wrong arguments, also with an empty list', async () => {
     () => queryAcross(a as never, tasks),
     () => queryAcross([a!, otherA!], tasks),
     () => queryAcross([a!], 'tasks' as never),
+    () => queryAcross([], tasks, { include: { n: childCount(tasks) } }),
     () => queryAcross([], tasks, { limit: -1 }),
     () => queryAcross([], tasks, { where: { nothing: 1 } as never }),
   ])
