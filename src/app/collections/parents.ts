@@ -5,7 +5,7 @@
  * Nearly every new row has no children yet. So children are looked up only for a row that is missing, or that somebody
  * has found missing before.
  */
-import { endOfName, nameAt, type Path } from '../../../crdts/path.ts';
+import { endOfName, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../crdts/path.ts';
 import { ID_SUFFIX } from '../../../crdts/row-layout.ts';
 import type { Hub } from '../live/hub.ts';
 import { hostOf } from '../live/source.ts';
@@ -85,7 +85,7 @@ export class Parents {
   #childrenOf(paths: readonly Path[]): Path[] {
     const parents = new Map<Dependent, Set<string>>();
     for (const path of paths) {
-      if (!path.endsWith(ID_SUFFIX.at(-1)!)) continue;
+      if (path[0] === SYSTEM || !path.endsWith(TYPE_BYTES.register)) continue;
       const key = nameAt(path, 0);
       const slash = key.lastIndexOf('/');
       for (const dependent of this.#dependents.find(key.slice(0, slash)) ?? []) {

@@ -25,7 +25,7 @@ const KEY_LENGTH_MAX = 24;
 
 const UNSPACED = '\\p{sc=Han}\\p{sc=Hiragana}\\p{sc=Katakana}\u30fc\\p{sc=Thai}\\p{sc=Lao}\\p{sc=Khmer}\\p{sc=Myanmar}';
 const WORD = new RegExp(`[${UNSPACED}]+|(?:(?![${UNSPACED}])[\\p{L}\\p{N}\\p{M}])+|\\p{Extended_Pictographic}`, 'gu');
-const IS_UNSPACED = new RegExp(`^[${UNSPACED}]`, 'u');
+const UNSPACED_START = new RegExp(`^[${UNSPACED}]`, 'u');
 
 /** The accents of Latin, Greek and Cyrillic, the vowel signs of Hebrew and Arabic, and characters that are not shown. */
 const IGNORED = /[\u0300-\u036f\u0591-\u05bd\u05c1\u05c2\u064b-\u065f]|\u0640|\p{Default_Ignorable_Code_Point}/gu;
@@ -43,7 +43,7 @@ const PLAIN: Readonly<Record<string, string>> = {
   ς: 'σ',
 };
 
-export function wordsOf(text: string): string[] {
+function wordsOf(text: string): string[] {
   if (/^[\0-\x7f]*$/.test(text)) return text.toLowerCase().match(/[a-z0-9]+/g) ?? [];
   const bare = text.normalize('NFKD').toLowerCase().replace(IGNORED, '');
   return (
@@ -55,16 +55,26 @@ export function wordsOf(text: string): string[] {
 }
 
 /** `values` are those of fields. Anything but text, and arrays of it, has no words. */
-const wordsIn = (values: readonly unknown[]): string[] =>
-  values.flat().flatMap((value) => (typeof value === 'string' ? wordsOf(value) : []));
+function textOf(values: readonly unknown[]): string {
+  let text = '';
+  for (const value of values)
+    text += ` ${typeof value === 'string' ? value : Array.isArray(value) ? textOf(value) : ''}`;
+  return text;
+}
+
+const isUnspaced = (word: string): boolean => word > '\x7f' && UNSPACED_START.test(word);
 
 function keysOf(word: string): string[] {
-  if (!IS_UNSPACED.test(word)) return [word.slice(0, KEY_LENGTH_MAX)];
+  if (!isUnspaced(word)) return [word.slice(0, KEY_LENGTH_MAX)];
   return Array.from(word).map((character, at, all) => character + (all[at + 1] ?? ''));
 }
 
 /** Returns the keys under which an index has a row with these values. */
-export const keysIn = (values: readonly unknown[]): Set<string> => new Set(wordsIn(values).flatMap(keysOf));
+export function keysIn(values: readonly unknown[]): Set<string> {
+  const keys = new Set<string>();
+  for (const word of wordsOf(textOf(values))) for (const key of keysOf(word)) keys.add(key);
+  return keys;
+}
 
 /** Each word of a row follows a space. */
 const texts = new WeakMap<AnyRow, string>();
@@ -79,12 +89,12 @@ export function searchOf(
   if (search.length === 0) throw invalidOption(`${name} has no fields to search. List them in its option search.`);
   if (text.trim() === '') return undefined;
   const words = [...new Set(wordsOf(text))];
-  const needles = words.map((word) => (IS_UNSPACED.test(word) ? word : ` ${word}`));
+  const needles = words.map((word) => (isUnspaced(word) ? word : ` ${word}`));
   return {
     // The last character of a run is already part of a pair.
     prefixes: [...new Set(words.map(keysOf).flatMap((keys) => (keys.length > 1 ? keys.slice(0, -1) : keys)))],
     matches(row) {
-      if (!texts.has(row)) texts.set(row, ` ${wordsIn(search.map((field) => row[field])).join(' ')}`);
+      if (!texts.has(row)) texts.set(row, ` ${wordsOf(textOf(search.map((field) => row[field]))).join(' ')}`);
       return needles.length > 0 && needles.every((needle) => texts.get(row)!.includes(needle));
     },
   };
