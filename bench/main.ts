@@ -5,7 +5,7 @@
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
- *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`, `mirror`, `rows`, `growth` and `reload`) and --spaces
+ *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`, `mirror`, `rows`, `relations`, `growth` and `reload`) and --spaces
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
@@ -36,6 +36,7 @@ import { pages } from './apps/pages.ts';
 import { reads } from './storage/reads.ts';
 import { redis } from './comparisons/redis.ts';
 import { rows } from './apps/rows.ts';
+import { relations } from './apps/relations.ts';
 import { reload } from './apps/reload.ts';
 import { scrape } from './tools/scrape.ts';
 import { seal } from './sync/seal.ts';
@@ -56,6 +57,7 @@ const GROUPS: readonly Group[] = [
   lists,
   apps,
   rows,
+  relations,
   growth,
   fetch,
   catchup,

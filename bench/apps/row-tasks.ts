@@ -120,14 +120,14 @@ export async function syncDevice(
 // ---------------------------------------------------------------- SQLite
 
 /** The part of better-sqlite3 that is used here. */
-interface Database {
+export interface Database {
   exec(sql: string): void;
-  prepare(sql: string): { run(...values: unknown[]): void; all(): Ranked[] };
+  prepare(sql: string): { run(...values: unknown[]): void; all<Found = Ranked>(...values: unknown[]): Found[] };
   close(): void;
 }
 
 /** Loads the package and its native code. The result opens a database in `dir` that syncs each commit. */
-function loadSqlite(library: string): (dir: string) => Database {
+export function loadSqlite(library: string): (dir: string) => Database {
   const Sqlite = createRequire(import.meta.url)(library) as new (file: string) => Database;
   new Sqlite(':memory:').close();
   return (dir) => {

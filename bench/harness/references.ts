@@ -1,7 +1,7 @@
 /**
  * Finds the npm packages that only the benchmarks compare with. They are not dependencies, so `npm ci` never builds them.
  *
- *     npm install --prefix .hearsay-references better-sqlite3@12 dexie@4
+ *     npm install --prefix .hearsay-references better-sqlite3@12 dexie@4 minisearch@7
  *
  * `HEARSAY_REFERENCES` may name another directory.
  */
@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 
 export const REFERENCES_DIR = process.env['HEARSAY_REFERENCES'] || '.hearsay-references';
 
-const VERSIONS = { 'better-sqlite3': 12, dexie: 4 } as const;
+const VERSIONS = { 'better-sqlite3': 12, dexie: 4, minisearch: 7 } as const;
 
 /** Returns the directory of the package. If it is not installed, says how to install it and returns undefined. */
 export function findReference(name: keyof typeof VERSIONS): string | undefined {
