@@ -96,6 +96,11 @@ export function defineSchema<E extends SchemaEntries>(entries: E, options: Schem
     if (other !== undefined)
       throw invalidOption(`The entries ${other.name} and ${area.name} of the schema overlap at "${area.start}".`);
   }
+  const definitions = definitionsIn(schema);
+  for (const { name, references } of definitions)
+    for (const { column, parent } of references)
+      if (!definitions.some((each) => each.name === parent.name))
+        throw invalidOption(`The field ${column.name} of ${name} refers to ${parent.name}. Add that to the schema.`);
   return schema;
 }
 

@@ -9,9 +9,11 @@ import {
   defineCollection,
   defineSchema,
   field,
+  ref,
   set,
   stock,
   storedAs,
+  unique,
 } from '../../../../src/app/collections/index.ts';
 import { mirror, type MirrorOptions } from '../../../../src/app/mirror/index.ts';
 import type { Store, Value } from '../../../../src/index.ts';
@@ -50,6 +52,23 @@ describe.skipIf(!hasPostgres)('the tables of a mirror', () => {
       await copy({ collections });
       expect(await sql('SELECT id, title FROM hearsay.tasks')).toEqual([{ id: 'a', title: 'Tea' }]);
     }
+  });
+
+  test('references and unique fields have their types before any row exists', async () => {
+    const { sql, copy } = await setUp();
+    const comments = defineCollection('comments', {
+      task: ref(tasks, { onDelete: 'cascade' }),
+      answers: ref('self', { onDelete: 'clear' }),
+      slug: unique(z.string()),
+      serial: storedAs('number', unique(z.int())),
+    });
+    await copy({ collections: [comments] });
+    expect(await columnsOf(sql, 'comments')).toMatchObject({
+      task: 'text',
+      answers: 'text',
+      slug: 'text',
+      serial: 'int8',
+    });
   });
 
   test('a stock is its amount, and follows a take', async () => {

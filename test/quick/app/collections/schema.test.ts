@@ -1,6 +1,6 @@
 /** What `defineSchema` and `defineRules` accept, at compile time and at run time. */
 import { expect, expectTypeOf, test } from 'vitest';
-import { defineCollection, defineRules, defineSchema } from '../../../../src/app/collections/index.ts';
+import { defineCollection, defineRules, defineSchema, ref } from '../../../../src/app/collections/index.ts';
 
 const tasks = defineCollection('tasks', { title: '', done: false });
 const members = defineCollection('people/members', { name: '' });
@@ -15,6 +15,13 @@ test('a schema lists its collections and one prefix for each entry', () => {
   expectTypeOf<keyof ReturnType<typeof team.without<'members'>>['collections']>().toEqualTypeOf<'tasks'>();
   // @ts-expect-error: no such entry
   expect(() => team.without('member')).toThrow('The schema has no entry member.');
+});
+
+test('a reference must lead to a collection of the schema', () => {
+  const comments = defineCollection('comments', { task: ref(tasks, { onDelete: 'cascade' }) });
+  for (const entries of [{ comments }, { tasks, comments: comments.under('ann/') }])
+    expect(() => defineSchema(entries)).toThrow(/The field task of \S*comments refers to \S*tasks/);
+  expect(defineSchema({ tasks, comments }).without('tasks').prefixes).toEqual(['comments/']);
 });
 
 test('an entry cannot be left out of prefixes that would still cover it', () => {
