@@ -21,6 +21,8 @@ export const TEAMS: board.BoardOptions['spaces'] = {
 
 const VOTING: board.BoardOptions = { isOnlyVoting: true, hasUndo: false };
 const VOTING_TEAMS: board.BoardOptions = { spaces: TEAMS, isOnlyVoting: true, hasRules: false, hasUndo: false };
+const ORPHANS: board.BoardOptions = { relations: 'orphans', hasRules: false, hasUndo: false };
+const DUPLICATES: board.BoardOptions = { relations: 'duplicates', hasUndo: false };
 
 export const APP_MUTANTS: readonly AppMutant[] = [
   {
@@ -202,6 +204,40 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { hasUndo: false, tabs: 2 },
     seed: 1,
     patches: [['browser/orders', 'new ShownValues(shown, since, results, this.#engine, made)', 'undefined']],
+  },
+  {
+    law: 'Law11',
+    fault: 'a live query keeps the children of a row that is gone',
+    options: ORPHANS,
+    seed: 1,
+    patches: [['app/collections/parents', 'this.#withDependents(paths)', 'paths']],
+  },
+  {
+    law: 'Law11',
+    fault: 'a leaf does not hand back its orphans',
+    options: ORPHANS,
+    seed: 1,
+    patches: [['app/collections/parts', 'definition.references.some(isCascading)', 'false']],
+  },
+  {
+    law: 'Law12',
+    fault: 'a member accepts a unique value that is taken',
+    options: DUPLICATES,
+    seed: 2,
+    patches: [['app/collections/relation-rules', 'issues.length === 0', 'true']],
+  },
+  {
+    law: 'Law12',
+    fault: 'the row with the highest id wins a unique value',
+    options: { ...DUPLICATES, hasRules: false },
+    seed: 2,
+    patches: [
+      [
+        'app/collections/unique',
+        'ids.flatMap((id) => table.current(id)?.row ?? [])',
+        'ids.flatMap((id) => table.current(id)?.row ?? []).reverse()',
+      ],
+    ],
   },
 ];
 

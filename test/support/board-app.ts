@@ -12,6 +12,7 @@ import type { ReadingRule, Space, Store } from '../../src/index.ts';
 import type { AppAction, AppDevice, AppTestOptions, UserRights } from '../../src/testing/app/options.ts';
 import { type AppTestReport, testApp } from '../../src/testing/app/test-app.ts';
 import type { Random } from '../../src/testing/kit/random.ts';
+import { relatedApp, type RelatedOptions } from './related-app.ts';
 
 const common = {
   title: z.string().trim().min(1),
@@ -157,6 +158,8 @@ export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | '
   readonly isOnlyVoting?: boolean;
   /** Users only edit and delete cards, so the two often meet. */
   readonly isOnlyEditing?: boolean;
+  /** Runs the app of related-app.ts instead. */
+  readonly relations?: NonNullable<RelatedOptions['relations']>;
 }
 
 type Runs = Pick<AppTestOptions, 'seed' | 'runs' | 'steps' | 'replay'>;
@@ -171,12 +174,14 @@ const EDITING: Partial<AppTestOptions<Current, Editor, Previous>> = {
 };
 
 export const testBoard = (options: BoardOptions, runs: Runs): Promise<AppTestReport> =>
-  testApp({
-    ...boardApp(options),
-    ...(options.isOnlyVoting && { actions: { vote }, previous: undefined }),
-    ...(options.isOnlyEditing && EDITING),
-    ...runs,
-  });
+  options.relations !== undefined
+    ? testApp({ ...relatedApp(options), ...runs })
+    : testApp({
+        ...boardApp(options),
+        ...(options.isOnlyVoting && { actions: { vote }, previous: undefined }),
+        ...(options.isOnlyEditing && EDITING),
+        ...runs,
+      });
 
 export function boardApp({
   space,

@@ -16,6 +16,7 @@ import { violation } from './laws.ts';
 import { type Batch, describe } from './ledger.ts';
 import type { AppDevice, Version, Collections, Definitions } from './options.ts';
 import { checkReceipt } from './receipts.ts';
+import type { RelationCheck } from './relations.ts';
 import type { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
 import { UndoCheck } from './undo.ts';
@@ -39,6 +40,8 @@ export interface Opened {
   readonly undo: UndoCheck | undefined;
   /** What actions get. It is set when `start` has finished. */
   context?: AppDevice;
+  /** It is set before `start`. */
+  relations?: RelationCheck;
 }
 
 interface Progress {

@@ -17,6 +17,7 @@ import { violation } from './laws.ts';
 import type { Batch } from './ledger.ts';
 import type { Line } from './network.ts';
 import type { App, AppDevice, Version } from './options.ts';
+import { RelationCheck } from './relations.ts';
 import { checkSaving } from './rows.ts';
 import { Process } from './scheduler.ts';
 import type { TestedSpace } from './tested-space.ts';
@@ -110,6 +111,11 @@ export class Device {
 
   has(space: TestedSpace): boolean {
     return this.#diskOf(space) !== undefined;
+  }
+
+  readableIn(space: TestedSpace): readonly string[] {
+    const { read = [], write = [] } = this.store.status().signIn ?? {};
+    return space.name === undefined ? [...read, ...write] : space.readableBy(this.user);
   }
 
   get process(): Process {
@@ -229,6 +235,9 @@ export class Device {
     const { store, version } = this.#run;
     const collections = collectionsOf(space, version);
     const opened = copy.open(space, this.#parts.app.hasUndo);
+    const { process } = this;
+    opened.relations = new RelationCheck(`The device of ${this.#where}${copy.space.where}`, space, version);
+    opened.relations.follow(() => copy.tabs.get(process) === opened);
     const expectSaved: AppDevice['expectSaved'] = (what, isKept, fileKey) => copy.work.expect(what, isKept, fileKey);
     const context = { user: this.user, store, space, collections, random: this.process.random, expectSaved };
     try {
@@ -443,6 +452,18 @@ export class Device {
       const count = opened && this.process.run(() => checkSaving(this.who, opened.data, this.#run.version));
       if (count) this.#parts.note(null, 'saves of shown rows');
     }
+  }
+
+  /** Checks laws 11 and 12 with the rights that the user really has. Call in the end. */
+  checkOrphans(): void {
+    for (const { space, tabs, work } of this.copies.filter(({ space }) => !space.isDeleted))
+      for (const [tab, { data, relations }] of tabs) {
+        if (tab.isDead || relations === undefined) continue;
+        tab.run(() => {
+          relations.check(this.readableIn(space));
+          work.checkOrphans(space.ledger, data, relations.orphans);
+        });
+      }
   }
 
   /** Checks law 7. */

@@ -12,10 +12,12 @@ const LAWS = {
   8: 'A receipt is true',
   9: 'Valid work is never refused',
   10: 'A write replaces only what its tab had shown',
+  11: 'No replica shows an orphan',
+  12: 'A unique value has one winner',
 } as const;
 
 export type Law = keyof typeof LAWS;
 
-/** Its code is `Law1` to `Law10`. */
+/** Its code is `Law1` to `Law12`. */
 export const violation = (law: Law, text: string): SimulationFailure =>
   new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`);

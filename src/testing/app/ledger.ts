@@ -122,9 +122,15 @@ export class Ledger {
   }
 
   /** Records the local writes of a store or space from now on. Returns a function that stops it. */
-  follow(store: object, author: string, written: (batch: Batch, write: PromiseLike<Receipt>) => void): () => void {
+  follow(
+    store: object,
+    author: string,
+    written: (batch: Batch, write: PromiseLike<Receipt>) => void,
+    isOnlyCleanUp = false,
+  ): () => void {
     const source = sourceOf(store);
     return source.onWrite((touched, write) => {
+      if (isOnlyCleanUp && !isUnrecorded(source)) return;
       const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
       batch.isApplied = hostOf(source.store).unapplied === undefined;
       for (const [path, before] of touched)

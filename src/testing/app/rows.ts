@@ -6,6 +6,7 @@ import { EDITED, ID } from '../../../crdts/row-layout.ts';
 import { type Collection, collection } from '../../app/collections/collection.ts';
 import type { Definition } from '../../app/collections/definition.ts';
 import type { Fields, Patch } from '../../app/collections/fields.ts';
+import { ORPHANED } from '../../app/collections/rows.ts';
 import { hostOf } from '../../app/live/source.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
@@ -93,12 +94,15 @@ function trySaving(
   return written;
 }
 
-/** Each row on a member must have the required fields of at least one version. */
+/** Each row on a member must have the required fields of at least one version. Law 11 checks the orphans. */
 export function checkRowsWhole(store: Store | Space, versions: readonly Version[]): void {
   const found = versions.flatMap(({ collections }) =>
     Object.values(collections).flatMap((each) => rowsOf(store, each)),
   );
-  const whole = new Set(found.filter(({ id, rows }) => rows.get(id) !== undefined).map(({ key }) => key));
+  const isWhole = ({ id, rows }: Found): boolean =>
+    rows.get(id) !== undefined ||
+    rows.problems.get().some((each) => each.id === id && each.issues.every(({ message }) => message === ORPHANED));
+  const whole = new Set(found.filter(isWhole).map(({ key }) => key));
   const broken = found.find(({ key }) => !whole.has(key));
   if (broken === undefined) return;
   const issues = broken.rows.problems.get().find(({ id }) => id === broken.id)?.issues;

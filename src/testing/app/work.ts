@@ -6,11 +6,13 @@ import { documentOf, isMarker } from '../../../crdts/chunk-path.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { typeOf } from '../../../crdts/path.ts';
 import { dotOfKey } from '../../../crdts/records.ts';
+import { ID } from '../../../crdts/row-layout.ts';
 import { DEFAULT, rankOf } from '../../../crdts/timestamp.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
+import { ORPHAN_REASON } from '../../app/collections/relations.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
 import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
 import { WITHHELD } from '../../core/replica/outcomes/withholding.ts';
@@ -19,8 +21,9 @@ import type { Store } from '../../api/store/store.ts';
 import { keyOfId } from '../../api/store/space/withheld-items.ts';
 import { isHiddenByDelete, mayLackRow } from './deleted-rows.ts';
 import { violation } from './laws.ts';
-import type { Batch, Ledger, Write } from './ledger.ts';
+import { type Batch, isRowId, type Ledger, type Write } from './ledger.ts';
 import type { IsKept } from './options.ts';
+import type { Orphan } from './relations.ts';
 import { isCounter, isDocument, nameOf, NOTHING, textOfBody } from './values.ts';
 import type { Verdicts } from './verdicts.ts';
 
@@ -129,6 +132,38 @@ export class Work {
       if (write === undefined || write.isRefused || mayLackRow(ledger, write)) continue;
       throw violation(5, `${nameOf(write.path)} of ${write.batch.name} was handed back, but met no delete.`);
     }
+  }
+
+  /** Law 11. Call in the end, with the orphans that the device hides. */
+  checkOrphans(ledger: Ledger, store: Store | Space, orphans: readonly Orphan[]): void {
+    for (const { key, entry, parentKey } of orphans) {
+      const batch = ledger.writeOf(entry)?.batch;
+      if (batch !== undefined && this.#batches.includes(batch) && !this.#wasListed(key))
+        throw violation(11, `${batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`);
+    }
+    for (const { id, key, reason } of refusedWrites(store).get()) {
+      const [actor, n] = dotOfId(id);
+      const write = reason === ORPHAN_REASON ? ledger.writeOf({ actor, n }) : undefined;
+      const isStored = store.map(key).field(ID).register().get() !== undefined;
+      if (write?.batch.isAccepted && isStored && !orphans.some((orphan) => orphan.key === key))
+        throw violation(11, `The device of ${this.#user} lists ${key} of ${write.batch.name} as lost, but shows it.`);
+    }
+  }
+
+  /** The library deletes no row by itself, neither an orphan nor a duplicate, unless it has handed that row back. */
+  checkRemoved(batches: readonly Batch[]): void {
+    for (const batch of batches.filter((each) => !this.#batches.includes(each))) {
+      const lost = batch.writes.find((write) => isRowId(write) && write.before !== NOTHING && write.after === NOTHING);
+      if (lost !== undefined && !this.#wasListed(lost.key))
+        throw violation(
+          5,
+          `${batch.name} deletes ${lost.key}. No user has asked for that, and it was not handed back.`,
+        );
+    }
+  }
+
+  #wasListed(key: string): boolean {
+    return [...this.#items.keys()].some((item) => item.key === key && item.reason === ORPHAN_REASON);
   }
 
   /** Without `device`, the space is gone from the device or closed for good, and so is the work that it handed back. */

@@ -5,9 +5,11 @@ import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { ClusterKey } from '../../platform/auth/key.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
+import type { Definition } from '../../app/collections/definition.ts';
 import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 import { type Environment, openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/store/space/positions.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { accessFrom } from '../../runtime/spaces/rights/authorize.ts';
 import { SimulationFailure } from '../kit/failure.ts';
@@ -19,9 +21,10 @@ import { Disk } from './disk.ts';
 import { Drive } from './drive.ts';
 import { replaceGlobals } from './globals.ts';
 import { violation } from './laws.ts';
-import { describe } from './ledger.ts';
+import { type Batch, describe } from './ledger.ts';
 import { FAST, Line, type Network, SLOW } from './network.ts';
 import type { App, AppMember, Version } from './options.ts';
+import { RelationCheck } from './relations.ts';
 import { checkRowsWhole } from './rows.ts';
 import { Process, Scheduler } from './scheduler.ts';
 import type { Step } from './story.ts';
@@ -191,13 +194,15 @@ export class World {
   }
 
   async #setUp(space: TestedSpace): Promise<void> {
-    const stop = space.ledger.follow(space.data, `setup${space.where}`, (batch) => {
-      this.#note(`${batch.name}: ${describe(batch)}`);
-      for (const write of batch.writes) write.isStored = true;
-    });
+    const stop = space.ledger.follow(space.data, `setup${space.where}`, this.#writtenOnMember);
     await this.#onMember('`setup`', space, (member) => this.#app.setup?.(member));
     stop();
   }
+
+  readonly #writtenOnMember = (batch: Batch): void => {
+    this.#note(`${batch.name}: ${describe(batch)}`);
+    for (const write of batch.writes) write.isStored = true;
+  };
 
   async #startMember(index: number, key: ClusterKey, disk = new Disk()): Promise<Member> {
     const { rules, spaces } = this.#app;
@@ -359,12 +364,31 @@ export class World {
       if (!stopped.process.isDead) Object.assign(stopped.line, { isUp: true, isApart: false });
       else this.#members[index] = await stopped.restart();
     }
-    for (const [index, { process, store }] of this.#members.entries()) {
+    for (const [index, member] of this.#members.entries()) {
+      const { process, store } = member;
       if (this.#withSpaces.has(store)) continue;
       this.#withSpaces.add(store);
-      for (const { name = this.#app.space, members } of this.#existing)
-        members[index] = name === undefined ? store : await process.run(() => store.space(name));
+      for (const space of this.#existing) {
+        const { name = this.#app.space, members } = space;
+        const data = (members[index] = name === undefined ? store : await process.run(() => store.space(name)));
+        process.run(() => this.#followRelations(member, space, data));
+      }
     }
+  }
+
+  /** Laws 11 and 12. Only the rules of a single member see every value that is taken. */
+  #followRelations({ name }: Member, space: TestedSpace, data: Store | Space): void {
+    const { rules = [], members, versions } = this.#app;
+    const judged =
+      members > 1 ? [] : [rules].flat().flatMap((rule) => ('definitions' in rule && rule.definitions) || []);
+    const relations = new RelationCheck(`The store of ${name}${space.where}`, data, versions[0]);
+    if (relations.isIdle) return;
+    // A member that reads a collection also removes its leftovers.
+    space.ledger.follow(data, name + space.where, this.#writtenOnMember, true);
+    relations.follow(
+      () => !space.isDeleted,
+      () => relations.checkNoDuplicates(judged as Definition[]),
+    );
   }
 
   async #deleteSpace(space: TestedSpace): Promise<void> {
@@ -524,9 +548,9 @@ export class World {
 
   /** Describes a record in which a member or a device differs from the first member. All spaces must be open. */
   #divergence(): string | undefined {
-    const holdingOf = ({ user, who, store, copies }: Device, space: TestedSpace): Holding[] => {
-      const { read = [], write = [] } = store.status().signIn ?? {};
-      const prefixes = space.name === undefined ? [...read, ...write] : space.readableBy(user);
+    const holdingOf = (device: Device, space: TestedSpace): Holding[] => {
+      const { who, copies } = device;
+      const prefixes = device.readableIn(space);
       const { tabs } = copies[this.#spaces.indexOf(space)] as Copy;
       return Array.from(tabs.values(), ({ data }) => ({ name: `the device of ${who}`, data, prefixes }));
     };
@@ -553,6 +577,8 @@ export class World {
     for (const device of devices) device.checkSaving();
     for (const { space, work, opened } of devices.flatMap((device) => device.copies))
       if (opened !== undefined && !space.isDeleted) work.checkDeletedRows(space.ledger);
+    for (const device of devices) device.checkOrphans();
+    for (const { work, batches } of copies) work.checkRemoved(batches);
     for (const check of copies.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
     for (const { data } of this.#existing) process.run(() => checkRowsWhole(data, versions));
     for (const { space, work, opened, tab } of copies.filter((copy) => !copy.space.isDeleted))

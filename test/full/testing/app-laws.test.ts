@@ -46,6 +46,18 @@ test('every law holds if edits meet deletes without rules', { timeout }, async (
   await boardWith().testBoard({ isOnlyEditing: true, hasRules: false }, { seed: SEED * 1_000, runs: runs(2) });
 });
 
+test.each<[string, BoardOptions]>([
+  ['with rules', {}],
+  ['without rules', { hasRules: false }],
+  ['in two tabs, with redo', { tabs: 2, hasRedo: true }],
+])('every law holds for references and unique fields, %s', { timeout }, async (_, options) => {
+  const { counts } = await boardWith().testBoard(
+    { ...options, relations: 'all' },
+    { seed: SEED * 1_000, runs: runs(1) },
+  );
+  expect(counts['batches accepted']).toBeGreaterThan(0);
+});
+
 test('a sign-out leaves no database of a space that the leader tab had open', { timeout }, async () => {
   const options: BoardOptions = { hasUndo: false, tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] };
   const { counts } = await boardWith().testBoard(options, { seed: 2, replay: [1, 2, 3, 4, 5, 6] });

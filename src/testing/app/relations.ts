@@ -1,0 +1,200 @@
+/**
+ * Laws 11 and 12, for what one replica shows. They compare the answers of its collections with each other, so they hold
+ * at every step, whatever has arrived. Law 1 then makes all replicas agree in the end. work.ts checks what is handed back.
+ */
+import { hasCode } from '../../../crdts/error.ts';
+import { keyPrefix, typed } from '../../../crdts/path.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import { suffixOf } from '../../../crdts/row-layout.ts';
+import { decodeValue, rivals } from '../../../crdts/types/register.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
+import type { Store } from '../../api/store/store.ts';
+import { type Collection, collection } from '../../app/collections/collection.ts';
+import type { Definition, Reference } from '../../app/collections/definition.ts';
+import type { Fields } from '../../app/collections/fields.ts';
+import { type AnyRow, ORPHANED, type Problem } from '../../app/collections/rows.ts';
+import { hubOf } from '../../app/live/hub.ts';
+import { hostOf } from '../../app/live/source.ts';
+import { violation } from './laws.ts';
+import type { Version } from './options.ts';
+import { currentProcess, type Process } from './scheduler.ts';
+import { printed } from './values.ts';
+
+/** A stored row that a replica hides, with the reference that leads to no row. */
+export interface Orphan {
+  readonly key: string;
+  /** The value of the reference. */
+  readonly entry: Entry;
+  readonly parentKey: string;
+}
+
+const isOrphan = ({ issues }: Problem): boolean => issues.some(({ message }) => message === ORPHANED);
+
+const uniqueIn = ({ columns }: Definition): string[] =>
+  [...columns.values()].filter(({ isUnique }) => isUnique).map(({ name }) => name);
+
+export class RelationCheck {
+  readonly #who: string;
+  readonly #data: Store | Space;
+  readonly #definitions: readonly Definition[];
+  /** A live value that is collected would be read anew, which hides a missed update and makes a story vary. */
+  readonly #held = new Set<object>();
+
+  /** `who` names the replica, as in "On member 1". */
+  constructor(who: string, data: Store | Space, { collections }: Version) {
+    this.#who = who;
+    this.#data = data;
+    this.#definitions = Object.values(collections).filter((each) => each.references.length + uniqueIn(each).length > 0);
+  }
+
+  /** The app has no reference and no unique field. */
+  get isIdle(): boolean {
+    return this.#definitions.length === 0;
+  }
+
+  /** Checks after each step of the live values, while `isOpen`. `also` checks more. */
+  follow(isOpen: () => boolean, also?: () => void): void {
+    if (this.isIdle) return;
+    const process = currentProcess() as Process;
+    // The hub's own listener comes first.
+    hubOf(this.#data).source.onStep((paths) => {
+      if (paths?.length === 0 || process.isDead || !isOpen()) return;
+      try {
+        this.check(hostOf(this.#data).context?.observed?.interests ?? ['']);
+        also?.();
+      } catch (error) {
+        if (!hasCode(error, ['StorageClosed', 'StorageFailed'])) process.scheduler.fail(error);
+      }
+    });
+  }
+
+  /** `prefixes` are the keys that the replica may read. */
+  check(prefixes: readonly string[]): void {
+    for (const definition of this.#inUse()) {
+      this.#checkReferences(definition, (key) => prefixes.some((prefix) => key.startsWith(prefix)));
+      this.#checkWinners(definition);
+    }
+  }
+
+  /** Call on the only member, for the collections that its rules judge. */
+  checkNoDuplicates(judged: readonly Definition[]): void {
+    for (const definition of judged) {
+      const [{ field, ids } = {}] = this.#groupsOf(definition).filter(({ ids }) => ids.length > 1);
+      if (ids !== undefined)
+        throw violation(
+          12,
+          `${this.#who} has accepted one ${field} for the rows ${ids.join(' and ')} of ${definition.name}.`,
+        );
+    }
+  }
+
+  get orphans(): Orphan[] {
+    return this.#inUse().flatMap((definition) =>
+      this.#problemsOf(definition).flatMap(({ id, issues }) =>
+        definition.references
+          .filter(({ column }) => issues.some(({ field, message }) => field === column.name && message === ORPHANED))
+          .map((reference) => {
+            const entry = this.#winnerOf(reference, id) as Entry;
+            const parentKey = `${reference.parent.name}/${decodeValue(entry.body) as string}`;
+            return { key: `${definition.name}/${id}`, entry, parentKey };
+          }),
+      ),
+    );
+  }
+
+  /** Also those of `definition.under(prefix)`. */
+  #inUse(): Definition[] {
+    if (this.isIdle) return [];
+    const names = new Set(Array.from(this.#data.keys(''), (key) => key.slice(0, Math.max(0, key.lastIndexOf('/')))));
+    return this.#definitions.flatMap((definition) => {
+      const prefixed = [...names].filter((name) => name.endsWith(`/${definition.name}`));
+      return [definition, ...prefixed.map((name) => definition.under(name.slice(0, -definition.name.length)))];
+    });
+  }
+
+  #checkReferences(definition: Definition, mayRead: (key: string) => boolean): void {
+    const rows = new Map(this.#rowsOf(definition).map((row) => [row.id, row]));
+    const hidden = new Map(this.#problemsOf(definition).map((problem) => [problem.id, problem]));
+    for (const reference of definition.references) {
+      const { column, parent } = reference;
+      // A row that this version cannot read is still there.
+      const present = [...this.#rowsOf(parent), ...this.#problemsOf(parent).filter(isUnreadable)].map(({ id }) => id);
+      for (const id of new Set([...rows.keys(), ...hidden.keys()])) {
+        const [row, stored] = [rows.get(id), this.#winnerOf(reference, id)];
+        const issue = hidden.get(id)?.issues.find(({ field }) => field === column.name)?.message;
+        const parentId = row?.[column.name] ?? (stored && decodeValue(stored.body));
+        if (typeof parentId !== 'string' || parentId === '') continue;
+        const [key, parentKey] = [`${definition.name}/${id}`, `${parent.name}/${parentId}`];
+        const isGone = mayRead(parentKey) && !present.includes(parentId);
+        if (isGone && row?.[column.name] !== undefined)
+          throw violation(11, `${this.#who} shows ${key} with the ${column.name} ${parentKey}, but not that row.`);
+        if (isGone && row !== undefined && reference.onDelete === 'cascade')
+          throw violation(11, `${this.#who} shows ${key}, which belongs to ${parentKey}, but not that row.`);
+        const isCleared = row !== undefined && row[column.name] === undefined && issue === undefined;
+        if (isGone || !(isCleared || issue === ORPHANED)) continue;
+        const why = mayRead(parentKey) ? 'it shows that row' : 'it may not read that row';
+        throw violation(11, `${this.#who} takes the ${column.name} of ${key}, ${parentKey}, for deleted, but ${why}.`);
+      }
+    }
+  }
+
+  #checkWinners(definition: Definition): void {
+    if (uniqueIn(definition).length === 0) return;
+    const rows = this.#collectionOf(definition);
+    const expected: string[] = [];
+    for (const { field, value, ids } of this.#groupsOf(definition)) {
+      const [winner, ...others] = ids;
+      const found = rows.getBy(field as never, value as never)?.id;
+      if (found !== winner)
+        throw violation(
+          12,
+          `${this.#who} finds ${found} in ${definition.name} by the ${field} ${printed(value)}, not ${winner}.`,
+        );
+      expected.push(...others.map((id) => `${id} has the ${field} of ${winner}`));
+    }
+    const listed = this.#hold(rows.duplicates)
+      .get()
+      .map(({ field, winner, row }) => `${row.id} has the ${field} of ${winner.id}`);
+    const [actual, wanted] = [listed, expected].map((texts) => printed(texts.sort()));
+    if (actual !== wanted)
+      throw violation(12, `${this.#who} lists the duplicates ${actual} in ${definition.name}, not ${wanted}.`);
+  }
+
+  /** The rows that show each value of a unique field, with the lowest id first. */
+  #groupsOf(definition: Definition): { field: string; value: unknown; ids: string[] }[] {
+    const rows = this.#rowsOf(definition);
+    return uniqueIn(definition).flatMap((field) => {
+      const groups = new Map<string, { field: string; value: unknown; ids: string[] }>();
+      for (const { id, [field]: value } of rows) {
+        if (value === undefined || value === null || value === '') continue;
+        if (groups.get(printed(value))?.ids.push(id) === undefined)
+          groups.set(printed(value), { field, value, ids: [id] });
+      }
+      return [...groups.values()];
+    });
+  }
+
+  #winnerOf({ child, column }: Reference, id: string): Entry | undefined {
+    const path = typed(keyPrefix(`${child.name}/${id}`), 'map') + suffixOf(column.storedName, 'register');
+    return rivals(hubOf(this.#data).source.entries(path), Date.now())[0];
+  }
+
+  #collectionOf(definition: Definition): Collection<Fields> {
+    return this.#hold(collection(this.#data, this.#hold(definition)));
+  }
+
+  #rowsOf(definition: Definition): readonly AnyRow[] {
+    return this.#hold(this.#collectionOf(definition).query({ orderBy: 'id' })).get();
+  }
+
+  #problemsOf(definition: Definition): readonly Problem[] {
+    return this.#hold(this.#collectionOf(definition).problems).get();
+  }
+
+  #hold<Item extends object>(item: Item): Item {
+    this.#held.add(item);
+    return item;
+  }
+}
+
+const isUnreadable = (problem: Problem): boolean => !isOrphan(problem) && problem.stored['id'] !== undefined;
