@@ -15,12 +15,13 @@ import {
   memberId,
   members,
   Name,
-  NOTE,
   PRESENCE,
   TEAM_NAME,
   teams,
   teamSpace,
+  teamWork,
   USER_BYTES_MAX,
+  userSchema,
   userSpace,
 } from '../src/schema.ts';
 
@@ -30,11 +31,11 @@ const INVITATIONS_MAX = 100;
 export const QUORUM = { w: 'quorum' } as const;
 
 export async function authorize(store: Store, user: string, name: string): Promise<Authorization> {
-  if (name === userSpace(user)) return { read: [''], write: ['notifications/'] };
+  if (name === userSpace(user)) return { read: [''], write: userSchema.without('teams').prefixes };
   if (!name.startsWith('team:')) return null;
   await using space = await store.space(name);
   // The rules decide what each role may do under these prefixes.
-  return (await memberOf(space, user)) && { read: [''], write: ['tasks/', NOTE, PRESENCE] };
+  return (await memberOf(space, user)) && { read: [''], write: [...teamWork.prefixes, PRESENCE] };
 }
 
 export async function memberOf(space: Space, user: string) {

@@ -5,6 +5,7 @@ import { useState } from 'react';
 import { call } from './api.ts';
 import { auth } from './auth/index.ts';
 import { forgetDrafts } from './drafts.ts';
+import { MyTasks } from './MyTasks.tsx';
 import { NotSaved } from './NotSaved.tsx';
 import { notifications, teams, teamSpace } from './schema.ts';
 import { Status } from './Status.tsx';
@@ -48,6 +49,9 @@ export function App() {
         <a href="#/inbox" aria-current={screen === 'inbox' && 'page'}>
           Inbox {unread > 0 && <span className="badge">{unread}</span>}
         </a>
+        <a href="#/mine" aria-current={screen === 'mine' && 'page'}>
+          My tasks
+        </a>
         <nav aria-label="My teams">
           <h2>My teams</h2>
           {myTeams.map(({ id, name }) => (
@@ -81,6 +85,8 @@ export function App() {
           <Join key={`${team}/${rest}`} team={team} secret={rest ?? ''} />
         ) : screen === 'inbox' ? (
           <Inbox />
+        ) : screen === 'mine' ? (
+          <MyTasks />
         ) : (
           <p className="empty start">Choose a team, or create one.</p>
         )}

@@ -1,19 +1,14 @@
 /** Hands back the work that the server did not take: a rule refused it, or the user was removed from the team. */
 import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
+import type { Definition } from 'hearsay/collections';
 import { type FileInfo, filesOf } from 'hearsay/files';
-import {
-  SpaceProvider,
-  useLive,
-  useQuery,
-  useRow,
-  useSpace,
-  useStatus,
-  useUnsavedSpaces,
-  useValue,
-} from 'hearsay/react';
+import { SpaceProvider, useLive, useRow, useSpace, useStatus, useUnsavedSpaces, useValue } from 'hearsay/react';
 import { lazy, Suspense, useEffect, useState } from 'react';
-import { members, tasks, TEAM_NAME } from './schema.ts';
-import { download, useAction } from './ui.tsx';
+import { NOTE, TEAM_NAME, teamSchema, userSchema } from './schema.ts';
+import { download, useAction, useNameOf } from './ui.tsx';
+
+const SCHEMAS = [teamSchema, userSchema];
+const COLLECTIONS = SCHEMAS.flatMap(({ collections }): Definition[] => Object.values(collections));
 
 const NoteDraft = lazy(async () => ({ default: (await import('./Note.tsx')).NoteDraft }));
 
@@ -26,7 +21,7 @@ export const NotSaved = () =>
 
 function NotSavedInSpace() {
   const space = useSpace();
-  const [refused, withheld, files] = [refusedActions(space, [tasks]), withheldWrites(space), filesOf(space)];
+  const [refused, withheld, files] = [refusedActions(space, SCHEMAS), withheldWrites(space), filesOf(space)];
   const [actions, writes] = [useLive(refused), useLive(withheld)];
   // A removed user's device no longer has the name.
   const team = useValue(space.register<string>(TEAM_NAME));
@@ -38,14 +33,14 @@ function NotSavedInSpace() {
   const { run, problem } = useAction();
 
   const removal = isInTeam ? 'You were out of the team when this was sent.' : 'You are no longer in the team.';
-  const all = [...actions, { ...describeWithheld(writes, [tasks]), reason: removal }];
-  // If a new task is refused, so is every later change to it. They are shown with the task, under its reason.
+  const all = [...actions, { ...describeWithheld(writes, SCHEMAS), reason: removal }];
+  // If a new row is refused, so is every later change to it. They are shown with the row, under its reason.
   const changes = all.flatMap(({ rows }) => rows);
   const headOf = (row: UnsavedRow) =>
-    changes.slice(0, changes.indexOf(row)).find(({ id, kind }) => id === row.id && kind === 'insert') ?? row;
+    changes.slice(0, changes.indexOf(row)).find((each) => keyOf(each) === keyOf(row) && each.kind === 'insert') ?? row;
   const items = all
     .map((item) => ({ ...item, rows: item.rows.filter((row) => headOf(row) === row) }))
-    .filter(({ rows, documents, writes }) => rows.length + documents.length + writes.length > 0);
+    .filter(({ rows, documents, files, writes }) => rows.length + documents.length + files.length + writes.length > 0);
 
   const dismiss = () =>
     Promise.all([
@@ -57,18 +52,24 @@ function NotSavedInSpace() {
   return (
     <section className="card stack not-saved" aria-label="Not saved">
       <h2>Some changes {team && `in ${team}`} were not saved</h2>
-      {items.map(({ reason, rows, documents }, index) => (
+      {items.map(({ reason, rows, documents, files, writes }, index) => (
         <div key={index} className="stack">
           <small>{reason}</small>
           {rows.map((row) => (
-            <UnsavedTask key={row.id} changes={changes.filter((each) => headOf(each) === row)} />
+            <RowChange key={keyOf(row)} changes={changes.filter((each) => headOf(each) === row)} />
           ))}
-          {rows.length + documents.length === 0 && <p>A change to an attachment</p>}
-          {documents.length > 0 && (
-            <Suspense>
-              Your version of the note
-              <NoteDraft space={space.name} />
-            </Suspense>
+          {files.map(({ key, kind, name }) => (
+            <p key={key}>{kind === 'delete' ? 'Deleting a file' : `Restoring the file “${name}”`}</p>
+          ))}
+          {[...documents, ...writes].map(({ key }, at) =>
+            key === NOTE ? (
+              <Suspense key={at}>
+                Your version of the note
+                <NoteDraft space={space.name} />
+              </Suspense>
+            ) : (
+              <p key={at}>A change to {key}</p>
+            ),
           )}
         </div>
       ))}
@@ -83,28 +84,42 @@ function NotSavedInSpace() {
   );
 }
 
-/** Lists every field that the user has entered, whichever fields `tasks` has. */
-function UnsavedTask({ changes: [{ id, kind, values }, ...later] }: { changes: UnsavedRow[] }) {
-  const people = useQuery(members);
-  const stored = useRow(tasks, id)?.title;
-  const name = stored === undefined ? 'a task' : `“${stored}”`;
-  if (kind === 'delete') return <p>{`Deleting ${name}`}</p>;
+const keyOf = ({ collection, id }: UnsavedRow) => `${collection}/${id}`;
 
-  function textOf(field: string, value: unknown) {
-    if (value === undefined || value === '') return 'none';
-    if (field === 'assignee') return people.find(({ user }) => user === value)?.name ?? 'somebody';
+/** Lists what the user has entered in a row of any collection. The collection's first field names the row. */
+function RowChange({ changes: [{ collection, id, kind, values }, ...later] }: { changes: UnsavedRow[] }) {
+  const definition = COLLECTIONS.find(({ name }) => name === collection)!;
+  const [label] = Object.keys(definition.fields);
+  const stored = useRow(definition, id)?.[label];
+  const nameOf = useNameOf();
+
+  function textOf(value: unknown, isLabel = true): string {
+    if (value === undefined || value === null || value === '') return 'none';
     if (typeof value === 'boolean') return value ? 'yes' : 'no';
-    return typeof value === 'string' ? `“${value}”` : JSON.stringify(value);
+    if (typeof value === 'string') return (!isLabel && nameOf(value)) || `“${value}”`;
+    if (typeof value === 'number' || typeof value === 'bigint' || value instanceof Date) return value.toLocaleString();
+    if (Array.isArray(value)) return value.map((each) => textOf(each, isLabel)).join(' ');
+    const parts = Object.entries(value).map(([name, part]) => `${name} ${textOf(part, isLabel)}`);
+    return parts.join(' ');
   }
 
+  const noun = collection.replace(/s$/, '');
+  const name = stored === undefined ? `a ${noun}` : `${noun} ${textOf(stored)}`;
+  if (kind === 'delete') return <p>{`Deleting ${name}`}</p>;
+
   const isNew = kind === 'insert';
+  // The app has filled in the defaults, the author and the references of a new row.
   const isEntered = ([field, value]: [string, unknown]) =>
-    !isNew || (field !== 'title' && field !== 'author' && value !== '' && value !== false);
+    !isNew ||
+    !(field === label || field === 'author' || isReference(definition, field) || value === '' || value === false);
   const fields = [...Object.entries(values).filter(isEntered), ...later.flatMap((row) => Object.entries(row.values))];
+  const details = fields.map(([field, value]) => `${field}: ${textOf(value, field === label)}`);
   return (
     <p>
-      {isNew ? `New task ${textOf('title', values['title'])}` : `Change to ${name}`}
-      {fields.length > 0 && ` (${fields.map(([field, value]) => `${field}: ${textOf(field, value)}`).join(', ')})`}
+      {isNew ? `New ${noun} ${textOf(values[label])}` : `Change to ${name}`}
+      {details.length > 0 && ` (${details.join(', ')})`}
     </p>
   );
 }
+
+const isReference = ({ fields }: Definition, name: string) => 'onDelete' in Object(fields[name]);

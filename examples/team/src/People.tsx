@@ -76,8 +76,8 @@ function Invitations({ team }: { team: string }) {
     <section className="card stack" aria-label="Invitations">
       <h2>Invite somebody</h2>
       <small>
-        A link admits one person, within a week. Editors work on everything, viewers complete their own tasks, and
-        admins also manage people.
+        A link admits one person, within a week. Editors work on everything, viewers comment and complete their own
+        tasks, and admins also manage people.
       </small>
       <div className="row">
         <select aria-label="Role of the new member" value={role} onChange={(event) => setRole(event.target.value)}>

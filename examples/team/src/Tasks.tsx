@@ -1,11 +1,13 @@
 /** A team's tasks. The controls follow the user's role, but only server/rules.ts enforces it. */
+import { childCount, has } from 'hearsay/collections';
 import { type FileInfo, filesOf } from 'hearsay/files';
 import type { UndoHistory } from 'hearsay/live';
 import { useCollection, useField, useLive, useQuery, useSpace } from 'hearsay/react';
-import { useState } from 'react';
-import { Attachments } from './Attachments.tsx';
-import { canEdit, canManage, filesPrefix, type Member, type Task, taskOfFile, tasks } from './schema.ts';
-import { Problem, TextForm, useAction } from './ui.tsx';
+import { memo, useState } from 'react';
+import { Attachments, FilesOfDeletedTasks } from './Attachments.tsx';
+import { Comments } from './Comments.tsx';
+import { canEdit, canManage, comments, filesPrefix, type Member, type Task, taskOfFile, tasks } from './schema.ts';
+import { counted, Problem, TextForm, useAction } from './ui.tsx';
 
 interface Props {
   me: Member;
@@ -15,25 +17,42 @@ interface Props {
 
 export function Tasks({ me, people, history }: Props) {
   const rows = useCollection(tasks);
-  const all = useQuery(tasks);
-  const files = useLive(filesOf(useSpace()).live('tasks/'));
-  // Somebody may attach a file while its task is being deleted.
-  const ids = new Set(all.map(({ id }) => id));
-  const orphans = files.filter(({ key, upload }) => upload === null && !ids.has(taskOfFile(key)));
+  const [search, setSearch] = useState('');
+  const [tag, setTag] = useState('');
+  const shown = useQuery(tasks, {
+    search,
+    where: tag === '' ? {} : { tags: has(tag) },
+    include: { commentCount: childCount(comments) },
+  });
+  const isFiltered = search.trim() !== '' || tag !== '';
   const [canUndo, canRedo] = [useLive(history.canUndo), useLive(history.canRedo)];
   const { run, problem } = useAction();
+
+  function add(title: string) {
+    // A filter could hide the new task.
+    setSearch('');
+    setTag('');
+    return rows.insert({ title, author: me.user });
+  }
+
   return (
     <>
-      {canEdit(me.role) && (
-        <TextForm
-          label="New task"
-          button="Add"
+      {canEdit(me.role) && <TextForm label="New task" button="Add" maxLength={200} submit={add} />}
+      <div className="row filters">
+        <input
+          type="search"
+          aria-label="Search"
+          placeholder="Search"
           maxLength={200}
-          submit={(title) => rows.insert({ title, author: me.user })}
+          value={search}
+          onChange={(event) => setSearch(event.target.value)}
         />
-      )}
-      <div className="row">
-        <small className="grow">{`${all.filter(({ done }) => done).length} of ${all.length} done`}</small>
+        {tag !== '' && (
+          <button className="tag" aria-label={`Stop filtering by ${tag}`} onClick={() => setTag('')}>
+            {tag} ×
+          </button>
+        )}
+        <small className="grow">{`${shown.filter(({ done }) => done).length} of ${shown.length} done`}</small>
         <button className="quiet" disabled={!canUndo} onClick={() => run(() => history.undo())}>
           Undo
         </button>
@@ -43,35 +62,29 @@ export function Tasks({ me, people, history }: Props) {
       </div>
       {problem}
       <ul className="card list" aria-label="Tasks">
-        {all.map((task) => (
-          <TaskItem
-            key={task.id}
-            task={task}
-            me={me}
-            people={people}
-            files={files.filter(({ key }) => taskOfFile(key) === task.id)}
-          />
+        {shown.map((task) => (
+          <TaskItem key={task.id} task={task} me={me} people={people} filterBy={setTag} />
         ))}
       </ul>
-      {all.length === 0 && <p className="empty">No tasks yet.</p>}
-      {orphans.length > 0 && (
-        <section className="card stack" aria-label="Files of deleted tasks">
-          <h2>Files of deleted tasks</h2>
-          <Attachments attached={orphans} mayEdit={canEdit(me.role)} />
-        </section>
-      )}
+      {shown.length === 0 && <p className="empty">{isFiltered ? 'No task matches.' : 'No tasks yet.'}</p>}
+      <FilesOfDeletedTasks mayEdit={canEdit(me.role)} />
     </>
   );
 }
 
-interface TaskProps {
-  task: Task;
-  me: Member;
-  files: readonly FileInfo[];
+interface ListedTask extends Task {
+  commentCount: number;
 }
 
-function TaskItem({ task, me, people, files }: TaskProps & Pick<Props, 'people'>) {
-  const { id, title, done, assignee } = task;
+interface ItemProps extends Pick<Props, 'me' | 'people'> {
+  task: ListedTask;
+  filterBy: (tag: string) => void;
+}
+
+/** A task keeps its identity until it changes, so a change renders only its own item. */
+const TaskItem = memo(function TaskItem({ task, me, people, filterBy }: ItemProps) {
+  const { id, title, done, assignee, tags, commentCount } = task;
+  const files = useLive(filesOf(useSpace()).live('tasks/'), (all) => all.filter(({ key }) => taskOfFile(key) === id));
   const rows = useCollection(tasks);
   const [isOpen, setOpen] = useState(false);
   const mayEdit = canEdit(me.role);
@@ -93,7 +106,8 @@ function TaskItem({ task, me, people, files }: TaskProps & Pick<Props, 'people'>
           onClick={() => setOpen(!isOpen)}
         >
           <span>{title}</span>
-          {files.length > 0 && <small>{files.length === 1 ? '1 file' : `${files.length} files`}</small>}
+          {commentCount > 0 && <small>{counted(commentCount, 'comment')}</small>}
+          {files.length > 0 && <small>{counted(files.length, 'file')}</small>}
         </button>
         <select
           aria-label={`Assignee: ${title}`}
@@ -110,18 +124,36 @@ function TaskItem({ task, me, people, files }: TaskProps & Pick<Props, 'people'>
           ))}
         </select>
       </div>
-      {isOpen && <Details task={task} me={me} files={files} />}
+      <div className="tags">
+        {tags.map((tag) => (
+          <span key={tag} className="tag">
+            <button aria-label={`Filter by ${tag}`} onClick={() => filterBy(tag)}>
+              {tag}
+            </button>
+            {isOpen && mayEdit && (
+              <button
+                aria-label={`Remove tag ${tag}`}
+                onClick={() => void rows.update(id, { tags: { remove: [tag] } })}
+              >
+                ×
+              </button>
+            )}
+          </span>
+        ))}
+      </div>
+      {isOpen && <Details task={task} me={me} attached={files} />}
     </li>
   );
-}
+});
 
-function Details({ task: { id, author }, me, files: attached }: TaskProps) {
-  const space = useSpace();
-  const files = filesOf(space);
+function Details({ task: { id, author }, me, attached }: { task: Task; me: Member; attached: readonly FileInfo[] }) {
+  const files = filesOf(useSpace());
   const rows = useCollection(tasks);
   const title = useField(tasks, id, 'title');
   const { run, problem } = useAction();
   const mayEdit = canEdit(me.role);
+
+  const addTag = (tag: string) => rows.update(id, { tags: { add: [tag.toLowerCase()] } });
 
   async function attach(input: HTMLInputElement) {
     const chosen = Array.from(input.files ?? []);
@@ -132,20 +164,17 @@ function Details({ task: { id, author }, me, files: attached }: TaskProps) {
   async function remove() {
     // A file has no key until it is uploaded.
     await Promise.all(attached.filter(({ upload }) => upload !== null).map(({ key }) => files.delete(key)));
-    // One batch is one step of undo, which brings the files back too.
-    await space.batch(() => {
-      void rows.delete(id);
-      for (const key of Array.from(space.keys(filesPrefix(id)))) void space.delete(key);
-    });
+    // This also deletes the task's comments and files. One undo brings them all back.
+    await rows.delete(id);
   }
 
   return (
     <div className="details">
       {mayEdit && <input aria-label="Title" {...title.props} />}
       <Problem>{title.issue}</Problem>
+      {mayEdit && <TextForm label="New tag" button="Add tag" maxLength={30} submit={addTag} />}
       <Attachments attached={attached} mayEdit={mayEdit} />
       {problem}
-      {!mayEdit && attached.length === 0 && <small>No files.</small>}
       {mayEdit && (
         <div className="row spread">
           <label className="button">
@@ -159,6 +188,7 @@ function Details({ task: { id, author }, me, files: attached }: TaskProps) {
           )}
         </div>
       )}
+      <Comments task={id} me={me} />
     </div>
   );
 }

@@ -3,7 +3,7 @@ import { type UndoHistory, undoHistory } from 'hearsay/live';
 import { usePresence, useQuery, useSpace, useStatus, useValue } from 'hearsay/react';
 import { lazy, Suspense, useEffect, useState } from 'react';
 import { People } from './People.tsx';
-import { canEdit, members, PRESENCE, TEAM_NAME } from './schema.ts';
+import { canEdit, members, PRESENCE, TEAM_NAME, teamWork } from './schema.ts';
 import { Tasks } from './Tasks.tsx';
 import { Avatar, useIsConnected, useSession } from './ui.tsx';
 
@@ -23,7 +23,8 @@ export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
   const isConnected = useIsConnected();
   const [history, setHistory] = useState<UndoHistory>();
   useEffect(() => {
-    const created = undoHistory(space, { prefixes: ['tasks/'] });
+    // The note's editor has an undo of its own.
+    const created = undoHistory(space, { prefixes: teamWork.without('note').prefixes });
     setHistory(created);
     return () => created.close();
   }, [space]);

@@ -1,11 +1,10 @@
 /**
- * The app's data, for the page and the server. There are two kinds of space:
+ * The app's data, for the page and the server. Each team has a space, and so has each user.
  *
- *     team:<id>   name, members/, invitations/   written by the server (server/teams.ts)
- *                 tasks/, their files, note      written by the team's members, under server/rules.ts
- *     user:<id>   teams/, notifications/         written by the server; the user marks notifications as read
+ * To add a collection, list it in a schema below and give it rules in server/rules.ts. Rights, undo, the list of refused
+ * work and the mirror then cover it. Put its main text first: that is how NotSaved.tsx names a row.
  */
-import { defineCollection, type RowOf, set } from 'hearsay/collections';
+import { defineCollection, defineSchema, ref, type RowOf, set } from 'hearsay/collections';
 import * as z from 'zod';
 
 export const teamSpace = (team: string) => `team:${team}`;
@@ -38,21 +37,39 @@ export const invitations = defineCollection('invitations', {
   usedBy: set(z.string()),
 });
 
-export const tasks = defineCollection('tasks', {
-  title: z.string().trim().min(1, 'Enter a title.').max(200, 'A title has at most 200 characters.'),
-  done: false,
-  author: z.string().max(USER_BYTES_MAX),
-  /** A user, or '' for nobody. */
-  assignee: z.string().max(USER_BYTES_MAX).default(''),
-});
+export const tasks = defineCollection(
+  'tasks',
+  {
+    title: z.string().trim().min(1, 'Enter a title.').max(200, 'A title has at most 200 characters.'),
+    done: false,
+    author: z.string().max(USER_BYTES_MAX),
+    /** A user, or '' for nobody. */
+    assignee: z.string().max(USER_BYTES_MAX).default(''),
+    tags: set(z.string().min(1).max(30)),
+  },
+  { indexes: ['tags', ['assignee', 'done']], search: ['title', 'tags'], files: ['files'] },
+);
 export type Task = RowOf<typeof tasks>;
 export const filesPrefix = (task: string) => `tasks/${task}/files/`;
 export const taskOfFile = (key: string) => key.split('/')[1];
+
+export const comments = defineCollection('comments', {
+  text: z.string().trim().min(1, 'Enter a comment.').max(2_000, 'A comment has at most 2,000 characters.'),
+  task: ref(tasks, { onDelete: 'cascade' }),
+  author: z.string().max(USER_BYTES_MAX),
+});
 
 export const TEAM_NAME = 'name';
 export const NOTE = 'note';
 /** Nothing is stored under this key. Sharing presence needs the right to write one. */
 export const PRESENCE = 'presence';
+
+export const teamSchema = defineSchema(
+  { tasks, comments, note: { document: NOTE }, name: { key: TEAM_NAME }, members, invitations },
+  { spaces: 'team:' },
+);
+/** What a page may write. The rest belongs to server/teams.ts. */
+export const teamWork = teamSchema.without('name', 'members', 'invitations');
 
 // ---------------------------------------------------------------- in a user's space
 
@@ -60,8 +77,10 @@ export const PRESENCE = 'presence';
 export const teams = defineCollection('teams', { name: Name });
 
 export const notifications = defineCollection('notifications', {
-  team: z.string(),
   title: z.string(),
+  team: z.string(),
   atMs: z.number(),
   isRead: false,
 });
+
+export const userSchema = defineSchema({ teams, notifications }, { spaces: 'user:' });

@@ -1,15 +1,24 @@
 /** The parts that several screens share. */
 import type { StoreStatus } from 'hearsay';
 import { liveStatus } from 'hearsay/live';
-import { useLive, useStore } from 'hearsay/react';
+import { useLive, useQuery, useStore } from 'hearsay/react';
 import { createContext, type ReactNode, use, useState, useSyncExternalStore } from 'react';
 import type { Session } from './auth/types.ts';
+import { members } from './schema.ts';
 
 export const SessionContext = createContext<Session | null>(null);
 export const useSession = () => use(SessionContext)!;
 
 export const isConnected = ({ peers }: StoreStatus) => peers.targets.some(({ state }) => state === 'linked');
 export const useIsConnected = () => useLive(liveStatus(useStore()), isConnected);
+
+/** Returns a function that gives a user's name, or undefined if they are not in the team. */
+export function useNameOf() {
+  const people = useQuery(members);
+  return (user: unknown) => people.find((member) => member.user === user)?.name;
+}
+
+export const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 function onHashChange(listener: () => void) {
   addEventListener('hashchange', listener);

@@ -46,6 +46,8 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
     writeFileSync(join(app, file), readFileSync(join(app, file), 'utf8').replace(from, to));
   edit('src/schema.ts', 'done: false,', 'done: false, priority: z.number().optional(),');
   edit('src/Tasks.tsx', '{ done: !done }', "{ done: !done, ...(title === 'Buy cups' && { priority: 2 }) }");
+  // Each render of a task is logged.
+  edit('src/Tasks.tsx', 'const [isOpen,', 'console.debug(`render ${title}`); const [isOpen,');
   const profile = new Profile(command as string);
   later(() => profile.end());
   const tsc = join(repository, 'node_modules/typescript/bin/tsc');
@@ -92,23 +94,46 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await hasTasks(bob, ['Order <b>tea</b>']);
   await ann.getByRole('list', { name: 'Here now' }).getByRole('listitem', { name: 'Bob' }).waitFor();
 
-  // An attachment goes with its task, and returns with it.
+  // An attachment and somebody else's comment go with their task, and return with it.
   await go(ann, 'Tasks');
   await ann.getByLabel('Assignee: Order').selectOption({ label: 'Bob' });
   await click(ann, 'Open: Order <b>tea</b>');
   await attach(ann, 'list.txt', 'Assam');
   await has(bob.locator('.task'), '1 file');
+  await click(bob, 'Open: Order <b>tea</b>');
+  await enter(bob, 'New comment', 'Which <i>kind</i>?');
+  await has(ann.locator('.task .title'), '1 comment');
   await hasStatus(ann, /^Saved$/);
   await click(ann, 'Delete task');
   await hasTasks(bob, []);
   await click(ann, 'Undo');
   await click(bob, 'Open: Order <b>tea</b>');
   expect(await download(bob, 'list.txt')).toBe('Assam');
+  await has(bob.getByRole('region', { name: 'Comments' }), 'BobWhich <i>kind</i>?');
   expect(await bob.locator('main').evaluate((main) => main.scrollWidth - main.clientWidth)).toBe(0);
 
-  // Offline, what the device lacks says so. A file stays reachable if its task is deleted meanwhile.
+  // Search and tags narrow the list, and a comment renders only its own task.
   await enter(bob, 'New task', 'Descale');
   await click(ann, 'Open: Descale');
+  await enter(ann, 'New tag', 'Café');
+  await click(bob, 'Filter by café');
+  await hasTasks(bob, ['Descale']);
+  await bob.getByLabel('Search').fill('ORD');
+  await bob.getByText('No task matches.').waitFor();
+  await click(bob, 'Stop filtering by café');
+  await hasTasks(bob, ['Order <b>tea</b>']);
+  await bob.getByLabel('Search').fill('cafe desc');
+  await hasTasks(bob, ['Descale']);
+  await bob.getByLabel('Search').fill('');
+  await click(bob, 'Open: Order <b>tea</b>');
+  const renders = new Set<string>();
+  ann.on('console', (message) => message.text().startsWith('render ') && renders.add(message.text()));
+  await enter(ann, 'New comment', 'Use vinegar');
+  await has(ann.locator('.task .title'), 'Descale1 comment');
+  expect([...renders]).toEqual(['render Descale']);
+
+  // Offline, what the device lacks says so. A file stays reachable if its task is deleted meanwhile, and a comment is
+  // handed back.
   await attach(ann, 'manual.txt', 'Vinegar');
   await click(bob, 'Open: Descale');
   await has(bob.locator('.details'), 'manual.txt');
@@ -121,6 +146,8 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await bob.locator('.task', { hasText: 'Descale' }).getByRole('button', { name: 'Delete task' }).click();
   await attach(ann, 'receipt.txt', 'Paid');
   await has(ann.locator('.task'), '2 files');
+  await enter(ann, 'New comment', 'It is paid');
+  await hasStatus(ann, /^Saved$/);
   const kitchen = bob.url();
   await bob.goto(`${origin}/#/teams/unopened`);
   await bob.getByText('This team is not on this device yet.').waitFor();
@@ -131,6 +158,23 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   expect(await download(bob, 'receipt.txt')).toBe('Paid');
   await click(bob, 'Delete receipt.txt');
   await ann.getByRole('region', orphans).waitFor({ state: 'detached' });
+  await has(ann.getByRole('region', { name: 'Not saved' }), /was deleted[^“]*New comment “It is paid”Dismiss$/);
+  await click(ann, 'Dismiss');
+
+  // So is a comment that reaches the server after the delete.
+  await enter(ann, 'New task', 'Sweep');
+  await click(bob, 'Open: Sweep');
+  await hasStatus(bob, /^Saved$/);
+  line.cut();
+  await enter(bob, 'New comment', 'Where is the broom?');
+  await click(ann, 'Open: Sweep');
+  await click(ann, 'Delete task');
+  await hasTasks(ann, ['Order <b>tea</b>']);
+  await hasStatus(ann, /^Saved$/);
+  line.mend();
+  const notSaved = bob.getByRole('region', { name: 'Not saved' });
+  await has(notSaved, /was deleted[^“]*New comment “Where is the broom\?”Dismiss$/);
+  await click(bob, 'Dismiss');
 
   for (const page of [ann, bob]) await go(page, 'Note');
   await ann.getByLabel('Team note').fill('Agenda');
@@ -151,7 +195,6 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await ann.getByLabel('Role: Bob').selectOption('viewer');
   await eventually(async () => expect(await ann.getByLabel('Role: Bob').inputValue()).toBe('viewer'));
   line.mend();
-  const notSaved = bob.getByRole('region', { name: 'Not saved' });
   await has(notSaved, /in Kitchen were not saved.*A viewer can only.*Your version of the note/);
   expect(await notSaved.locator('.stack > p').allTextContents()).toEqual([
     'New task “Buy cups” (done: yes, priority: 2, assignee: Ann)',
@@ -217,8 +260,21 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await click(ann, 'Join team');
   await ann.getByText('Your role is still owner.').waitFor();
 
+  // The open tasks of both teams come first.
   await go(bob, /Teams and inbox/);
-  await go(bob, 'Inbox 1');
+  await enter(bob, 'New team', 'Garden');
+  await bob.getByRole('heading', { name: 'Garden' }).waitFor();
+  for (const title of ['Mow', 'Rake']) await enter(bob, 'New task', title);
+  await bob.getByLabel('Assignee: Mow').selectOption({ label: 'Bob' });
+  await go(bob, /Teams and inbox/);
+  await go(bob, 'My tasks');
+  const mine = bob.getByRole('list', { name: 'My tasks' });
+  await has(mine, /^MowGardenOrder <b>tea<\/b>Kitchen1 comment$/);
+  await bob.getByLabel('Done: Order').uncheck();
+  await has(mine, /^Order.*MowGarden$/);
+
+  await go(bob, /Teams and inbox/);
+  await go(bob, 'Inbox 2');
   await has(bob.getByRole('list', { name: 'Notifications' }), /Order.*in Kitchen/);
   await click(bob, 'Mark all as read');
   await go(bob, /Teams and inbox/);

@@ -9,8 +9,9 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
-import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
+import { collection, defineCollection, ref } from '../../../../src/app/collections/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, type Space, type Value } from '../../../../src/index.ts';
 import { appEnvironment, installApp, VITE } from '../../../support/apps.ts';
 import { run, type StartedNode, startNode } from '../../../support/cli-process.ts';
@@ -20,6 +21,7 @@ import { codeOf, later, openStore, temporaryDir, tidy } from '../../../support/s
 
 /** Without the app's validators, as in a page that somebody has changed. */
 const tasks = defineCollection('tasks', { title: '', done: false, author: '', assignee: '' });
+const comments = defineCollection('comments', { text: '', task: ref(tasks, { onDelete: 'cascade' }), author: '' });
 
 const nodes: StartedNode[] = [];
 let provider: TestProvider;
@@ -198,6 +200,9 @@ test('each role writes only what it may', async () => {
   await rows(owner).insert({ id: 'mine', title: 'Tea', author: 'owner' });
   await rows(owner).insert({ id: 'theirs', title: 'Rice', author: 'owner', assignee: 'viewer' });
   await eventually(() => expect([rows(editor).get('theirs'), rows(viewer).get('theirs')]).not.toContain(undefined));
+  const comment = (space: Space, id: string, task: string, author: string) =>
+    collection(space, comments).insert({ id, task, author, text: 'Yes' });
+  const commentsIn = (space: Space) => collection(space, comments).query().ids.get();
   const cases: [Space, (space: Space) => PromiseLike<unknown>, RegExp][] = [
     [viewer, (space) => rows(space).update('theirs', { done: true }), /^ok$/],
     [viewer, (space) => rows(space).update('mine', { done: true }), /A viewer/],
@@ -205,21 +210,47 @@ test('each role writes only what it may', async () => {
     [viewer, (space) => rows(space).update('theirs', { title: 'Cake' }), /A viewer/],
     [viewer, (space) => rows(space).insert({ title: 'Cake', author: 'viewer' }), /A viewer/],
     [viewer, (space) => rows(space).delete('theirs'), /Only its author/],
-    [viewer, (space) => space.register('presence').set('x'), /stores nothing/],
+    [viewer, (space) => space.register('presence').set('x'), /no entry/],
     [editor, (space) => rows(space).update('mine', { title: 'Green tea' }), /^ok$/],
     [editor, (space) => rows(space).update('mine', { author: 'editor' }), /author/],
     [editor, (space) => rows(space).update('mine', { title: 'x'.repeat(201) }), /200/],
     [editor, (space) => rows(space).insert({ title: 'Cake', author: 'owner' }), /own name/],
     [editor, (space) => rows(space).delete('mine'), /Only its author/],
-    [editor, (space) => space.register('note').set('x'), /stores nothing/],
-    [editor, (space) => space.register('tasks/mine/other').set('x'), /stores nothing/],
+    [editor, (space) => space.register('note').set('x'), /only a document/],
+    [editor, (space) => space.register('tasks/mine/other').set('x'), /declares no/],
     [editor, (space) => rows(space).insert({ id: 'a', title: 'Cake', author: 'editor' }), /^ok$/],
     [editor, (space) => rows(space).delete('a'), /^ok$/],
+    [viewer, (space) => comment(space, 'c', 'mine', 'viewer'), /^ok$/],
+    [viewer, (space) => comment(space, 'd', 'mine', 'owner'), /own name/],
+    [viewer, (space) => collection(space, comments).update('c', { text: 'No' }), /cannot be changed/],
+    [editor, (space) => collection(space, comments).delete('c'), /Only its author/],
+    [viewer, (space) => collection(space, comments).delete('c'), /^ok$/],
   ];
-  for (const [space, write, verdict] of cases)
+  for (const [space, write, verdict] of cases) {
+    if (space === editor) await eventually(() => expect(commentsIn(editor)).toEqual(commentsIn(viewer)));
     expect(await verdictOf(space, write(space)), String(write)).toMatch(verdict);
+  }
   const put = (space: Space) => outcomeOf(filesOf(space).put('tasks/theirs/files/1', new Blob(['x'])));
   expect([await put(viewer), await put(editor)]).toEqual(['WriteRefused', 'ok']);
+
+  // Somebody else's comment is deleted and restored: with its task by the author and by an admin, and alone by an admin.
+  await rows(editor).insert({ id: 'b', title: 'Cake', author: 'editor' });
+  await eventually(() => expect(rows(viewer).get('b')).toBeDefined());
+  await comment(viewer, 'e', 'b', 'viewer');
+  for (const [space, remove] of [
+    [editor, () => rows(editor).delete('b')],
+    [owner, () => rows(owner).delete('b')],
+    [owner, () => collection(owner, comments).delete('e')],
+  ] as const) {
+    await eventually(() => expect(commentsIn(space)).toEqual(['e']));
+    await space.synced();
+    const history = undoHistory(space);
+    expect(await verdictOf(space, remove())).toBe('ok');
+    for (const each of [owner, editor, viewer]) await eventually(() => expect(commentsIn(each)).toEqual([]));
+    expect(await verdictOf(space, history.undo()!)).toBe('ok');
+    await eventually(() => expect(commentsIn(viewer)).toEqual(['e']));
+    history.close();
+  }
 });
 
 test('an assignee gets one notification for a task, also after edits and a failed request', async () => {
