@@ -354,7 +354,7 @@ export type ErrorCode =
   /** This node is leaving the cluster and refuses writes. Remedy: Write to another node. */
   | 'Leaving'
   /**
-   * The node has not caught up with its cluster yet. For `/readyz`, it may also be closing or have failed.
+   * The node has not caught up with its cluster yet, or is building an index that a write rule needs. For `/readyz`, it may also be closing or have failed.
    * Remedy: Retry, or check its status.
    */
   | 'NotReady'

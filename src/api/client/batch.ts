@@ -6,7 +6,6 @@ import type { TypeName, Written } from '../types/responses.ts';
 import { ClientError } from './http.ts';
 import type { TtlOption, WriteOptions } from './places.ts';
 import type { Requests } from './requests.ts';
-import type { RowWriteOptions } from './rows.ts';
 
 /** One write of a batch, as in the HTTP API. `fields` is the path through nested maps under the key. */
 export type BatchOperation =
@@ -22,6 +21,8 @@ export type BatchOperation =
           readonly types?: Readonly<Record<string, 'register' | 'counter' | 'set' | 'stock'>>;
         } & TtlOption)
       | { readonly op: 'delete'; readonly type?: TypeName | 'list' | 'document' | 'stock' }
+      /** Deletes the register only if it has this value. */
+      | { readonly op: 'delete'; readonly type: 'register'; readonly value: Value }
       | { readonly op: 'add'; readonly type: 'counter'; readonly amount?: number }
       | { readonly op: 'add' | 'take'; readonly type: 'stock'; readonly amount?: number }
       | ({ readonly op: 'add'; readonly type: 'set' | 'set-remove-wins'; readonly value: Value } & TtlOption)
@@ -34,11 +35,15 @@ export type BatchOperation =
     ));
 
 /** A write of a row. A collection's `toInsert`, `toUpdate` and `toDelete` return one. */
-export interface RowOperation extends Pick<RowWriteOptions, 'positions'> {
+export interface RowOperation {
   readonly key: string;
   readonly type: 'row';
   readonly op: 'insert' | 'update' | 'delete';
   readonly edits?: readonly FieldEdit[];
+  /** New places in the manual order, for the row and others of its collection. */
+  readonly positions?:
+    | readonly { readonly id: string; readonly position: string; readonly isDefault?: boolean }[]
+    | undefined;
   /** The row's id, which is also the end of `key`. It is not sent. */
   readonly id?: string;
 }

@@ -60,7 +60,7 @@ export class SessionRequests implements Requests {
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {
     // Only the key, document, stock, row and batch routes support sessions.
-    const headers = /^\/v1\/(keys\/|documents\/|stocks\/|rows|batch$)/.test(path)
+    const headers = /^\/v1\/(keys\/|documents\/|stocks\/|rows|index$|batch$)/.test(path)
       ? { [SESSION_HEADER]: this.#token ?? NEW_SESSION }
       : {};
     try {

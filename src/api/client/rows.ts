@@ -2,13 +2,16 @@
  * Maps with the types of their fields, and atomic writes of rows. It knows no schema: `collection(client, definition)`
  * of `hearsay/collections` adds that.
  */
+import { hasCode } from '../../../crdts/error.ts';
 import type { FieldEdit } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
+import { type BatchOperation, type RowOperation, sendBatch } from './batch.ts';
 import { insertOnAnyRelease } from './earlier-rows.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
+import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
 import { keySegment, type ReadOptions, RemotePlace, type WriteOptions } from './places.ts';
-import type { Requests } from './requests.ts';
+import { itemsOf, type Requests } from './requests.ts';
 
 export interface ListedRow {
   readonly key: string;
@@ -45,12 +48,7 @@ export interface RowPageOptions extends Omit<RowReadOptions, 'r'> {
   readonly isShallow?: boolean | undefined;
 }
 
-export interface RowWriteOptions extends WriteOptions {
-  /** New places in the manual order, for the row and others of its collection. */
-  readonly positions?:
-    | readonly { readonly id: string; readonly position: string; readonly isDefault?: boolean }[]
-    | undefined;
-}
+export interface RowWriteOptions extends WriteOptions, Pick<RowOperation, 'positions'> {}
 
 export interface RowWritten extends Written {
   /** There is no such row, so nothing was written. */
@@ -60,6 +58,12 @@ export interface RowWritten extends Written {
 type JsonRow = Omit<ListedRow, 'fields'> & { readonly fields: readonly RowField<Json>[] };
 
 const PAGE_LIMIT_MAX = 1_000;
+
+/** How release 0.2.0 answers a route that it lacks. */
+const NO_ROUTE = ['RouteUnknown', 'MethodNotAllowed'] as const;
+
+/** Requests that run at once if a node has to be asked key by key. */
+const PARALLEL_MAX = 8;
 
 export class RemoteRows {
   readonly #requests: Requests;
@@ -93,6 +97,63 @@ export class RemoteRows {
       if (page.next === null) return;
       after = page.next;
     }
+  }
+
+  /** Internal: returns the map under each key, or undefined if the caller may not read it. */
+  async several(keys: readonly string[], options: RowReadOptions = {}): Promise<(ListedRow | undefined)[]> {
+    const { fields, timeoutMs, signal } = options;
+    const found: (ListedRow | undefined)[] = [];
+    const next = (count: number): string[] => keys.slice(found.length, found.length + count);
+    try {
+      while (found.length < keys.length) {
+        const request = {
+          query: { field: fields, timeoutMs },
+          body: { keys: next(PAGE_LIMIT_MAX) },
+          waitMs: timeoutMs,
+          signal,
+        };
+        const { items } = await this.#requests.ask<{ items: (JsonRow | null)[] }>('POST', '/v1/rows', request);
+        if (items.length === 0) break;
+        for (const item of items) found.push(item === null ? undefined : rowOf(item));
+      }
+    } catch (error) {
+      if (!hasCode(error, NO_ROUTE)) throw error;
+    }
+    const one = (key: string): Promise<ListedRow | undefined> =>
+      this.get(key, { fields, timeoutMs, signal }).catch((error: unknown) => {
+        if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return { key, fields: [], isDamaged: true as const };
+        if (hasCode(error, ['NotPermitted'])) return undefined;
+        throw error;
+      });
+    while (found.length < keys.length) found.push(...(await Promise.all(next(PARALLEL_MAX).map(one))));
+    return found;
+  }
+
+  /** Internal: reads entries of a collection's indexes. Returns undefined if the node cannot answer from those. */
+  async index(
+    prefix: string,
+    body: IndexRequest,
+    { timeoutMs, signal }: ReadOptions = {},
+  ): Promise<IndexAnswer | undefined> {
+    try {
+      const request = { query: { prefix, timeoutMs }, body, waitMs: timeoutMs, signal };
+      return (await this.#requests.ask<{ index?: IndexAnswer }>('POST', '/v1/index', request)).index;
+    } catch (error) {
+      if (hasCode(error, [...NO_ROUTE, 'BodyTooLarge'])) return undefined;
+      throw error;
+    }
+  }
+
+  /** Internal: yields the keys of every type under `prefix`. */
+  async *keys(prefix: string, { signal }: ReadOptions = {}): AsyncGenerator<string, void> {
+    const ask = (query: object): Promise<Page<{ key: string }>> =>
+      this.#requests.ask('GET', '/v1/keys', { query: { ...query, prefix }, signal });
+    for await (const { key } of itemsOf(ask, {})) yield key;
+  }
+
+  /** Internal: like the client's `batch`. */
+  batch(operations: readonly BatchOperation[], options?: WriteOptions): Promise<Written> {
+    return sendBatch(this.#requests, operations, options);
   }
 
   /** Fetches the registers and sets that were too large for the row's response. */

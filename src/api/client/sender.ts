@@ -16,7 +16,7 @@ import {
 import { checkToken, Renewal } from './renewal.ts';
 
 /** POST routes that change nothing. They take a body because their input can be too long for a URL. */
-const READING_POST = /^\/v1\/(spaces\/[^/]+\/)?(backup|compare|differences|digests)$/;
+const READING_POST = /^\/v1\/(spaces\/[^/]+\/)?(backup|compare|differences|digests|index|rows)$/;
 
 /** The requests of feed sessions can be repeated. A session that is opened twice expires. */
 const FEED_SESSIONS = '/v1/feed-sessions';

@@ -32,6 +32,8 @@ export const NEW_SESSION = 'new';
 
 /** The routes whose writes take an idempotency key. */
 const KEY_PATH = /^\/v1\/(spaces\/[^/]+\/)?(keys\/|rows\/|batch$)/;
+/** Reads that have a body. */
+const READ_PATH = /^\/v1\/(spaces\/[^/]+\/)?(index|rows)$/;
 /** Leaving, enabling spaces and deleting a space. Repeating them does nothing more. */
 const IDEMPOTENT_PATH = /^\/v1\/(leave|spaces(\/[^/]+)?)$/;
 
@@ -53,7 +55,7 @@ export async function ask<Answer extends object>(
   const timeoutMs = timeoutOf(path, options);
   const isRead = method === 'GET' || method === 'HEAD';
   const isWrite = !isRead && KEY_PATH.test(path);
-  const isRepeatable = isRead || isWrite || IDEMPOTENT_PATH.test(path);
+  const isRepeatable = isRead || isWrite || IDEMPOTENT_PATH.test(path) || READ_PATH.test(path);
   // NaN also takes this path, and the node rejects it.
   if (timeoutMs === undefined || !(timeoutMs > waitMaxMs) || !isRepeatable)
     return sender.ask<Answer>(method, path, options);

@@ -296,9 +296,9 @@ const keyEnded = (): HearsayError =>
   new HearsayError('TokenRefused', 'The cluster key of the token has ended during the request. Get a new token.');
 
 /** The retry learns whether the right is lost, or the app has only failed to answer. */
-function rightsChanged({ method }: Route, space: string): HearsayError {
+function rightsChanged({ method, needs }: Route, space: string): HearsayError {
   const text = `The user's right to the space ${JSON.stringify(space)} was not confirmed while the request ran.`;
-  if (method === 'GET') return new HearsayError('AuthorizeFailed', `${text} Retry.`, { space });
+  if (method === 'GET' || needs === 'read') return new HearsayError('AuthorizeFailed', `${text} Retry.`, { space });
   return new HearsayError('OutcomeUnknown', `${text} The write may have been applied.`, { space });
 }
 

@@ -8,8 +8,10 @@ export interface IndexRequest {
   readonly signature: string;
   /** The keys are byte strings: the number of the index, then the parts of an entry. */
   readonly ranges: readonly { readonly start: string; readonly end: string }[];
+  /** Finds the rows that have a word with each prefix, in the order of their ids, from the id `from` on. */
+  readonly words?: { readonly prefixes: readonly string[]; readonly from?: string | undefined };
   readonly reverse: boolean;
-  /** Per range. */
+  /** For each range, and for `words`. */
   readonly limit: number;
 }
 
@@ -17,14 +19,17 @@ export interface IndexRequest {
 export interface IndexAnswer {
   /** For each range. */
   readonly entries: readonly (readonly (readonly [key: string, kinds: string])[])[];
+  /** The ids for `words`. */
+  readonly found: readonly string[];
   /** The rows whose entries are missing or may be wrong. */
   readonly unindexed: readonly string[];
   /** The defaults that entries were made from. */
   readonly defaults: readonly (readonly [name: string, encoded: string])[];
 }
 
-/** The entries of one answer. */
+/** What one request may read. A range counts as an entry too. */
 export const INDEX_ENTRIES_MAX = 50_000;
+export const INDEX_RANGES_MAX = 10_000;
 
 export interface ApiIndexes {
   /** `prefix` is that of the rows' keys. Returns undefined if there is no such index yet, or the answer would be too large. */

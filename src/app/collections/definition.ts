@@ -68,7 +68,7 @@ export class Definition<F extends Fields = Fields> {
   readonly files: readonly string[];
   /** Internal. */
   readonly columns: ReadonlyMap<string, Column>;
-  /** Internal. The declared indexes, and one for each reference or unique field that none of those begins with. */
+  /** Internal. The declared indexes, and one for each reference or unique field that none of those begins with, and for the manual order. */
   readonly indexes: readonly Sorts[];
   /** Internal. */
   readonly indexVersion: string | number | undefined;
@@ -112,7 +112,7 @@ export class Definition<F extends Fields = Fields> {
     if (!Array.isArray(indexes)) throw invalid(`The indexes of ${name} must be an array.`);
     this.indexVersion = indexVersion;
     this.indexes = this.#withImplied(indexes.map((index: OrderBy<Fields>) => this.#checkedIndex(index)));
-    if (this.indexes.length > INDEXES_MAX)
+    if (this.indexes.length > INDEXES_MAX + +isOrdered)
       throw invalid(`${name} can have at most ${INDEXES_MAX} indexes, with those of references and unique fields.`);
     this.#options = { isOrdered, indexes: this.indexes, indexVersion, search: this.search, documents, files };
     this.#origin = origin;
@@ -148,7 +148,8 @@ export class Definition<F extends Fields = Fields> {
         ({ name, reference, isUnique }) => (reference ?? isUnique) && !plain.some(([first]) => first?.[0] === name),
       )
       .map(({ name }): Sorts => [[name, 'asc']]);
-    return [...declared, ...implied];
+    const order = this.isOrdered && !declared.some(({ length }) => length === 0) ? [[]] : [];
+    return [...declared, ...implied, ...order];
   }
 
   #checkedIndex(index: OrderBy<Fields>): Sorts {

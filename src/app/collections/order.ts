@@ -1,6 +1,8 @@
 /**
  * The manual order of a collection. Each row stores its position, so concurrent moves of one row merge like any other
  * register. Rows without a position, such as those from before the collection was ordered, come first, by id.
+ *
+ * An ordered collection has an index of its positions, so placing a row reads only its neighbours.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Edit } from '../../../crdts/records.ts';
@@ -9,9 +11,10 @@ import { firstIndex } from '../../../crdts/search.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 import { hostOf } from '../live/source.ts';
 import type { Definition } from './definition.ts';
-import { Sorted } from './query.ts';
-import { planOf } from './query-plan.ts';
-import type { RowList } from './row-list.ts';
+import type { Indexes } from './indexes/finder.ts';
+import { type Finder, Sorted } from './query.ts';
+import { planOf, type QueryPlan } from './query-plan.ts';
+import { rowOfValues } from './row-list.ts';
 import type { StoredRow } from './rows.ts';
 import type { Table } from './table.ts';
 
@@ -39,15 +42,76 @@ export function followersOf(sorted: Iterable<Placed>, left: Placed, id: string):
   return ids;
 }
 
+/** Returns the plan for the last rows of the manual order, given that for the first. */
+export const lastPlan = (plan: QueryPlan): QueryPlan => ({
+  ...plan,
+  sorts: plan.sorts!.map(([name]) => [name, 'desc']),
+  compare: (a, b) => plan.compare(b, a),
+});
+
+/** The stored rows in the manual order. */
+interface Neighbours {
+  last(): Placed | undefined;
+  /** Returns the first row after this position and id. */
+  next(position: string, id: string): Placed | undefined;
+  /** Yields the rows in order. It may leave out those up to `left`. */
+  from(left: Placed): Iterable<Placed>;
+}
+
+function indexedNeighbours(table: Table, indexes: Indexes): Neighbours {
+  const plan = planOf(table.definition, { limit: 1 });
+  const finder = indexes.finderOf(plan, 'rows') as Finder;
+  // It follows the changes, so that a series of appends asks the index only once.
+  const end = new Sorted(table, lastPlan(plan), indexes.finderOf(lastPlan(plan), 'rows'));
+  const after = (position: string, id: string, count: number): Placed[] =>
+    finder.rows(rowOfValues(plan.sorts!, [position, id]), count);
+  return {
+    last: () => end.first(1)[0],
+    next: (position, id) => after(position, id, 1)[0],
+    *from(left) {
+      for (let count = 1, last: Placed | undefined = left; last !== undefined; count *= 4) {
+        const page = after(last.position, last.id, count);
+        yield* page;
+        last = page[count - 1];
+      }
+    },
+  };
+}
+
+/** Without an index each search is a scan, so this one holds all rows. */
+function loadedNeighbours(table: Table, indexes: Indexes): Neighbours {
+  const plan = planOf(table.definition, { limit: 1 });
+  const sorted = new Sorted(table, plan, { ...(indexes.finderOf(plan, 'rows') as Finder), canStop: false });
+  return {
+    last: () => sorted.list().last,
+    next(position, id) {
+      const left = rowOfValues(plan.sorts!, [position, id]);
+      return sorted.list().find((row) => plan.compare(row, left) > 0);
+    },
+    from: () => sorted.list(),
+  };
+}
+
 export class ManualOrder {
   readonly #table: Table;
-  readonly #sorted: Sorted;
-  /** The positions given out in the running batch, which `#sorted` does not show yet. */
+  readonly #indexes: Indexes;
+  #source: { readonly isIndexed: boolean; readonly neighbours: Neighbours } | undefined;
+  /** The positions given out in the running batch, which the neighbours may not show yet. */
   #drafted: string[] = [];
 
-  constructor(table: Table) {
+  constructor(table: Table, indexes: Indexes) {
     this.#table = table;
-    this.#sorted = new Sorted(table, planOf(table.definition, {}));
+    this.#indexes = indexes;
+  }
+
+  get #neighbours(): Neighbours {
+    const isIndexed = this.#indexes.isReady;
+    if (this.#source?.isIndexed !== isIndexed)
+      this.#source = {
+        isIndexed,
+        neighbours: (isIndexed ? indexedNeighbours : loadedNeighbours)(this.#table, this.#indexes),
+      };
+    return this.#source.neighbours;
   }
 
   /**
@@ -55,24 +119,26 @@ export class ManualOrder {
    * is undefined. Throws `ItemUnknown`.
    */
   place(id: string, after: string | null | undefined): Edit[] {
-    const items = this.#sorted.list();
+    const neighbours = this.#neighbours;
     if (!this.#table.hub.source.isWriting) this.#drafted = [];
     if (after === undefined) {
-      const [stored, drafted] = [items.last?.position ?? '', this.#drafted.at(-1) ?? ''];
-      return this.#between(items, stored > drafted ? stored : drafted, [id]);
+      const [stored, drafted] = [neighbours.last()?.position ?? '', this.#drafted.at(-1) ?? ''];
+      return this.#between(stored > drafted ? stored : drafted, undefined, [id]);
     }
     const left = after === null ? { id: '', position: '' } : this.#table.current(after);
     if (left === undefined) throw unknownRow(this.#table.definition, after as string);
-    const followers = followersOf(items, left, id).filter((other) => this.#table.current(other)?.position === '');
-    return this.#between(items, left.position, [id, ...followers]);
+    const followers = followersOf(neighbours.from(left), left, id).filter(
+      (other) => this.#table.current(other)?.position === '',
+    );
+    // No position lies between a text and that text with a zero.
+    return this.#between(left.position, neighbours.next(`${left.position}\0`, '')?.position, [id, ...followers]);
   }
 
-  /** Gives `ids` consecutive positions directly after `left`. */
-  #between(items: RowList, left: string, ids: readonly string[]): Edit[] {
+  /** Gives `ids` consecutive positions directly after `left`. `next` is the stored position that follows it. */
+  #between(left: string, next: string | undefined, ids: readonly string[]): Edit[] {
     const { positions } = hostOf(this.#table.hub.source.store);
     const drafted = this.#drafted;
     let at = firstIndex(drafted.length, (i) => drafted[i]! > left);
-    const next = items.find(({ position }) => position > left)?.position;
     const own = drafted[at];
     const right = own !== undefined && (next === undefined || own < next) ? own : (next ?? null);
     if (drafted.length === 0) queueMicrotask(() => (this.#drafted = []));

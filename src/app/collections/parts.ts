@@ -27,7 +27,7 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (known !== undefined) return known;
   const table = new Table(hub, definition);
   const indexes = new Indexes(table);
-  const parts: Parts = { table, indexes, order: new ManualOrder(table), values: new WeakCache(), held: [] };
+  const parts: Parts = { table, indexes, order: new ManualOrder(table, indexes), values: new WeakCache(), held: [] };
   all.get(hub)!.set(definition, parts);
   for (const reference of definition.references) {
     const lookup = indexes.lookupOf(reference.column);

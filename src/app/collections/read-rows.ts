@@ -19,6 +19,7 @@ import { bestFit, type Fit, rangeOf } from './indexes/fit.ts';
 import { idOfName, nameOfId } from './indexes/layout.ts';
 import { isCorruptIndex, type MemberIndexes, type Usable } from './indexes/member-indexes.ts';
 import { planOf, type QueryPlan } from './query-plan.ts';
+import { isMissing, missingFor } from './relations.ts';
 import { RowBuckets } from './row-buckets.ts';
 import { type AnyRow, RowReader } from './rows.ts';
 import { BINARY } from './sorting.ts';
@@ -35,7 +36,7 @@ export type RowFilter<F extends Fields> =
   | { readonly [N in keyof Row<F>]?: Match<Row<F>[N]> }
   | ((row: Row<F>) => boolean);
 
-/** Like a `Collection`, it leaves out an invalid row that defaults cannot repair. */
+/** Like a `Collection`, it leaves out orphans, and an invalid row that defaults cannot repair. */
 export interface ReadRows<F extends Fields> {
   /** Returns undefined if there is no such row. It reads only that row's records. */
   get(id: string | null | undefined): Row<F> | undefined;
@@ -109,6 +110,8 @@ class JudgedRows {
   readonly #prefix: Path;
   readonly #decoder: RowReader;
   readonly #byId = new Map<string, AnyRow | undefined>();
+  /** By the key of a referenced row. */
+  readonly #missing = new Map<string, boolean>();
   #scanned: RowBuckets | undefined;
   /** Null if there is no index to use. */
   #indexed: Indexed | null | undefined;
@@ -117,12 +120,22 @@ class JudgedRows {
     this.#reader = reader;
     this.#definition = definition;
     this.#prefix = keysPrefix(`${definition.name}/`);
-    this.#decoder = new RowReader(definition);
+    this.#decoder = new RowReader(
+      definition,
+      undefined,
+      missingFor(definition, (parent, id) => this.#isMissing(parent, id)),
+    );
   }
 
   get(id: unknown): AnyRow | undefined {
     const map = isId(id) ? mapOrNull(`${this.#definition.name}/${id}`) : null;
     return map === null ? undefined : this.#decode(id as string, map, recordsOf(this.#reader, map));
+  }
+
+  #isMissing(parent: Definition, id: string): boolean {
+    const key = `${parent.name}/${id}`;
+    if (!this.#missing.has(key)) this.#missing.set(key, isMissing(this.#reader.records, parent, id));
+    return this.#missing.get(key)!;
   }
 
   #known(id: string): AnyRow | undefined {
@@ -175,7 +188,11 @@ class JudgedRows {
   }
 
   /** Returns the ids of all matching rows and maybe others, or undefined if the collection has to be scanned. */
-  #idsFromIndex(conditions: readonly Condition[]): string[] | undefined {
+  #idsFromIndex(all: readonly Condition[]): string[] | undefined {
+    // The entries of a row whose reference shows as cleared have the stored id.
+    const conditions = all.filter(
+      ({ name, test }) => this.#definition.columns.get(name)?.reference?.onDelete !== 'clear' || !test(undefined),
+    );
     const indexes = this.#reader.judging.indexes as MemberIndexes | undefined;
     if (indexes === undefined || !mayFit(this.#definition, conditions)) return undefined;
     if (this.#indexed === undefined) this.#indexed = this.#open(indexes);

@@ -8,16 +8,17 @@
  *
  * This file imports only types from the client, so a page that uses a store loads no client code.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { Positions } from '../../../crdts/positions.ts';
 import { editOf, type FieldEdit, ID, isId, isRecordEdit, refuseTakes } from '../../../crdts/row-layout.ts';
-import type { RowOperation } from '../../api/client/batch.ts';
+import type { BatchOperation, RowOperation } from '../../api/client/batch.ts';
 import type { ReadOptions, WriteOptions } from '../../api/client/places.ts';
 import type { RemoteRows, RowWritten } from '../../api/client/rows.ts';
 import type { Written } from '../../api/types/responses.ts';
 import type { Definition } from './definition.ts';
 import { idToInsert, insertEdits, invalidRow, updateEdits } from './edits.ts';
-import type { Fields, Input, NumberName, Patch, Row } from './fields.ts';
+import type { Fields, Input, NumberName, Patch, Row, UniqueName } from './fields.ts';
+import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from './include.ts';
 import { followersOf, type Placed, type Placement, unknownRow, unordered } from './order.ts';
 import { type Page, pageOf } from './page-cursor.ts';
 import {
@@ -29,10 +30,14 @@ import {
   planOfSum,
   type QueryOptions,
 } from './query-plan.ts';
+import { canHave } from './remote-parents.ts';
+import { RemoteRelations } from './remote-relations.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { Problem } from './rows.ts';
+import { invalidOption } from './sorting.ts';
 import { ExactSum } from './sum.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
+import { type Duplicate, uniqueColumn } from './unique.ts';
 
 /** A `Client`, one of its spaces, or a session. */
 export interface Remote {
@@ -44,6 +49,20 @@ export const isRemote = (owner: unknown): owner is Remote =>
 
 /** A listing has no read quorum. */
 type ListOptions = Omit<ReadOptions, 'r'>;
+
+interface InBatch {
+  /** The operations that come before this one in its batch. References and unique values are checked with their rows. */
+  readonly earlier?: readonly BatchOperation[] | undefined;
+}
+
+/** The tables of each client, space or session. An included row has the same values as in its own collection. */
+const tables = new WeakMap<RemoteRows, WeakMap<Definition, RemoteTable>>();
+
+function tableOf(rows: RemoteRows, definition: Definition): RemoteTable {
+  const known = tables.get(rows) ?? new WeakMap<Definition, RemoteTable>();
+  if (!known.has(definition)) tables.set(rows, known.set(definition, new RemoteTable(definition)));
+  return known.get(definition)!;
+}
 
 /** Created on first use, because some serverless runtimes allow no randomness while modules load. */
 let positions: Positions | undefined;
@@ -60,32 +79,60 @@ export class RemoteCollection<F extends Fields> {
   constructor(rows: RemoteRows, definition: Definition<F>) {
     this.definition = definition;
     this.#rows = rows;
-    this.#table = new RemoteTable(definition);
+    this.#table = tableOf(rows, definition);
   }
 
   /** Returns the row, or undefined if there is none. */
   readonly get = async (id: string, options?: ReadOptions): Promise<Row<F> | undefined> =>
     (await this.#table.get(this.#rows, id, options)) as Row<F> | undefined;
 
+  /** Returns the row that has this value in a unique field, as `Collection.getBy` does. Throws `InvalidOption`. */
+  readonly getBy = async <Name extends UniqueName<F>>(
+    name: Name,
+    value: Row<F>[Name & keyof Row<F>],
+    options?: ListOptions,
+  ): Promise<Row<F> | undefined> => {
+    const [row] = await this.#relations(options).holdersOf(this.definition, uniqueColumn(this.definition, name), value);
+    return row as Row<F> | undefined;
+  };
+
   /**
-   * Returns the matching rows. It reads the collection in pages and filters here, so its cost grows with the
-   * collection, unless the order is by id and there is a limit. It uses no index. The pages are not a snapshot.
+   * Returns the matching rows. It uses an index if the member's write rules have the same definition. Otherwise it reads the
+   * collection in pages and filters here. The result is not a snapshot.
    */
-  readonly query = async (query: QueryOptions<F> = {}, options?: ListOptions): Promise<readonly Row<F>[]> => {
+  readonly query = async <I extends Include = Nothing>(
+    query: QueryOptions<F> & Including<I> = {},
+    options?: ListOptions,
+  ): Promise<readonly RowWith<F, I>[]> => {
     warnOfUndefined(this.definition, query.where);
-    const plan = planOf(this.definition, query as QueryOptions<Fields>);
+    const { include = {}, ...rest } = query;
+    const [plan, includes] = [
+      planOf(this.definition, rest as QueryOptions<Fields>),
+      plansOfInclude(this.definition, include),
+    ];
     const found = await this.#table.query(this.#rows, plan, options);
-    return Object.freeze(found.map(({ row }) => row as Row<F>));
+    return (await this.#relations(options).attach(
+      found.map(({ row }) => row),
+      includes,
+    )) as readonly RowWith<F, I>[];
   };
 
   /** Like `query`, with the cursor of the next page. Each page costs as much as a query. */
-  readonly page = async (query: PageOptions<F>, options?: ListOptions): Promise<Page<Row<F>>> => {
+  readonly page = async <I extends Include = Nothing>(
+    query: PageOptions<F> & Including<I>,
+    options?: ListOptions,
+  ): Promise<Page<RowWith<F, I>>> => {
     warnOfUndefined(this.definition, query?.where);
-    const plan = planOfPage(this.definition, query as PageOptions<Fields>);
-    return pageOf(await this.#table.query(this.#rows, plan, options), plan) as Page<Row<F>>;
+    const { include = {}, ...rest } = query ?? {};
+    const [plan, includes] = [
+      planOfPage(this.definition, rest as PageOptions<Fields>),
+      plansOfInclude(this.definition, include),
+    ];
+    const { rows, next } = pageOf(await this.#table.query(this.#rows, plan, options), plan);
+    return Object.freeze({ rows: await this.#relations(options).attach(rows, includes), next }) as Page<RowWith<F, I>>;
   };
 
-  /** Returns the number of matching rows. It reads the whole collection. */
+  /** Returns the number of matching rows. It reads like `query`, but no rows if an index decides the filter. */
   readonly count = async (query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
     warnOfUndefined(this.definition, query.where);
     const plan = planOfCount(this.definition, query as CountOptions<Fields>);
@@ -94,7 +141,7 @@ export class RemoteCollection<F extends Fields> {
     return count;
   };
 
-  /** Returns the sum of a field over the matching rows, as `Collection.sum` does. It reads the whole collection. */
+  /** Returns the sum of a field over the matching rows, as `Collection.sum` does. It reads like `count`. */
   readonly sum = async (name: NumberName<F>, query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
     warnOfUndefined(this.definition, query.where);
     const plan = planOfSum(this.definition, name, query as CountOptions<Fields>);
@@ -106,6 +153,10 @@ export class RemoteCollection<F extends Fields> {
   /** Returns the stored rows that do not fit the schema, by id. */
   readonly problems = (options?: ListOptions): Promise<readonly Problem[]> => this.#table.problems(this.#rows, options);
 
+  /** Returns the rows whose unique value a row with a lower id has too, as `Collection.duplicates` does. */
+  readonly duplicates = async (options?: ListOptions): Promise<readonly Duplicate<Row<F>>[]> =>
+    (await this.#relations(options).duplicates(this.definition)) as readonly Duplicate<Row<F>>[];
+
   /** Adds a row. With `idempotencyKey`, `values` needs an `id`, because a retry would generate another one. */
   readonly insert = async (
     values: Input<F>,
@@ -116,43 +167,74 @@ export class RemoteCollection<F extends Fields> {
         'InvalidOption',
         'An insert with an idempotencyKey needs an id. Pass the same one each time.',
       );
-    const { id, key, edits = [], positions: placed } = await this.toInsert(values, { after, ...waitOf(options) });
-    return { ...(await this.#rows.insert(key, edits, { ...options, positions: placed })), id };
+    // The node that writes must have the rows that this one refers to.
+    const rows = this.definition.references.length > 0 ? this.#rows.inSession() : this.#rows;
+    const {
+      id,
+      key,
+      edits = [],
+      positions: placed,
+    } = await this.#toInsert(rows, values, { after, ...waitOf(options) });
+    return { ...(await rows.insert(key, edits, { ...options, positions: placed })), id };
   };
 
   /** Validates a new row, and returns its insert as an operation for `client.batch`. It writes nothing. */
-  readonly toInsert = async (
+  readonly toInsert = (
     values: Input<F>,
-    { after, ...options }: Placement & ListOptions = {},
-  ): Promise<RowOperation & { readonly id: string }> => {
+    options: Placement & InBatch & ListOptions = {},
+  ): Promise<RowOperation & { readonly id: string }> => this.#toInsert(this.#rows, values, options);
+
+  async #toInsert(
+    rows: RemoteRows,
+    values: Input<F>,
+    { after, earlier, ...options }: Placement & InBatch & ListOptions,
+  ): Promise<RowOperation & { readonly id: string }> {
     const { definition } = this;
-    const { id } = idToInsert(definition, values);
+    const { id, isProvided } = idToInsert(definition, values);
     const edits = this.#checked(id, insertEdits(definition, this.#table.pathOf(id), values));
+    try {
+      await this.#relations(options, rows).check(definition, id, edits, earlier);
+    } catch (error) {
+      // If the row exists, the node answers with `RowExists`, or with the result of an earlier attempt.
+      const mayExist = isProvided && earlier === undefined && hasCode(error, ['InvalidRow']);
+      if (!mayExist || !(await this.#table.target(rows, id, options)).exists) throw error;
+    }
     if (after !== undefined && !definition.isOrdered) throw unordered(definition);
     const placed = definition.isOrdered
-      ? this.#place(await this.#table.order(this.#rows, options), id, after).map((each) =>
+      ? this.#place(await this.#table.order(rows, after, options), id, after).map((each) =>
           after === undefined ? { ...each, isDefault: true } : each,
         )
       : undefined;
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'insert', edits, positions: placed };
-  };
+  }
 
   /**
    * Reads the row, and returns its update as an operation for `client.batch`. It writes nothing, and does not see the
-   * other operations of that batch. Throws `NotFound` if there is no such row.
+   * changes of that batch to the row. Throws `NotFound` if there is no such row.
    */
-  readonly toUpdate = async (id: string, changes: Patch<F>, options?: ReadOptions): Promise<RowOperation> => {
+  readonly toUpdate = async (
+    id: string,
+    changes: Patch<F>,
+    { earlier, ...options }: InBatch & ReadOptions = {},
+  ): Promise<RowOperation> => {
     const target = await this.#table.target(this.#rows, id, options);
     if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
     const edits = this.#checked(id, updateEdits(this.definition, target, changes));
+    await this.#relations(waitOf(options)).check(this.definition, id, edits, earlier);
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
   };
 
-  /** Returns the delete of a row as an operation for `client.batch`. It writes nothing. Throws `InvalidRow` for an invalid id. */
+  /** Returns the delete of a row as an operation for `client.batch`. It writes nothing. Throws `InvalidRow` for an invalid id, and `InvalidOption` if the delete needs `toCascade`. */
   readonly toDelete = (id: string): RowOperation => {
     if (!isId(id)) throw invalidRow(this.definition, [{ field: ID, message: 'expected text without a slash' }]);
+    if (this.#hasDependents)
+      throw invalidOption(`A row of ${this.definition.name} may have children, documents or files. Use toCascade().`);
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'delete' };
   };
+
+  /** Returns all operations of `delete` for `client.batch`. It writes nothing. Throws `BatchTooLarge`. */
+  readonly toCascade = async (id: string, options?: ListOptions): Promise<BatchOperation[]> =>
+    isId(id) ? this.#relations(options).cascade(this.definition, id) : [];
 
   /**
    * Changes the given fields in one batch, as `Collection.update` does. If there is no such row, the result has `isMissing`,
@@ -169,22 +251,39 @@ export class RemoteCollection<F extends Fields> {
       return MISSING;
     }
     if (!mayBeRetry && edits.length === 0) return { dots: [] };
+    if (target.exists) await this.#relations(waitOf(options), rows).check(this.definition, id, edits);
     return rows.update(this.#table.keyOf(id), edits, options);
   };
 
-  /** Moves a row in the manual order. It reads the positions of all rows, as does an insert into such a collection. */
+  /** Moves a row in the manual order. Without an index, it reads the positions of all rows, and so does an insert into such a collection. */
   readonly move = async (id: string, { after, ...options }: Placement & WriteOptions): Promise<RowWritten> => {
     if (!this.definition.isOrdered) throw unordered(this.definition);
     const rows = this.#rows.inSession();
-    const order = await this.#table.order(rows, waitOf(options));
-    if (!order.some((each) => each.id === id)) return MISSING;
+    if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(options))).exists) return MISSING;
     if (after === id) return { dots: [] };
+    const order = await this.#table.order(rows, after, waitOf(options));
     return rows.update(this.#table.keyOf(id), [], { ...options, positions: this.#place(order, id, after) });
   };
 
-  /** Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. */
-  readonly delete = async (id: string, options?: WriteOptions): Promise<Written> =>
-    isId(id) ? this.#rows.delete(this.#table.keyOf(id), options) : { dots: [] };
+  /**
+   * Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. The same batch
+   * deletes the row's declared documents and files, and cascades or clears the references to it. Throws `BatchTooLarge`.
+   */
+  readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
+    if (!isId(id)) return { dots: [] };
+    if (!this.#hasDependents) return this.#rows.delete(this.#table.keyOf(id), options);
+    const rows = this.#rows.inSession();
+    return rows.batch(await this.#relations(waitOf(options), rows).cascade(this.definition, id), options);
+  };
+
+  get #hasDependents(): boolean {
+    const { referrers, documents, files } = this.definition;
+    return referrers.length + documents.length + files.length > 0;
+  }
+
+  #relations(options: ListOptions | undefined, rows = this.#rows): RemoteRelations {
+    return new RemoteRelations(rows, (definition) => tableOf(this.#rows, definition), options);
+  }
 
   /** Throws what a store throws for a value that cannot be stored, before anything is sent. */
   #checked(id: string, edits: readonly FieldEdit[]): readonly FieldEdit[] {
@@ -208,4 +307,4 @@ export class RemoteCollection<F extends Fields> {
   }
 }
 
-const waitOf = ({ timeoutMs, signal }: WriteOptions): ListOptions => ({ timeoutMs, signal });
+const waitOf = ({ timeoutMs, signal }: ListOptions): ListOptions => ({ timeoutMs, signal });

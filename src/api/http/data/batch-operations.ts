@@ -8,7 +8,9 @@
  *
  * To add a kind of operation, add its fields to `OPERATION` and a case to `stepOf`.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { ApiPlaces } from '../../types/api-store.ts';
+import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body, Call } from '../route.ts';
 import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
@@ -66,9 +68,15 @@ export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, '
       const put = { type, body, isMerged: body['merge'] as boolean | undefined };
       return { isBlind: isBlindPut(put), apply: (places) => putValue(placeAt(places, address), put, isHint) };
     }
-    case 'delete':
-      checkFields(body, ['op']);
-      return { isBlind: false, apply: (places) => remove(placeAt(places, address), type) };
+    case 'delete': {
+      checkFields(body, type === 'register' ? ['op', 'value'] : ['op']);
+      const expected = 'value' in body ? fromJson(body['value']) : undefined;
+      const apply = (places: ApiPlaces): unknown => {
+        const place = placeAt(places, address);
+        return (expected === undefined || isDeepStrictEqual(place.register().get(), expected)) && remove(place, type);
+      };
+      return { isBlind: false, apply };
+    }
     default:
       if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, stock, set, list or row.");
       return {

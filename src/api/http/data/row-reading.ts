@@ -138,10 +138,7 @@ export async function listRows(asking: Asking): Promise<{ items: Item[]; next: s
   for (const { name: key, isDamaged } of maps) {
     if (isDamaged) continue;
     const spent = new Spent();
-    const item = await readRow(asking, key, spent).catch((error: unknown) => {
-      if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return damagedItem(key);
-      throw error;
-    });
+    const item = await readOrDamaged(asking, key, spent);
     if (item.fields.length > 0 || item.isDamaged) items.push(item);
     if ((bytes += spent.bytes) > PAGE_BYTES) {
       const sign = range.reverse ? -1 : 1;
@@ -155,5 +152,34 @@ export async function listRows(asking: Asking): Promise<{ items: Item[]; next: s
   }
   return { items: items.concat(damaged.map(damagedItem)), next: page.next };
 }
+
+/** The map that takes the response past the size of a page is its last. */
+export async function readRows(
+  asking: Asking & Pick<Call, 'caller'>,
+  keys: readonly string[],
+): Promise<{ items: (Item | null)[] }> {
+  const { store, caller, query, signal } = asking;
+  const { context } = store.key('')['host'] as { context?: { observed?: { interests?: readonly string[] | null } } };
+  const limits = [caller.prefixes, context?.observed?.interests];
+  const items: (Item | null)[] = [];
+  let [bytes, records] = [0, 0];
+  for (const key of keys) {
+    const isReadable = limits.every((prefixes) => prefixes?.some((prefix) => key.startsWith(prefix)) ?? true);
+    const spent = new Spent();
+    items.push(isReadable ? await readOrDamaged(asking, key, spent) : null);
+    if ((bytes += spent.bytes) > PAGE_BYTES) break;
+    if ((records += spent.records + query.all('field').length) < TURN_RECORDS) continue;
+    records = 0;
+    await nextTurn();
+    signal.throwIfAborted();
+  }
+  return { items };
+}
+
+const readOrDamaged = (asking: Asking, key: string, spent: Spent): Promise<Item> =>
+  readRow(asking, key, spent).catch((error: unknown) => {
+    if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return damagedItem(key);
+    throw error;
+  });
 
 const damagedItem = (key: string): Item => ({ key, fields: [], isDamaged: true });

@@ -1,12 +1,13 @@
 /**
- * The routes behind a client's collections. The node knows how a row is stored, but not its schema, which the client
- * applies. The test for the row's existence and the write are one synchronous step, and the write is one batch.
+ * The routes behind a client's collections. The node knows how a row is stored. The client applies the schema, and the node
+ * uses it only to keep indexes. The test for the row's existence and the write are one synchronous step, and the write is one batch.
  */
 import { isStockEdit, refuseTakes } from '../../../../crdts/row-layout.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
+import { type ApiIndexes, INDEX_ENTRIES_MAX, INDEX_RANGES_MAX, type IndexRequest } from '../../types/api-indexes.ts';
 import type { ApiView, Written } from '../../types/api-store.ts';
 import { CONTENT_PARAMETERS, PAGE_PARAMETERS } from '../data/listing.ts';
-import { listRows, readRow } from '../data/row-reading.ts';
+import { listRows, readRow, readRows } from '../data/row-reading.ts';
 import { EDITS, editsOf, MISSING, POSITIONS, type RowWrite, rowWriteOf, writeRow } from '../data/row-writing.ts';
 import { SHORTAGE_CODES } from '../data/stocks.ts';
 import { TYPE, VALUE } from '../data/values.ts';
@@ -24,7 +25,7 @@ import {
   writing,
 } from '../demands.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
-import { BOOLEAN, ID as NODE_ID, list, object, oneOf, TEXT } from '../schema.ts';
+import { BOOLEAN, ID as NODE_ID, integer, list, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
 import { pageOf, receiptOf, VALUE_CODES, WRITE_CODES } from './keys.ts';
 
 const FIELD = { field: { schema: list(TEXT), description: 'Only this field. Repeat it for several. Default: all.' } };
@@ -44,6 +45,11 @@ const ROW = object(
       'A map, with one item per field and type. A stock is a `map` with `kinds`. A value that is too large is left out.',
   },
 );
+
+const KEYS_MAX = 1_000;
+
+/** A store may refuse a longer bound. */
+const INDEX_KEY: Schema = { ...TEXT, maxLength: 1_600, pattern: '^[\\u0000-\\u00ff]*$' };
 
 const READ_CODES = [...DEMAND_CODES, 'InvalidValue', 'OutsideInterests', 'PathTooLong', 'RecordDamaged'];
 
@@ -76,6 +82,60 @@ export const ROW_ROUTES: readonly Route[] = [
     answer: json(pageOf(ROW), SESSION_ANSWER),
     codes: READ_CODES,
     handle: (call) => reading(call, '', () => listRows({ ...call, signal: call.signal() })),
+  },
+  {
+    method: 'POST',
+    path: '/v1/rows',
+    /**
+     * `items` has one item for each key, in order. It is null if the caller may not read the key, or the node does not hold it.
+     * A response that exceeds 1 MiB ends early: ask again for the other keys.
+     */
+    summary: 'Read several maps by key',
+    needs: 'read',
+    query: { ...FIELD, ...TIMEOUT_PARAMETER },
+    headers: READ_HEADERS,
+    body: object({ keys: list(TEXT, { maxItems: KEYS_MAX }) }, { examples: [{ keys: ['tasks/1', 'tasks/2'] }] }),
+    answer: json(object({ items: list(orNull(ROW)) }), SESSION_ANSWER),
+    codes: READ_CODES,
+    handle: (call) =>
+      reading(call, '', () => readRows({ ...call, signal: call.signal() }, call.body['keys'] as string[])),
+  },
+  {
+    method: 'POST',
+    path: '/v1/index',
+    /**
+     * `hearsay/client` uses it for queries. The signature and the entries are internal to `hearsay/collections`.
+     *
+     * `index` is absent unless the member's write rules have a collection with this signature, its indexes are built, and
+     * the request stays within [the limits](docs/reference/LIMITS.md#indexes). Then read the rows from `GET /v1/rows`.
+     */
+    summary: 'Read entries of the indexes of a collection',
+    needs: 'read',
+    query: { prefix: { schema: TEXT, description: 'The name of the collection, and a slash.' }, ...TIMEOUT_PARAMETER },
+    headers: READ_HEADERS,
+    body: object(
+      {
+        signature: TEXT,
+        ranges: list(object({ start: INDEX_KEY, end: INDEX_KEY }), { maxItems: INDEX_RANGES_MAX }),
+        'words?': object({ prefixes: list({ ...TEXT, maxLength: 100 }, { maxItems: 100 }), 'from?': TEXT }),
+        reverse: BOOLEAN,
+        limit: integer(1, INDEX_ENTRIES_MAX + 1),
+      },
+      { examples: [{ signature: '1,2', ranges: [], reverse: false, limit: 50 }] },
+    ),
+    answer: json(
+      object({
+        'index?': object({
+          entries: list(list(list(TEXT))),
+          found: list(TEXT),
+          unindexed: list(TEXT),
+          defaults: list(list(TEXT)),
+        }),
+      }),
+      SESSION_ANSWER,
+    ),
+    codes: [...DEMAND_CODES, 'InvalidValue', 'PathTooLong'],
+    handle: (call) => reading(call, '', () => readIndex(call)),
   },
   {
     method: 'GET',
@@ -129,6 +189,12 @@ export const ROW_ROUTES: readonly Route[] = [
     handle: write,
   },
 ];
+
+function readIndex({ store, query, body }: Call): object {
+  const prefix = query.text('prefix') ?? '';
+  const { context } = store.key(prefix)['host'] as { readonly context?: { readonly indexes?: ApiIndexes } };
+  return { index: context?.indexes?.read(prefix, body as unknown as IndexRequest) };
+}
 
 function write(call: Call): Promise<Answer> {
   const request = rowWriteOf(call.part, call.body, call.caller);

@@ -12,9 +12,12 @@ import type { IndexedSpace } from '../../../api/store/space/context.ts';
 import { INDEX_ENTRIES_MAX, type IndexAnswer, type IndexRequest } from '../../../api/types/api-indexes.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
 import type { Definition } from '../definition.ts';
+import type { QueryPlan } from '../query-plan.ts';
+import type { ValidRow } from '../row-list.ts';
 import { SETS_MAX } from './catalog.ts';
 import type { Keeper } from './keeper.ts';
 import { idOfName, Layout } from './layout.ts';
+import { wayOf } from './search.ts';
 import { CorruptIndex, type StoredSet } from './stored-set.ts';
 import { type Upkeep, upkeepIn } from './upkeep.ts';
 
@@ -64,7 +67,7 @@ export class MemberIndexes implements IndexesFeature {
   constructor(space: IndexedSpace, definitions: readonly Definition[]) {
     this.#space = space;
     this.#replica = space.context.observed as Replica;
-    this.#definitions = definitions.filter(({ indexes }) => indexes.length > 0);
+    this.#definitions = definitions.filter(({ indexes, search }) => indexes.length + search.length > 0);
     this.#empty = new Set(this.#definitions.map(layoutOf));
     // It also deletes the indexes that the app had before.
     if (this.#replica.indexSets.sets.size > 0) this.#upkeep = upkeepIn(space);
@@ -151,9 +154,9 @@ export class MemberIndexes implements IndexesFeature {
     const usable = this.usable(under === '' ? named : named.under(under));
     if (typeof usable !== 'object' || usable.unindexed.size > UNINDEXED_MAX) return undefined;
     try {
-      const entries = entriesIn(usable.stored, request);
-      return entries && { entries, unindexed: [...usable.unindexed], defaults: usable.stored.head.defaults };
+      return answerFrom(usable, request);
     } catch (error) {
+      if (error instanceof TooLarge) return undefined;
       if (!isCorruptIndex(error)) throw error;
       this.discard(usable);
       return undefined;
@@ -161,18 +164,35 @@ export class MemberIndexes implements IndexesFeature {
   }
 }
 
-/** Returns undefined if there are too many. */
-function entriesIn(stored: StoredSet, { ranges, reverse, limit }: IndexRequest): IndexAnswer['entries'] | undefined {
-  const base = stored.prefixOf(0).slice(0, -1);
-  const found: [string, string][][] = [];
+class TooLarge extends Error {}
+
+/** Throws `TooLarge`, and what `isCorruptIndex` tests for. */
+function answerFrom(
+  { layout, stored, unindexed }: Usable,
+  { ranges, words, reverse, limit }: IndexRequest,
+): IndexAnswer {
   let [count, bytes] = [0, 0];
-  for (const { start, end } of ranges) {
-    const entries: [string, string][] = [];
-    for (const [key, kinds] of start < end ? stored.eachEntry(base + start, base + end, { reverse, limit }) : []) {
-      if (++count > INDEX_ENTRIES_MAX || (bytes += key.length) > ANSWER_BYTES_MAX) return undefined;
-      entries.push([key.slice(base.length), kinds]);
-    }
-    found.push(entries);
+  const spend = (key: string): void => {
+    if (++count > INDEX_ENTRIES_MAX || (bytes += key.length) > ANSWER_BYTES_MAX) throw new TooLarge();
+  };
+  const counted: Pick<StoredSet, 'prefixOf' | 'entries'> = {
+    prefixOf: (index) => stored.prefixOf(index),
+    entries(start, end, options) {
+      spend('');
+      return Array.from(start < end ? stored.eachEntry(start, end, options) : [], (entry) => (spend(entry[0]), entry));
+    },
+  };
+  const base = stored.prefixOf(0).slice(0, -1);
+  const entries = ranges.map(({ start, end }) =>
+    counted
+      .entries(base + start, base + end, { reverse, limit })
+      .map(([key, kinds]) => [key.slice(base.length), kinds] as const),
+  );
+  const found: string[] = [];
+  if (words !== undefined) {
+    const plan = { search: { prefixes: words.prefixes }, byId: reverse ? 'desc' : 'asc' } as QueryPlan;
+    const way = wayOf(counted as StoredSet, layout, undefined, plan, { id: words.from } as ValidRow);
+    for (const id of way.fit ? [] : way.ids) if (found.push(id) === limit) break;
   }
-  return found;
+  return { entries, found, unindexed: [...unindexed], defaults: stored.head.defaults };
 }

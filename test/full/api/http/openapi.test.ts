@@ -144,6 +144,8 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /v1/reclaim', 200, { holder: 'ab'.repeat(16), dryRun: true }],
   ['GET /v1/rows/t%2F1?field=a', 200],
   ['GET /v1/rows?prefix=t/&shallow', 200],
+  ['POST /v1/rows', 200, { keys: ['t/1', 't/9'] }],
+  ['POST /v1/index?prefix=t/', 200, { signature: '1,2', ranges: [], reverse: false, limit: 1 }],
   ['POST /v1/digests', 200, {}],
   ['POST /v1/digests', 200, { buckets: Array.from({ length: 256 }, (_, i) => i) }],
   ['POST /v1/digests', 400, { buckets: [256] }],

@@ -7,17 +7,27 @@ import { z } from 'zod';
 import { Client, type ClientOptions, type Fetch } from '../../../../src/api/client/index.ts';
 import {
   asInput,
+  childCount,
+  children,
   collection,
   counter,
   defineCollection,
   field,
+  has,
+  isEmpty,
+  not,
+  oneOf,
+  parent,
   type Problem,
   type QueryOptions,
+  ref,
   type RowOf,
   rowRules,
   set,
   storedAs,
+  unique,
 } from '../../../../src/app/collections/index.ts';
+import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store, type Value } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openCluster } from '../../../support/spaces.ts';
@@ -135,6 +145,261 @@ test.each([1, 2])('random calls give the records, rows and errors of a store (se
     if (kind === 'stray') expect((await remote.problems()).map(unplaced)).toEqual(local.problems.get().map(unplaced));
   }
   expect(outcomes).toEqual(new Set(['InvalidRow', 'RowExists', 'nothing', 'written']));
+});
+
+describe('with references, search and unique fields', () => {
+  const projects = defineCollection('projects', { name: '' });
+  const cardFields = {
+    title: '',
+    slug: unique(''),
+    rank: field<Value>(0),
+    tags: set<string>(),
+    project: ref(projects, { onDelete: 'clear' }),
+  };
+  const cardOptions = { search: ['title'], documents: ['body'], files: ['files'], isOrdered: true } as const;
+  const cards = defineCollection('cards', cardFields, { ...cardOptions, indexes: ['rank', 'title', ['tags', 'rank']] });
+  const notes = defineCollection('notes', {
+    card: ref(cards, { onDelete: 'cascade' }),
+    replyTo: ref('self', { onDelete: 'cascade' }),
+    votes: 0,
+  });
+  const allow = { insert: () => true, update: () => true, delete: () => true };
+  const validate = [rowRules(projects, allow), rowRules(cards, allow), rowRules(notes, allow)];
+  const others = defineCollection(
+    'cards',
+    { ...cardFields, rank: field<Value>(9), project: '' },
+    { indexes: ['rank'] },
+  );
+
+  const ofEarlierRelease: Fetch = (url, init) => {
+    const path = new URL(url).pathname;
+    const target = init.method === 'POST' && /\/(index|rows)$/.test(path) ? `${url}`.replace(path, '/v1/unknown') : url;
+    return (fetch as unknown as Fetch)(target, init);
+  };
+
+  test.each([
+    ['the same schema', { validate }, {}],
+    ['another schema', { validate: rowRules(others, allow) }, {}],
+    ['an earlier release', {}, { fetch: ofEarlierRelease }],
+  ])('random calls give the records, rows and errors of a store, on a member with %s', async (name, options, more) => {
+    let state = name.length;
+    const pick = <T>(choices: readonly T[]): T =>
+      choices[((state = (state * 48_271) % 2_147_483_647) >> 4) % choices.length]!;
+    const [store, node] = [await openStore(), await openNode(options)];
+    const client = clientOf(node, more);
+    const ids = ['a', 'b', 'c', '\u{1f600}', '\uff5e'];
+    const rowsOf = {
+      projects: () => ({ name: pick(['x', 'y']) }),
+      cards: () => ({
+        title: pick(['Green tea', 'tea kettle', 'Café']),
+        slug: pick(['', '', 's', 't', 'u']),
+        rank: pick([1, 2, 'z', { no: 'entry' }]),
+        tags: pick([[], ['x'], ['x', 'y']]),
+        project: pick([undefined, 'a', 'b']),
+      }),
+      notes: () => ({ card: pick(ids), replyTo: pick([undefined, undefined, 'a']), votes: pick([1, 2]) }),
+    };
+    const include = {
+      home: parent(projects),
+      count: childCount(notes),
+      top: children(notes, { orderBy: 'votes', limit: 1, include: { of: parent(cards) } }),
+    };
+    const reads = [
+      [cards, 'query', { include }],
+      [cards, 'query', { search: 'te', limit: 2 }],
+      [cards, 'query', { search: 'tea k', orderBy: ['id', 'desc'], limit: 1 }],
+      [cards, 'query', { where: { project: isEmpty() } }],
+      [cards, 'query', { where: { project: oneOf(['a', 'b']), id: not('c') }, orderBy: 'title', limit: 2 }],
+      [cards, 'query', { where: ({ slug }: { slug: string }) => slug !== '', orderBy: ['rank', 'desc'], limit: 1 }],
+      [cards, 'query', { where: { id: oneOf(['a', 'c', 'x/y']) } }],
+      [cards, 'page', { where: { tags: has('x') }, orderBy: 'rank', limit: 1, include }],
+      [cards, 'count', { where: { project: 'a' } }],
+      [cards, 'count', { search: 'cafe' }],
+      [notes, 'query', { where: { card: 'a' } }],
+      [notes, 'count', {}],
+    ] as const;
+    // Neither side checks these.
+    const strays: readonly ((each: Store, id: string) => unknown)[] = [
+      (each, id) => each.map(`${pick(['cards', 'projects'])}/${id}`).clear(),
+      (each, id) => each.has(`cards/${id}`) && each.map(`cards/${id}`).set('slug', 's'),
+      (each, id) =>
+        each.batch(() => ['body', 'files/f', 'other'].map((rest) => each.register(`cards/${id}/${rest}`).set(1))),
+    ];
+    const outcomes = new Set<unknown>();
+    for (let step = 0; step < 90; step++) {
+      const [which, id, after] = [
+        pick(['projects', 'cards', 'cards', 'notes', 'notes'] as const),
+        pick(ids),
+        pick([null, 'a', undefined]),
+      ];
+      const [definition, row] = [{ projects, cards, notes }[which] as typeof cards, rowsOf[which]() as object];
+      const kind = pick(['insert', 'insert', 'insert', 'update', 'update', 'move', 'delete', 'stray'] as const);
+      const [local, remote] = [collection(store, definition), collection(client, definition)];
+      const act = async (rows: typeof local | typeof remote): Promise<{ dots: readonly string[] }> => {
+        if (kind === 'insert') return rows.insert({ id, ...row });
+        if (kind === 'update') return rows.update(id, row);
+        if (kind === 'move' && which === 'cards') return rows.move(id, { after });
+        return kind === 'delete' ? rows.delete(id) : { dots: [] };
+      };
+      const [stray, before] = [pick(strays), state];
+      if (kind === 'stray') for (const each of [store, node]) await ((state = before), stray(each, id));
+      const expected = await outcomeOf(() => act(local));
+      expect(await outcomeOf(() => act(remote)), `step ${step}: ${kind} ${which}`).toEqual(expected);
+      outcomes.add(codeOf(expected));
+      expect(await recordsOf(node), `step ${step}`).toEqual(await recordsOf(store));
+      expect(await remote.get(id)).toEqual(local.get(id));
+      for (const [of, method, query] of [pick(reads), pick(reads)]) {
+        const [here, there] = [collection(store, of as typeof cards), collection(client, of as typeof cards)];
+        // A cursor has the position, which differs between writers.
+        const shown = (result: unknown): unknown => (method === 'page' ? (result as { rows: unknown }).rows : result);
+        const wanted = shown(here[method](query as never).get());
+        expect(
+          shown(await there[method](query as never)),
+          `step ${step}: ${method} ${Object.keys(query).join()}`,
+        ).toEqual(wanted);
+      }
+      if (step % 5 > 0) continue;
+      const [here, there] = [collection(store, cards), collection(client, cards)];
+      expect([await there.getBy('slug', 's'), await there.duplicates()]).toEqual([
+        here.getBy('slug', 's'),
+        here.duplicates.get(),
+      ]);
+      expect(await collection(client, notes).problems()).toEqual(collection(store, notes).problems.get());
+    }
+    expect([...outcomes]).toEqual(expect.arrayContaining(['InvalidRow', 'RowExists', undefined]));
+  });
+
+  test('a member with the schema sends only the rows that a call needs, also from a named space on another member', async () => {
+    const members = await openCluster(2, { copies: 1, validate });
+    const team = await members[0]!.space('team');
+    const [here, hereNotes] = [collection(team, cards), collection(team, notes)];
+    await team.batch(() => {
+      for (let i = 100; i < 500; i++)
+        here.insert({ id: `c${i}`, title: `w${i % 100} all`, slug: `s${i}`, rank: i % 200 });
+      for (let i = 100; i < 200; i++) hereNotes.insert({ card: `c${100 + (i >> 2)}`, votes: i });
+    });
+    await team.synced();
+    let rowCount = 0;
+    const counting: Fetch = async (url, init) => {
+      const response = await fetch(url, init as RequestInit);
+      const { items = [] } = (await response.clone().json()) as { items?: unknown[] };
+      rowCount += items.length;
+      return response as never;
+    };
+    for (const member of members) {
+      const session = clientOf(member, { fetch: counting }).space('team').session();
+      const rows = collection(session, cards);
+      const expectRead = async (
+        countMax: number,
+        read: () => Promise<unknown>,
+        expected: () => unknown,
+      ): Promise<void> => {
+        rowCount = 0;
+        expect(await read()).toEqual(expected());
+        expect(rowCount).toBeLessThanOrEqual(countMax);
+      };
+      await eventually(() =>
+        expectRead(
+          0,
+          () => rows.count(),
+          () => 400,
+        ),
+      );
+      const top = { orderBy: ['rank', 'desc'], limit: 5 } as const;
+      const after = here.page(top).get().next;
+      await expectRead(
+        6,
+        () => rows.page({ ...top, after }),
+        () => here.page({ ...top, after }).get(),
+      );
+      for (const [countMax, query] of [
+        [3, { orderBy: 'title', limit: 3 }],
+        [4, { search: 'w42 all', orderBy: 'rank', limit: 3 }],
+        [4, { search: 'all', orderBy: 'id', limit: 3 }],
+        [70, { where: ({ id }: { id: string }) => id.endsWith('0'), orderBy: 'rank', limit: 4 }],
+        [10, { where: { rank: 130 }, include: { count: childCount(notes), all: children(notes) } }],
+      ] as const)
+        await expectRead(
+          countMax,
+          () => rows.query(query),
+          () => here.query(query).get(),
+        );
+      const low = { range: { rank: { lt: 50 } } };
+      await expectRead(
+        0,
+        () => rows.sum('rank', low),
+        () => here.sum('rank', low).get(),
+      );
+      await expectRead(
+        1,
+        () => rows.getBy('slug', 's321'),
+        () => here.get('c321'),
+      );
+      await expectRead(
+        1,
+        async () => (await rows.toInsert({ slug: 'new' })).positions?.length,
+        () => 1,
+      );
+      await expectRead(
+        1,
+        async () => (await rows.toInsert({}, { after: 'c300' })).positions?.length,
+        () => 1,
+      );
+    }
+  });
+
+  test('a row that moves between the two requests of a query leaves no gap', async () => {
+    const node = await openNode({ validate });
+    const here = collection(node, cards);
+    for (const rank of [1, 2, 3, 4]) await here.insert({ id: `c${rank}`, rank });
+    const moving: Fetch = async (url, init) => {
+      if (init.method === 'POST' && `${url}`.includes('/v1/rows')) await here.update('c1', { rank: 9 });
+      return (fetch as unknown as Fetch)(url, init);
+    };
+    const found = await collection(clientOf(node, { fetch: moving }), cards).query({ orderBy: 'rank', limit: 2 });
+    expect(found.map(({ id }) => id)).toEqual(['c2', 'c3']);
+  });
+
+  test('the operations of a batch are checked with those before them, and a cascade is never cut short', async () => {
+    const node = await openNode();
+    const client = clientOf(node);
+    const [homes, rows, replies] = [collection(client, projects), collection(client, cards), collection(client, notes)];
+    const earlier = [await homes.toInsert({ id: 'p' })];
+    earlier.push(await rows.toInsert({ id: 'a', slug: 's', project: 'p' }, { earlier }));
+    for (const call of [() => replies.toInsert({ card: 'a' }), () => rows.toInsert({ slug: 's' }, { earlier })])
+      await expect(call()).rejects.toMatchObject({ code: 'InvalidRow' });
+    await client.batch([...earlier, await replies.toInsert({ card: 'a' }, { earlier })]);
+    await filesOf(node).put('cards/a/files/photo', Uint8Array.of(1));
+    // The reference changes before the clearing arrives.
+    const clearing = await homes.toCascade('p');
+    await homes.insert({ id: 'q' });
+    await rows.update('a', { project: 'q' });
+    await client.batch(clearing);
+    expect((await rows.get('a'))?.project).toBe('q');
+    expect(() => rows.toDelete('a')).toThrow('toCascade');
+    await client.batch(await rows.toCascade('a'));
+    expect([...node.keys('')]).toEqual(['projects/q']);
+    const here = collection(node, notes);
+    await collection(node, cards).insert({ id: 'b' });
+    await node.batch(() => Array.from({ length: 1_000 }, () => here.insert({ card: 'b' })));
+    await expect(rows.delete('b')).rejects.toMatchObject({ code: 'BatchTooLarge' });
+  });
+
+  test('a parent that the token may not read is not missing, and neither its index nor its rows are sent', async () => {
+    const key = generateKey();
+    const node = await openNode({ key, validate });
+    await collection(node, cards).insert({ id: 'a' });
+    await collection(node, notes).insert({ id: 'n', card: 'a' });
+    await node.map('cards/a').clear();
+    await collection(node, cards).insert({ id: 'b' });
+    const client = clientOf(node, { token: issueToken(key, { user: 'ann', write: ['notes/'] }) });
+    expect(await collection(client, notes).query({ include: { of: parent(cards) } })).toMatchObject([
+      { id: 'n', of: undefined },
+    ]);
+    expect(await client.rows.several(['cards/b'])).toEqual([undefined]);
+    for (const query of [{ orderBy: 'rank', limit: 1 }, { where: { id: 'b' } }] as const)
+      await expect(collection(client, cards).query(query)).rejects.toMatchObject({ code: 'NotPermitted' });
+  });
 });
 
 test('types follow from the schema, and mistakes reject as in a store', async () => {
@@ -419,8 +684,8 @@ test('a bundle with a client and a collection has no replica, storage or transpo
   );
   expect(modules.some((id) => id.endsWith('remote-collection.ts'))).toBe(true);
   const heavy =
-    /crdts\/(engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node|mesh)|platform\/(storage|transport)|node_modules|node:/;
+    /crdts\/(engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node\/(?!limits)|mesh)|platform\/(storage|transport)|node_modules|node:/;
   expect(modules.filter((id) => heavy.test(id))).toEqual([]);
   const bytes = output.reduce((sum, chunk) => sum + ('code' in chunk ? gzipSync(chunk.code).length : 0), 0);
-  expect(bytes).toBeLessThan(76_000);
+  expect(bytes).toBeLessThan(88_000);
 });

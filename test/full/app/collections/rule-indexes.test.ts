@@ -11,11 +11,13 @@ import {
   isEmpty,
   oneOf,
   readRows,
+  ref,
   rowRules,
   set,
   startsWith,
 } from '../../../../src/app/collections/index.ts';
 import { Keeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import { Layout } from '../../../../src/app/collections/indexes/layout.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import {
   generateKey,
@@ -113,6 +115,49 @@ test('find and filter give the results of a scan, before and after each batch', 
   expect(mismatches).toEqual([]);
   expect(foundCount).toBeGreaterThan(500);
   expect(setCountOf(member)).toBe(1);
+});
+
+test('a rule sees no orphans, and references to missing rows as cleared', async () => {
+  const links = defineCollection('links', {
+    from: ref(pages, { onDelete: 'cascade' }),
+    to: ref(pages, { onDelete: 'clear' }),
+  });
+  const seen: unknown[] = [];
+  const look = ({ reader }: { reader: SpaceReader }): boolean => {
+    for (const rows of [readRows(reader, links), readRows(reader.after, links)]) {
+      const lists = [{ from: 'p0' }, { to: 'p0' }, { to: undefined }].map((where) => rows.filter(where));
+      seen.push([rows.has('out'), ...lists.map((list) => list.map(({ id }) => id).join())]);
+    }
+    return true;
+  };
+  const member = await openMember({ validate: [rowRules(pages, { delete: look }), rowRules(links, {})] });
+  await fill(member, 2);
+  await collection(member, links).insert({ id: 'out', from: 'p0', to: 'p1' });
+  await collection(member, links).insert({ id: 'in', from: 'p1', to: 'p0' });
+  await collection(clientOf(member), plain).delete('p0');
+  expect(seen).toEqual([
+    [true, 'out', 'in', ''],
+    [false, '', '', 'in'],
+  ]);
+});
+
+test('a request for index entries is checked, and has a limit', async () => {
+  const member = await openMember({ validate: uniqueSlugs([]) });
+  await fill(member, 100);
+  const { rows } = clientOf(member);
+  const whole = { start: '', end: '\xff' };
+  const request = { signature: new Layout(pages).signature, ranges: [whole], reverse: false, limit: 1_000 };
+  expect((await rows.index('pages/', request))?.entries[0]).toHaveLength(400);
+  const words = { prefixes: ['', 'x'], from: 'y'.repeat(5_000) };
+  const ranges = [
+    { start: 'z', end: 'a' },
+    { start: '\0'.repeat(1_600), end: '\x01' },
+  ];
+  expect(await rows.index('pages/', { ...request, ranges, words })).toMatchObject({ found: [] });
+  for (const other of [{ signature: '1,2' }, { ranges: Array.from({ length: 126 }, () => whole) }])
+    expect(await rows.index('pages/', { ...request, ...other })).toBeUndefined();
+  for (const other of [{ limit: 0 }, { ranges: [{ start: '', end: '\u0100' }] }])
+    await expect(rows.index('pages/', { ...request, ...other })).rejects.toMatchObject({ code: 'InvalidRequest' });
 });
 
 test.each(['', 'user:7/'])('a lookup reads few records in a long upload and in a large batch (%j)', async (prefix) => {

@@ -1,0 +1,153 @@
+/**
+ * Finds the rows of a query over HTTP in a member's indexes. It chooses and decodes ranges of entries as a store does, and the member only
+ * reads them (member-indexes.ts). It does so only for a definition with the same signature, so the entries mean here what they mean there.
+ *
+ * Each result comes from one answer, which describes one instant. If that has too few entries, the next request starts again with a higher
+ * limit. Joining pages instead would miss a row that moves between them.
+ */
+import { firstIndex } from '../../../../crdts/search.ts';
+import type { ReadOptions } from '../../../api/client/places.ts';
+import type { RemoteRows } from '../../../api/client/rows.ts';
+import {
+  INDEX_ENTRIES_MAX,
+  INDEX_RANGES_MAX,
+  type IndexAnswer,
+  type IndexRequest,
+} from '../../../api/types/api-indexes.ts';
+import type { Definition } from '../definition.ts';
+import type { QueryPlan } from '../query-plan.ts';
+import { rowOfValues, type ValidRow } from '../row-list.ts';
+import { allCandidates, sortedCandidates } from './candidates.ts';
+import { bestFit, type Fit, rangeOf } from './fit.ts';
+import { type Index, Layout } from './layout.ts';
+import type { StoredSet } from './stored-set.ts';
+
+/** A search with at most this many results reads them all, instead of the rows of another index. */
+const FEW_ROWS = 1_000;
+
+/** A limit that the member refuses before it is reached. */
+const ALL = INDEX_ENTRIES_MAX + 1;
+
+export interface Found {
+  /** The rows to read and test. */
+  readonly ids: readonly string[];
+  /** Further rows that match, unless a row that they refer to is missing. They have only the values of their entries. */
+  readonly matches: readonly ValidRow[];
+  /** Rows that sort after this one may have been left out. */
+  readonly last?: ValidRow | undefined;
+}
+
+/** The member has sent only the start of a range. */
+class Cut extends Error {}
+
+export class RemoteFinder {
+  readonly #definition: Definition;
+  #cached: Layout | undefined;
+
+  constructor(definition: Definition) {
+    this.#definition = definition;
+  }
+
+  get #layout(): Layout {
+    return (this.#cached ??= new Layout(this.#definition));
+  }
+
+  /** Finds at least `count` rows that may match, or all. Returns undefined if the caller has to read the collection. */
+  async find(
+    rows: RemoteRows,
+    plan: QueryPlan,
+    wanted: 'rows' | 'ids',
+    count: number,
+    options: ReadOptions,
+  ): Promise<Found | undefined> {
+    const { search, byId, after } = plan;
+    const fit = bestFit(this.#indexesFor(plan), plan, wanted);
+    if (search !== undefined) {
+      const isAlone = fit === undefined || (byId !== undefined && fit.fixedCount + fit.bounds.length === 0);
+      const limit = !isAlone ? FEW_ROWS : byId === undefined ? ALL : Math.min(count + 1, ALL);
+      const words = { prefixes: search.prefixes.slice(0, 100), from: byId && after?.id };
+      const answer = await this.#ask(rows, { ranges: [], words, reverse: byId === 'desc', limit }, options);
+      if (answer === undefined) return undefined;
+      const { found, unindexed } = answer;
+      const last = found.length < limit ? undefined : rowOfValues([['id', 'asc']], [found.at(-1)]);
+      if (isAlone || last === undefined) return { ids: [...found, ...unindexed], matches: [], last };
+    }
+    // A listing has the order of the ids too, and needs no second request.
+    const isListing = wanted === 'rows' && byId !== undefined && plan.conditions.length === 0;
+    if (fit === undefined || isListing || fit.runs.length > INDEX_RANGES_MAX) return undefined;
+    return this.#findIn(rows, fit, plan, wanted, fit.coversOrder ? count : Number.POSITIVE_INFINITY, options);
+  }
+
+  /** A row whose reference shows as cleared has its entries in the wrong place. That matters if the query may want it. */
+  #indexesFor({ conditions, sorts }: QueryPlan): readonly Index[] {
+    const { indexes, references } = this.#definition;
+    const misplaced = references.flatMap(({ column: { name }, onDelete }) => {
+      const own = conditions.filter((each) => each.name === name);
+      const isWanted =
+        own.length === 0 ? sorts?.some(([each]) => each === name) : own.every(({ test }) => test(undefined));
+      return onDelete === 'clear' && isWanted ? name : [];
+    });
+    if (indexes.length === 0) return [];
+    return this.#layout.indexes.filter(({ fields }) => !fields.some(([name]) => misplaced.includes(name)));
+  }
+
+  async #findIn(
+    rows: RemoteRows,
+    fit: Fit,
+    plan: QueryPlan,
+    wanted: 'rows' | 'ids',
+    count: number,
+    options: ReadOptions,
+  ): Promise<Found | undefined> {
+    const isSorted = Number.isFinite(count);
+    const after = isSorted ? plan.after : undefined;
+    const ranges = fit.runs.map((run) => rangeOf(fit, run, String.fromCharCode(fit.number), plan, after));
+    // Candidates are read in pages of 64, 128 and so on, and the last page that is needed must be whole.
+    for (let limit = 2 * count + 64; ; limit *= 8) {
+      const request = { ranges, reverse: fit.isReversed, limit: Math.min(limit, ALL) };
+      const answer = await this.#ask(rows, request, options);
+      if (answer === undefined) return undefined;
+      const stored = setOf(request, answer);
+      const unindexed = new Set(answer.unindexed);
+      const found: ValidRow[] = [];
+      try {
+        for (const { values } of isSorted
+          ? sortedCandidates(stored, fit, plan, after)
+          : allCandidates(stored, fit, plan))
+          if (!unindexed.has(values.id) && found.push(values) === count) break;
+      } catch (error) {
+        if (error instanceof Cut) continue;
+        throw error;
+      }
+      if (wanted === 'ids' && fit.coversFilter) return { ids: answer.unindexed, matches: found };
+      return { ids: [...found.map(({ id }) => id), ...unindexed], matches: [], last: found[count - 1] };
+    }
+  }
+
+  async #ask(
+    rows: RemoteRows,
+    request: Omit<IndexRequest, 'signature'>,
+    options: ReadOptions,
+  ): Promise<IndexAnswer | undefined> {
+    const layout = this.#layout;
+    const answer = await rows.index(`${this.#definition.name}/`, { ...request, signature: layout.signature }, options);
+    return answer?.defaults.every(([name, encoded]) => layout.defaultOf(name) === encoded) ? answer : undefined;
+  }
+}
+
+/** Returns the entries of an answer as candidates.ts reads them: each range page by page, with one bound that stays. */
+function setOf({ ranges, reverse, limit }: Omit<IndexRequest, 'signature'>, answer: IndexAnswer): StoredSet {
+  const lists = new Map(
+    ranges.flatMap(({ start, end }, at) => (start < end ? [[reverse ? start : end, answer.entries[at]!]] : [])),
+  );
+  const set: Pick<StoredSet, 'prefixOf' | 'entries'> = {
+    prefixOf: (index) => String.fromCharCode(index),
+    entries(start, end, { limit: count = limit }) {
+      const list = lists.get(reverse ? start : end)!;
+      const from = firstIndex(list.length, (at) => (reverse ? list[at]![0] < end : list[at]![0] >= start));
+      if (from + count > list.length && list.length === limit) throw new Cut();
+      return list.slice(from, from + count);
+    },
+  };
+  return set as StoredSet;
+}
