@@ -92,6 +92,9 @@ function loadedNeighbours(table: Table, indexes: Indexes): Neighbours {
   };
 }
 
+/** Each search of the index also tests all rows of the running batch. A batch that has placed more rows loads all instead. */
+const SEARCHES_MAX = 500;
+
 export class ManualOrder {
   readonly #table: Table;
   readonly #indexes: Indexes;
@@ -104,8 +107,9 @@ export class ManualOrder {
     this.#indexes = indexes;
   }
 
-  get #neighbours(): Neighbours {
-    const isIndexed = this.#indexes.isReady;
+  #neighbours(isAppend: boolean): Neighbours {
+    const isBulk = this.#drafted.length > SEARCHES_MAX && !(isAppend && this.#source?.isIndexed === true);
+    const isIndexed = !isBulk && this.#indexes.isReady;
     if (this.#source?.isIndexed !== isIndexed)
       this.#source = {
         isIndexed,
@@ -119,8 +123,8 @@ export class ManualOrder {
    * is undefined. Throws `ItemUnknown`.
    */
   place(id: string, after: string | null | undefined): Edit[] {
-    const neighbours = this.#neighbours;
     if (!this.#table.hub.source.isWriting) this.#drafted = [];
+    const neighbours = this.#neighbours(after === undefined);
     if (after === undefined) {
       const [stored, drafted] = [neighbours.last()?.position ?? '', this.#drafted.at(-1) ?? ''];
       return this.#between(stored > drafted ? stored : drafted, undefined, [id]);

@@ -46,6 +46,17 @@ test.each([1, 2, 3])('random inserts and moves give the order of an array (seed 
   }
 });
 
+test('a batch of many moves and appends keeps its order', async () => {
+  const store = await openStore();
+  const rows = collection(store, items);
+  const ids = Array.from({ length: 600 }, (_, i) => `i${i}`);
+  await store.batch(() => ids.map((id) => rows.insert({ id })));
+  await whenBuilt(store);
+  await store.batch(() => ids.map((id, i) => rows.move(id, { after: i % 50 === 0 ? undefined : null })));
+  const [appended, others] = [true, false].map((is) => ids.filter((_, i) => (i % 50 === 0) === is));
+  expect(rows.query().ids.get()).toEqual([...others!.reverse(), ...appended!]);
+});
+
 test('an insert and a move read only the rows next to them', async () => {
   const dir = temporaryDir();
   const first = await openStore({ dir });
