@@ -348,6 +348,15 @@ describe('with references, search and unique fields', () => {
     }
   });
 
+  test('an index that was built with another default is not used', async () => {
+    const withRank = (rank: number) => defineCollection('ranks', { rank }, { indexes: ['rank'] });
+    const node = await openNode({ validate: rowRules(withRank(0), allow) });
+    await node.map('ranks/a').set('id', 'a');
+    const countOf = (rank: number): Promise<number> =>
+      collection(clientOf(node), withRank(rank)).count({ where: { rank } });
+    expect([await countOf(0), await countOf(9)]).toEqual([1, 1]);
+  });
+
   test('a row that moves between the two requests of a query leaves no gap', async () => {
     const node = await openNode({ validate });
     const here = collection(node, cards);
