@@ -30,6 +30,7 @@ import {
 import { writesIn } from '../../core/replica/rules/stocks.ts';
 import type { Definition } from './definition.ts';
 import type { Fields } from './fields.ts';
+import { keepIndexes } from './indexes/member-indexes.ts';
 import { isRemoval } from './proposed-row.ts';
 import { type RowRules, rowRules, type RowRulesOptions } from './row-rules.ts';
 import { schemaRule, type SchemaRuleOptions } from './rule.ts';
@@ -126,6 +127,7 @@ const NO_CLAIMS: AppClaims = Object.freeze({});
 class SchemaJudge implements BatchRule {
   readonly needsRestores: boolean;
   readonly definitions: readonly object[];
+  readonly keepIndexes = keepIndexes;
   /** The judges of other schemas read this. */
   readonly scope: { readonly spaces: string | undefined; readonly allowsOtherSpaces: boolean };
   readonly #collections: JudgedCollection[] = [];

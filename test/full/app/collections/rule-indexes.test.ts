@@ -6,6 +6,8 @@ import { Client } from '../../../../src/api/client/index.ts';
 import {
   collection,
   defineCollection,
+  defineRules,
+  defineSchema,
   field,
   has,
   isEmpty,
@@ -141,8 +143,8 @@ test('a rule sees no orphans, and references to missing rows as cleared', async 
   ]);
 });
 
-test('a request for index entries is checked, and has a limit', async () => {
-  const member = await openMember({ validate: uniqueSlugs([]) });
+test('a member with a schema answers requests for index entries, within a limit', async () => {
+  const member = await openMember({ validate: defineRules(defineSchema({ pages }), { pages: {} }) });
   await fill(member, 100);
   const { rows } = clientOf(member);
   const whole = { start: '', end: '\xff' };
