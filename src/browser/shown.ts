@@ -6,6 +6,9 @@
  *
  * The tab had shown the dots that the order lists, and its own earlier orders (order-results.ts). If the dots of those
  * are unknown, the order replaces all that this device has written, because they are among that.
+ *
+ * A member that refuses somebody's write reissues the old value with a new dot (src/core/replica/rules/values.ts). That
+ * is no newer value, so the order replaces it if the tab had shown the original.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
@@ -48,11 +51,14 @@ type Records = readonly (readonly [Path, { readonly entries: readonly Entry[] }]
 function shownIn(records: Records): Shown {
   const dots: Dot[] = [];
   const chains: [Path, Chain[]][] = [];
+  const times: [Path, number[]][] = [];
   for (const [path, { entries }] of records) {
     for (const entry of entries) dots.push(entry);
-    if (typeOf(path) === 'counter') chains.push([path, ofKind(entries, 'live').map(chainOf)]);
+    const live = ofKind(entries, 'live');
+    if (typeOf(path) === 'counter') chains.push([path, live.map(chainOf)]);
+    else if (live.length > 0) times.push([path, live.map(({ time }) => time)]);
   }
-  return { runs: dots.length > 1 ? toRuns(dots) : dots.map(({ actor, n }) => [actor, n, n]), chains };
+  return { runs: dots.length > 1 ? toRuns(dots) : dots.map(({ actor, n }) => [actor, n, n]), chains, times };
 }
 
 /** The events that the earlier edits of the same order have made. */
@@ -72,16 +78,20 @@ function actorsOfDevice(engine: Engine): Set<Actor> {
 export class ShownValues {
   readonly #dots: Clock;
   readonly #chains: ReadonlyMap<Path, readonly Chain[]>;
+  readonly #times: ReadonlyMap<Path, readonly number[]>;
+  readonly #engine: Engine;
   readonly #since: number;
   readonly #results: OrderResults;
   readonly #made: Made | undefined;
   /** The actors whose values all count as shown. */
   readonly #actors: ReadonlySet<Actor> | undefined;
 
-  constructor({ runs, chains }: Shown, since: number, results: OrderResults, engine: Engine, made?: Made) {
+  constructor({ runs, chains, times }: Shown, since: number, results: OrderResults, engine: Engine, made?: Made) {
     this.#actors = results.areKnownSince(since) ? undefined : actorsOfDevice(engine);
     this.#dots = clockOfRuns(runs);
     this.#chains = new Map(chains);
+    this.#times = new Map(times);
+    this.#engine = engine;
     this.#since = since;
     this.#results = results;
     this.#made = made;
@@ -96,7 +106,20 @@ export class ShownValues {
       const { plus, minus } = this.#totalsOf(path, entry);
       return plus >= chain.plus && minus >= chain.minus;
     }
-    return this.#results.dots.has(actor, n) || this.#made?.dots.has(actor, n) === true;
+    return this.#results.dots.has(actor, n) || this.#made?.dots.has(actor, n) === true || this.#isReissue(path, entry);
+  }
+
+  /**
+   * A reissue has the timestamp of its original. So may a concurrent value, but then the record still has the original, or
+   * the later write that has replaced it.
+   */
+  #isReissue(path: Path, entry: Entry): boolean {
+    const hasShownTime = ({ kind, time, actor, n }: Entry): boolean =>
+      kind === 'live' && this.#times.get(path)?.includes(time) === true && !this.#dots.has(actor, n);
+    return (
+      hasShownTime(entry) &&
+      this.#engine.read(path).entries.every((each) => each.time < entry.time || hasShownTime(each))
+    );
   }
 
   confine(edit: Edit): Edit {

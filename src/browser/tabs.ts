@@ -46,6 +46,8 @@ export type DotRuns = readonly (readonly [actor: Actor, from: number, to: number
 export interface Shown {
   readonly runs: DotRuns;
   readonly chains: readonly (readonly [counter: Path, readonly Chain[]])[];
+  /** The timestamps of the values in the other records. Earlier releases omit them. */
+  readonly times?: readonly (readonly [Path, readonly number[]])[];
   /** For the removal of a prefix: its first records. They describe the order if it is withheld. */
   readonly paths?: readonly Path[];
 }

@@ -75,6 +75,12 @@ test("a follower tab's refused restore of a counter is listed with its whole amo
   expect(counts['batches refused']).toBeGreaterThan(0);
 });
 
+test("a follower tab's removal covers a value that a member has put back meanwhile", { timeout }, async () => {
+  const options: BoardOptions = { relations: 'all', tabs: 2, hasRedo: true, faults: ['storage'] };
+  const { counts } = await boardWith().testBoard(options, { seed: 7, replay: [14, 15, 33] });
+  expect(counts).toMatchObject({ 'times storage was full': 1, 'batches refused': 1, 'action deleteProject': 1 });
+});
+
 test.each([3, 53])('votes are judged one by one while a member is away (seed %i)', { timeout }, async (seed) => {
   const options: BoardOptions = { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] };
   const { counts } = await boardWith().testBoard(options, { seed, runs: 1 });
