@@ -253,7 +253,10 @@ export class Orders {
     if (result === undefined || result.error !== undefined)
       throw new HearsayError('WriteRefused', 'The write depends on an earlier one that was rejected.');
     const final = results.finalOf(dot);
-    return final === undefined ? (result.runs ?? []).map(([actor, n]) => ({ actor, n })) : [final];
+    const own = final === undefined ? (result.runs ?? []).map(([actor, n]) => ({ actor, n })) : [final];
+    // If the order has skipped what another tab had done already, it is refused with that tab's write.
+    const hasSkipped = final === undefined || result.events?.includes(0) === true;
+    return hasSkipped ? [...own, ...dotsOfRuns(result.earlier?.runs ?? [])] : own;
   }
 
   /** Stores the note before its write can be uploaded. Returns false if it names an order whose dots are unknown. */

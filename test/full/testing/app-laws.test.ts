@@ -81,6 +81,14 @@ test("a follower tab's removal covers a value that a member has put back meanwhi
   expect(counts).toMatchObject({ 'times storage was full': 1, 'batches refused': 1, 'action deleteProject': 1 });
 });
 
+test("the undo of a delete that another tab had made first is refused with that tab's delete", {
+  timeout,
+}, async () => {
+  const replay = [5, 11, 12, 13, 14, 15, 20, 23, 24];
+  const { counts } = await boardWith().testBoard({ relations: 'orphans', tabs: 2 }, { seed: 32, replay });
+  expect(counts['batches without effect']).toBe(1);
+});
+
 test.each([3, 53])('votes are judged one by one while a member is away (seed %i)', { timeout }, async (seed) => {
   const options: BoardOptions = { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] };
   const { counts } = await boardWith().testBoard(options, { seed, runs: 1 });
