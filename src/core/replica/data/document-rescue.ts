@@ -97,8 +97,12 @@ export class DocumentRescue {
     // A member has refused what it removes here. Writing that again would get around the rule.
     if (ofKind(after.entries, 'ghost').some((ghost) => ghost.time === CORRECTION_TIME && !had.has(nameOf(ghost))))
       return;
+    const gained = after.entries.filter((entry) => !had.has(nameOf(entry)));
+    const isReissue = ({ kind, time }: Entry, replaced: Entry): boolean =>
+      kind === 'live' && (time < replaced.time || before.entries.some((each) => each.time === time));
     for (const entry of ofKind(before.entries, 'live')) {
-      if (has.has(nameOf(entry))) continue;
+      // A refusal may also put an earlier value in its place. A restore of that could be refused in turn, without end.
+      if (has.has(nameOf(entry)) || (gained.length > 0 && gained.every((each) => isReissue(each, entry)))) continue;
       if (this.#removed.get(document)?.push({ path, entry }) === undefined)
         this.#removed.set(document, [{ path, entry }]);
     }

@@ -80,6 +80,29 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
     },
   );
 
+  test("a refused delete does not make another user's device restore the document", async () => {
+    let isLocked = false;
+    const [member] = (await openCluster(1, { validate: () => !isLocked || 'Locked.' })) as [Store];
+    const [dir, leaf] = [temporaryDir(), { role: 'leaf', join: [member.address as string] }] as const;
+    const ann = await openStore({ storage: 'memory', ...leaf });
+    await type(open(member), 'one ');
+    const early = await openStore({ dir, ...leaf });
+    await until(() => [early, ann].every((store) => read(store)[0] === 'one '));
+    await early.close();
+    await type(open(ann), 'two ');
+    await ann.synced();
+    isLocked = true;
+    const away = await openStore({ dir, role: 'leaf', discovery: 'none' });
+    await away.delete('note');
+    await away.close();
+    const bob = await openStore({ dir, ...leaf });
+    await until(() => refusedActions(bob).get().length > 0);
+    await member.register('later').set(true);
+    await until(() => ann.register('later').get() === true);
+    await ann.synced();
+    expect([refusedActions(ann).get(), read(ann)]).toEqual([[], ['one two ', false]]);
+  });
+
   test('offline edits are handed back when the user has become read-only', async () => {
     const key = generateKey();
     const dir = temporaryDir();
