@@ -1,7 +1,17 @@
 /** The contract of the entry points for apps. */
 import { expect } from 'vitest';
 import * as Y from 'yjs';
-import { collection, counter, defineCollection, not, oneOf, type Query } from '../../src/app/collections/index.ts';
+import {
+  childCount,
+  collection,
+  counter,
+  defineCollection,
+  not,
+  oneOf,
+  type Query,
+  ref,
+  unique,
+} from '../../src/app/collections/index.ts';
 import { document } from '../../src/app/documents/automerge.ts';
 import { presence } from '../../src/app/documents/presence.ts';
 import { HearsayProvider } from '../../src/app/documents/yjs.ts';
@@ -84,6 +94,24 @@ export const APP: readonly Feature[] = [
       await eventually(async () => expect(await pages()).toEqual(['dc', 'ba', undefined, 4, 7]));
       await mine.update('c', { done: true });
       await eventually(async () => expect(await pages()).toEqual(['db', 'a', undefined, 3, 5]));
+    },
+  },
+  {
+    name: '[Relations, unique fields and search](../apps/RELATIONS.md)',
+    async check({ here, witness, p }) {
+      const base = defineCollection('tasks', { title: unique('') }, { search: ['title'] });
+      const comments = defineCollection('comments', { task: ref(base, { onDelete: 'cascade' }) }).under(p);
+      const [mine, theirs] = [collection(here, base.under(p)), collection(witness, base.under(p))];
+      const found = async (): Promise<unknown> => {
+        const [result] = await awaited(mine.query({ search: 'the', include: { count: childCount(comments) } }));
+        return Array.isArray(result) ? result : (result as Query<unknown>).get();
+      };
+      await Promise.all([theirs.insert({ id: 'a', title: 'Thé vert' }), theirs.insert({ id: 'b', title: 'Rice' })]);
+      for (const task of ['a', 'a', 'b']) await collection(witness, comments).insert({ task });
+      await eventually(async () => expect(await found()).toEqual([{ id: 'a', title: 'Thé vert', count: 2 }]));
+      expect(await failureOf(() => mine.insert({ title: 'Thé vert' }))).toBe('InvalidRow');
+      await mine.delete('a');
+      await eventually(() => expect([...witness.keys(`${p}comments/`)]).toHaveLength(1));
     },
   },
   {

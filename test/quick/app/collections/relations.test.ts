@@ -1,5 +1,5 @@
 /** References, includes, searches and unique fields in one store. relation-property.test.ts compares their results with a model. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, expectTypeOf, test } from 'vitest';
 import { z } from 'zod';
 import {
   childCount,
@@ -9,6 +9,7 @@ import {
   defineCollection,
   parent,
   ref,
+  rowRules,
   set,
   storedAs,
   unique,
@@ -196,4 +197,26 @@ test('a unique value is compared as shown, also within a batch, and is free agai
     'new',
     [],
   ]);
+});
+
+test('included values, references and the changes that a rule gets are typed', async () => {
+  const { t, c } = await setUp(1);
+  const include = { on: parent(tasks, { include: { all: children(comments), count: childCount(comments) } }) };
+  const [row] = c.query({ include }).get();
+  expectTypeOf(row!.task).toEqualTypeOf<string>();
+  expectTypeOf(row!.on?.assignee).toEqualTypeOf<string | undefined>();
+  expectTypeOf(row!.on!.all[0]!.text).toEqualTypeOf<string>();
+  expectTypeOf(row!.on!.count).toEqualTypeOf<number>();
+  // @ts-expect-error: a cascading reference is required.
+  expect(codeThrown(() => c.insert({}))).toBe('InvalidRow');
+  // @ts-expect-error: comments have no rank.
+  expect(codeThrown(() => t.query({ include: { a: children(comments, { orderBy: 'rank' }) } }))).toBe('InvalidOption');
+  const name: string = 'title';
+  rowRules(tasks, {
+    update: ({ changed }) => [changed.includes('title'), changed.includes(name), changed[0] === '/body'].some(Boolean),
+  });
+  // @ts-expect-error: tasks have no such field.
+  rowRules(tasks, { update: ({ changed }) => !changed.includes('name') });
+  // @ts-expect-error: tasks have no such field.
+  rowRules(tasks, { update: ({ changed }) => changed.every((each) => each !== 'name') });
 });
