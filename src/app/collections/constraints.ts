@@ -2,7 +2,8 @@
 import type { FieldEdit } from '../../../crdts/row-layout.ts';
 import { invalidRow } from './edits.ts';
 import type { Parts } from './parts.ts';
-import { holdersOf, TAKEN } from './unique.ts';
+import { isOrphan } from './rows.ts';
+import { isClaim, TAKEN } from './unique.ts';
 import { type Issue, readingOf } from './validation.ts';
 
 /** An update of a row that does not exist writes nothing, so it passes `isWritten`. Throws `InvalidRow`. */
@@ -14,6 +15,11 @@ export function checkEdits(
 ): void {
   const { definition, isMissing } = parts.table;
   const issues: Issue[] = [];
+  // An orphan keeps its values, because its parent may return.
+  const isOther = (other: string): boolean => {
+    const stored = other === id ? undefined : parts.table.current(other);
+    return stored !== undefined && (stored.row !== undefined || isOrphan(stored));
+  };
   for (const column of definition.columns.values()) {
     const { name, storedName, reference, isUnique } = column;
     const edit =
@@ -22,7 +28,7 @@ export function checkEdits(
     if (value === undefined) continue;
     if (reference && isMissing(column, value as string))
       issues.push({ field: name, message: `there is no row with the id ${value as string}` });
-    else if (isUnique && holdersOf(parts, column, value).some((row) => row.id !== id))
+    else if (isUnique && isClaim(value) && parts.indexes.lookupOf(column).idsWith([value]).some(isOther))
       issues.push({ field: name, message: TAKEN });
   }
   if (issues.length > 0 && isWritten()) throw invalidRow(definition, issues);

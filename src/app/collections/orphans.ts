@@ -3,6 +3,7 @@
  * (relations.ts). A member that already has the delete refuses such a row. This covers a row that reached it first.
  *
  *     orphan ──all writes have a verdict──▶ listed ──the app dismisses it──▶ removed
+ *                                             ├──the row is edited──▶ listed anew
  *                                             └──the parent returns──▶ no longer listed
  *
  * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. An unlisted
@@ -26,8 +27,9 @@ import { idle, soon } from '../../platform/system/timers.ts';
 import { Cursor } from '../live/hub.ts';
 import { hostOf, type Source } from '../live/source.ts';
 import { unrecorded } from '../live/unrecorded.ts';
+import { hashOf } from './indexes/signature.ts';
 import { decidesExistence, parentsOf } from './parents.ts';
-import { isCascading, ORPHAN_REASON, parentIdOf, suffixOfReference } from './relations.ts';
+import { belongingsOf, isCascading, ORPHAN_REASON, parentIdOf, suffixOfReference } from './relations.ts';
 import type { Table } from './table.ts';
 
 /** The work of one turn of the event loop. */
@@ -47,7 +49,10 @@ export class Orphans {
   readonly #waiting = new Set<string>();
   /** This leaf's events that are still to be searched for references. */
   #unsearched = new Clock();
-  #hasRefusalNews = true;
+  /** The rows that have a note, or their items, may have changed. */
+  #areNotesDue = true;
+  /** The rows that had a note. A full list of refusals drops notes too. */
+  #noted: string[] = [];
   /** Set while rows are listed. */
   #unsubscribe: (() => void) | undefined;
   #due: 'soon' | 'later' | undefined;
@@ -57,9 +62,11 @@ export class Orphans {
     this.#source = table.hub.source;
     this.#refusals = refusalsOf(hostOf(this.#source.store).context);
     this.#cursor = new Cursor(table.hub, table.prefix);
-    this.#cursor.follow(() => this.#schedule('soon'));
+    followWeakly(this.#cursor, this.#wake);
     this.#schedule('soon');
   }
+
+  readonly #wake = (): void => this.#schedule('soon');
 
   #schedule(when: 'soon' | 'later'): void {
     if (this.#due === when || this.#due === 'soon') return;
@@ -83,11 +90,16 @@ export class Orphans {
 
   #work(observed: Observed): void {
     const own = ownEventsOf(observed);
-    this.#cursor.pull((paths) => (paths === null ? void (this.#unsearched = own.clone()) : this.#suspect(paths)));
-    this.#suspect(observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path));
     const notes = this.#notes();
-    for (const id of this.#hasRefusalNews ? notes.keys() : []) this.#suspects.add(id);
-    this.#hasRefusalNews = false;
+    this.#cursor.pull((paths) => {
+      if (paths === null) this.#unsearched = own.clone();
+      else this.#suspect(paths);
+      this.#areNotesDue = true;
+    });
+    this.#suspect(observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path));
+    for (const id of this.#areNotesDue ? [...notes.keys(), ...this.#noted] : []) this.#suspects.add(id);
+    this.#noted = [...notes.keys()];
+    this.#areNotesDue = false;
     const isDecided = (): boolean => this.#source.store.status().leaf?.onlyHere === 0;
     const mayList = this.#waiting.size > 0 && isDecided();
     for (const id of mayList ? this.#waiting : []) this.#suspects.add(id);
@@ -112,25 +124,25 @@ export class Orphans {
     }
   }
 
-  /** Returns the ids of the notes, by the id of the row. */
-  #notes(): Map<string, string> {
+  /** Returns the notes by the id of their row. */
+  #notes(): Map<string, StoredRefusal> {
     const start = `${this.#table.definition.name}/`;
     const notes = this.#refusals.unlisted.filter(
       ({ key, reason }) => reason === ORPHAN_REASON && key.startsWith(start),
     );
     return new Map(
-      notes.map(({ key, id }) => [key.slice(start.length), id] as const).filter(([id]) => !id.includes('/')),
+      notes.map((note) => [note.key.slice(start.length), note] as const).filter(([id]) => !id.includes('/')),
     );
   }
 
   #followRefusals(isNeeded: boolean): void {
     if (isNeeded === (this.#unsubscribe !== undefined)) return;
     this.#unsubscribe?.();
-    this.#unsubscribe = isNeeded ? this.#refusals.subscribe(this.#noteRefusalNews) : undefined;
+    this.#unsubscribe = isNeeded ? this.#refusals.subscribe(this.#recheckNotes) : undefined;
   }
 
-  readonly #noteRefusalNews = (): void => {
-    this.#hasRefusalNews = true;
+  readonly #recheckNotes = (): void => {
+    this.#areNotesDue = true;
     this.#schedule('soon');
   };
 
@@ -151,39 +163,45 @@ export class Orphans {
     { engine }: Observed,
     id: string,
     lost: Entry | undefined,
-    note: string | undefined,
+    note: StoredRefusal | undefined,
     mayList: boolean,
   ): void {
     const name = lost && idOf(lost.time, lost);
     this.#waiting.delete(id);
     if (note === undefined) {
-      if (name !== undefined && mayList) this.#change([], this.#recordsOf(id, name));
-      else if (name !== undefined) this.#waiting.add(id);
-      return;
+      if (name === undefined) return;
+      if (!mayList) return void this.#waiting.add(id);
+      this.#noted.push(id);
+      return this.#change([], this.#recordsOf(id, name));
     }
-    const start = note.slice(UNLISTED.length);
+    const start = note.id.slice(UNLISTED.length);
     const listed = Array.from(refusalsIn(engine.store, `${start}-`, `${start}.`), (each) => each.id);
     // What was handed back stays listed if somebody else has removed the row.
-    if (name !== start) this.#change(this.#table.exists(id) ? [note, ...listed] : [note], []);
+    if (name === undefined) return this.#change(this.#table.exists(id) ? [note.id, ...listed] : [note.id], []);
+    const records = this.#recordsOf(id, name);
+    const current = records.at(-1)!;
+    if (current.id !== note.id || current.slot !== note.slot) this.#change([note.id, ...listed], records);
     else if (listed.length === 0) this.#remove(id);
-    if (name !== start && name !== undefined) this.#waiting.add(id);
   }
 
   #change(removed: readonly string[], added: readonly StoredRefusal[]): void {
     // The store reports its own failure.
-    this.#refusals.change(removed, added).then(this.#noteRefusalNews, () => {});
+    this.#refusals.change(removed, added).then(this.#recheckNotes, () => {});
   }
 
   #remove(id: string): void {
     const host = hostOf(this.#source.store);
     try {
-      unrecorded(this.#source, () => host.write(removalsUnder(host, this.#table.pathOf(id)))).catch(() => {});
+      const prefixes = [this.#table.pathOf(id), ...belongingsOf(this.#table.definition, id)];
+      unrecorded(this.#source, () => host.write(prefixes.flatMap((prefix) => removalsUnder(host, prefix)))).catch(
+        () => {},
+      );
     } catch {
       // The user may no longer write the row. It stays hidden.
     }
   }
 
-  /** Returns the whole row as one refused insert, and its note. */
+  /** Returns the whole row as one refused insert, and last its note. The note's `slot` changes with the values. */
   #recordsOf(id: string, name: string): StoredRefusal[] {
     const map = this.#table.pathOf(id);
     const nowMs = Date.now();
@@ -197,12 +215,24 @@ export class Orphans {
           : encodeValue(type !== 'counter' || Number(counterValue(entries)));
       return { key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element), value };
     });
+    const slot = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
     const verdict = { reason: ORPHAN_REASON, atMs: nowMs, batchSize: records.length, batchCount: 1, missingCount: 0 };
     return [
       ...records.map((record, at) => ({ ...record, ...verdict, id: `${name}-${digits(at, 6)}`, isDropped: false })),
-      { ...records[0]!, ...verdict, id: UNLISTED + name, value: NO_BYTES, isDropped: true },
+      { ...records[0]!, ...verdict, id: UNLISTED + name, slot, value: NO_BYTES, isDropped: true },
     ];
   }
+}
+
+const forgotten = new FinalizationRegistry<() => void>((stop) => stop());
+
+/** The hub would otherwise keep every collection that was ever used, with its rows. */
+function followWeakly(cursor: Cursor, wake: () => void): void {
+  const weak = new WeakRef(wake);
+  forgotten.register(
+    wake,
+    cursor.follow(() => weak.deref()?.()),
+  );
 }
 
 /** A follower tab has no identity, so this reads the stored one. */

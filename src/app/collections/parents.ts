@@ -11,10 +11,13 @@ import type { Hub } from '../live/hub.ts';
 import { hostOf } from '../live/source.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition, Reference } from './definition.ts';
-import { isCascading, isMissing, mapOf, type RelationSource, suffixOfReference } from './relations.ts';
+import { isCascading, isMissing, mapOf, nothingKnown, type RelationSource, suffixOfReference } from './relations.ts';
 
 /** Beyond this many rows that were found missing, children are looked up for every row. */
 const MISSED_MAX = 10_000;
+
+/** The answers that are kept between two steps. */
+const KNOWN_MAX = 100_000;
 
 /** A reference in use, and how to find the rows that store one of some ids in it. */
 export interface Dependent {
@@ -36,6 +39,8 @@ export class Parents {
   readonly #dependents = new WeakCache<Set<Dependent>>();
   /** The keys of the rows that were found missing. Null if there were too many. */
   #missed: Set<string> | null = new Set();
+  /** The answers since the last step. */
+  #known = nothingKnown();
   /** The prefixes that the store held at the last step, so that reads do not change between steps. */
   #held: readonly string[] | null;
 
@@ -55,11 +60,14 @@ export class Parents {
   }
 
   isMissing(definition: Definition, id: string): boolean {
-    const keys: string[] = [];
-    if (!isMissing(this.records, definition, id, (key) => keys.push(key))) return false;
-    for (const key of keys) if (this.#missed?.add(key).size === MISSED_MAX) this.#missed = null;
-    return true;
+    if (this.#known.missing.size > KNOWN_MAX) this.#known = nothingKnown();
+    const known = this.#hub.source.isWriting ? undefined : this.#known;
+    return isMissing({ ...this.records, known }, definition, id, this.#noteMissed);
   }
+
+  readonly #noteMissed = (key: string): void => {
+    if (this.#missed?.add(key).size === MISSED_MAX) this.#missed = null;
+  };
 
   /** The dependent is followed for as long as the caller holds the result. */
   add(dependent: Dependent): object {
@@ -67,6 +75,7 @@ export class Parents {
   }
 
   #withDependents(changed: readonly Path[] | null): readonly Path[] | null {
+    if (this.#known.missing.size > 0) this.#known = nothingKnown();
     const held = this.#held;
     this.#held = this.#interests;
     if (changed === null || held !== this.#held) return null;

@@ -19,7 +19,7 @@ import { bestFit, type Fit, rangeOf } from './indexes/fit.ts';
 import { idOfName, nameOfId } from './indexes/layout.ts';
 import { isCorruptIndex, type MemberIndexes, type Usable } from './indexes/member-indexes.ts';
 import { planOf, type QueryPlan } from './query-plan.ts';
-import { isMissing, missingFor } from './relations.ts';
+import { isMissing, missingFor, snapshotOf } from './relations.ts';
 import { RowBuckets } from './row-buckets.ts';
 import { type AnyRow, RowReader } from './rows.ts';
 import { BINARY } from './sorting.ts';
@@ -56,7 +56,7 @@ export interface ReadRows<F extends Fields> {
 export function readRows<F extends Fields>(reader: SpaceReader, definition: Definition<F>): ReadRows<F> {
   if (reader?.records === undefined || !(definition?.columns instanceof Map))
     throw new HearsayError('InvalidOption', "readRows() takes a rule's reader and the result of defineCollection().");
-  const rows = judgedRows(reader, definition);
+  const rows = judgedRows(reader, definition, 'shown');
   const matching = (where: RowFilter<F>): Iterable<Row<F>> =>
     (typeof where === 'function'
       ? rows.matching([], where as (row: AnyRow) => boolean)
@@ -73,6 +73,11 @@ export function readRows<F extends Fields>(reader: SpaceReader, definition: Defi
   };
 }
 
+/** Like `filter`, but it also returns orphans. */
+export const storedRowsWith = (reader: SpaceReader, definition: Definition, where: object): AnyRow[] => [
+  ...judgedRows(reader, definition, 'stored').matching(conditionsIn(definition, where)),
+];
+
 export const recordsOf = (reader: SpaceReader, map: Path): PathEntries[] => [
   ...reader.records.scan(map, endOfPrefix(map)),
 ];
@@ -87,11 +92,18 @@ function conditionsIn(definition: Definition, where: object): Condition[] {
   });
 }
 
-const judged = new WeakMap<SpaceReader, Map<Definition, JudgedRows>>();
+/** With 'stored', orphans are rows too, and references are as they are stored. */
+type Shows = 'shown' | 'stored';
 
-function judgedRows(reader: SpaceReader, definition: Definition): JudgedRows {
-  const known = judged.get(reader) ?? new Map<Definition, JudgedRows>();
-  if (!known.has(definition)) judged.set(reader, known.set(definition, new JudgedRows(reader, definition)));
+const judged = { shown: new WeakMap(), stored: new WeakMap() } as Record<
+  Shows,
+  WeakMap<SpaceReader, Map<Definition, JudgedRows>>
+>;
+
+function judgedRows(reader: SpaceReader, definition: Definition, shows: Shows): JudgedRows {
+  const known = judged[shows].get(reader) ?? new Map<Definition, JudgedRows>();
+  if (!known.has(definition))
+    judged[shows].set(reader, known.set(definition, new JudgedRows(reader, definition, shows)));
   return known.get(definition)!;
 }
 
@@ -110,32 +122,21 @@ class JudgedRows {
   readonly #prefix: Path;
   readonly #decoder: RowReader;
   readonly #byId = new Map<string, AnyRow | undefined>();
-  /** By the key of a referenced row. */
-  readonly #missing = new Map<string, boolean>();
   #scanned: RowBuckets | undefined;
   /** Null if there is no index to use. */
   #indexed: Indexed | null | undefined;
 
-  constructor(reader: SpaceReader, definition: Definition) {
+  constructor(reader: SpaceReader, definition: Definition, shows: Shows) {
     this.#reader = reader;
     this.#definition = definition;
     this.#prefix = keysPrefix(`${definition.name}/`);
-    this.#decoder = new RowReader(
-      definition,
-      undefined,
-      missingFor(definition, (parent, id) => this.#isMissing(parent, id)),
-    );
+    const test = missingFor(definition, (parent, id) => isMissing(snapshotOf(reader.records), parent, id));
+    this.#decoder = new RowReader(definition, undefined, shows === 'shown' ? test : undefined);
   }
 
   get(id: unknown): AnyRow | undefined {
     const map = isId(id) ? mapOrNull(`${this.#definition.name}/${id}`) : null;
     return map === null ? undefined : this.#decode(id as string, map, recordsOf(this.#reader, map));
-  }
-
-  #isMissing(parent: Definition, id: string): boolean {
-    const key = `${parent.name}/${id}`;
-    if (!this.#missing.has(key)) this.#missing.set(key, isMissing(this.#reader.records, parent, id));
-    return this.#missing.get(key)!;
   }
 
   #known(id: string): AnyRow | undefined {

@@ -4,57 +4,97 @@
  * Whoever may delete a row may also delete its children and clear the references to it, and whoever brings it back may
  * bring those back. So the parent's rules judge a cascade and its undo, and the child's functions are not asked.
  */
-import { EDITED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { keysPrefix, type Path } from '../../../crdts/path.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, isId } from '../../../crdts/row-layout.ts';
+import { decodeValue, rivals } from '../../../crdts/types/register.ts';
 import type { SpaceReader } from '../../core/replica/rules/reader.ts';
-import type { ProposedBatch } from '../../core/replica/rules/rule.ts';
-import type { Reference } from './definition.ts';
+import type { Change, ProposedBatch } from '../../core/replica/rules/rule.ts';
+import { except } from '../../core/replica/rules/values.ts';
+import type { Definition, Reference } from './definition.ts';
 import { isSame } from './equality.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
-import { readRows } from './read-rows.ts';
-import { isCascading, isMissing, lineageOf, mapOf, ORPHAN_REASON, parentIdOf, suffixOfReference } from './relations.ts';
+import { storedRowsWith } from './read-rows.ts';
+import {
+  isCascading,
+  isMissing,
+  leadsToCycle,
+  mapOf,
+  ORPHAN_REASON,
+  parentIdOf,
+  snapshotOf,
+  suffixOfReference,
+} from './relations.ts';
 import type { AnyRow } from './rows.ts';
 import { isClaim, TAKEN } from './unique.ts';
 import { describe } from './validation.ts';
 
+const MOVED = 'Somebody has moved a part of this elsewhere meanwhile. Delete it again.';
+
 /** True if the batch does to the row only what follows from the delete of its parent, or from the undo of that. */
 export function followsParent(row: ProposedRow, batch: ProposedBatch, allowsInexactRestores: boolean): boolean {
   if (row.definition.references.length === 0) return false;
-  if (!row.changes.every(isRemoval)) return isRestored(row, batch, allowsInexactRestores) && isWhole(row, batch);
-  return row.existsAfter ? isCleared(row, batch) : isCascaded(row, batch);
+  if (row.changes.every(isRemoval)) return row.existsAfter ? isCleared(row, batch) : isCascaded(row, batch);
+  return (isRestored(row, batch, allowsInexactRestores) || isRefilled(row, batch)) && isWhole(row, batch);
 }
 
 /** Anybody may remove an orphan: no replica shows it, and a second delete of its parent must not be refused for it. */
 function isCascaded(row: ProposedRow, { reader }: ProposedBatch): boolean {
-  return row.definition.references.filter(isCascading).some((reference) => {
-    const parent = parentOutsideCycle(reader, reference, row.id);
-    return parent !== undefined && isMissing(reader.after.records, reference.parent, parent);
-  });
+  return parentsIn(reader, row).some(([{ parent }, id]) => isMissingAfter(reader, parent, id));
 }
 
-/** Also true if the removal misses the shown value, because somebody has replaced the reference concurrently. */
-function isCleared({ definition, id, changes }: ProposedRow, { reader }: ProposedBatch): boolean {
-  const isAllowed = (reference: Reference): boolean => {
-    const parent = parentIdOf(reader.records, reference, id);
-    const isKept = parent === parentIdOf(reader.after.records, reference, id);
-    return isKept || (parent !== undefined && isMissing(reader.after.records, reference.parent, parent));
+/** Returns the reason for a refused delete that may be a cascade, if the row has got another parent concurrently. */
+export function reasonIfMoved({ definition, id }: ProposedRow, { reader, changes }: ProposedBatch): string | undefined {
+  const isMoved = (reference: Reference): boolean => {
+    const [prefix, own] = [keysPrefix(`${reference.parent.name}/`), mapOf(definition, id)];
+    const isOfParent = ({ path }: Change): boolean =>
+      path.startsWith(prefix) && path.endsWith(ID_SUFFIX) && !path.startsWith(own);
+    return parentIdOf(reader.after.records, reference, id) !== undefined && changes.some(isOfParent);
   };
-  const clearing = definition.references.filter((each) => !isCascading(each));
-  return changes.every(({ path }) =>
-    clearing.some((each) => path === mapOf(definition, id) + suffixOfReference(each) && isAllowed(each)),
-  );
+  return definition.references.filter(isCascading).some(isMoved) ? MOVED : undefined;
+}
+
+/** A removal also takes the values that have lost a conflict. It takes none if the reference was replaced concurrently. */
+function isCleared(row: ProposedRow, { reader }: ProposedBatch): boolean {
+  return row.changes.every(({ path, before, after }) => {
+    const reference = clearingAt(row, path);
+    const [first] = rivals(except(before, after), 0);
+    const parent = first && decodeValue(first.body);
+    return reference !== undefined && (!isId(parent) || isMissingAfter(reader, reference.parent, parent));
+  });
 }
 
 /** The member has verified that this user has deleted these values, in the same batch as the parent. */
 function isRestored(row: ProposedRow, { reader, restoreOf }: ProposedBatch, allowsInexact: boolean): boolean {
-  const changes = row.changes.filter(({ path }) => path !== mapOf(row.definition, row.id) + EDITED_SUFFIX);
+  const changes = valuesOf(row);
   if (restoreOf === undefined || changes.length === 0) return false;
-  return row.definition.references.some((reference) => {
-    const parent = parentOutsideCycle(reader.after, reference, row.id);
-    if (parent === undefined || isMissing(reader.after.records, reference.parent, parent)) return false;
-    const restores = changes.map(({ path }) => restoreOf(path, mapOf(reference.parent, parent)));
+  return parentsIn(reader.after, row).some(([{ parent }, id]) => {
+    const restores = isMissingAfter(reader, parent, id)
+      ? [undefined]
+      : changes.map(({ path }) => restoreOf(path, mapOf(parent, id)));
     return restores.every((restore) => restore !== undefined && (restore.isExact || allowsInexact));
   });
 }
+
+/** The batch only fills references that the delete of a returning row has cleared. Other fields may have been edited since. */
+function isRefilled(row: ProposedRow, { reader, restoreOf }: ProposedBatch): boolean {
+  const isIt = ({ path, before, added }: Change): boolean => {
+    const reference = clearingAt(row, path);
+    const id = reference && parentIdOf(reader.after.records, reference, row.id);
+    if (id === undefined || rivals(before, 0).length > 0 || isMissingAfter(reader, reference!.parent, id)) return false;
+    const parent = mapOf(reference!.parent, id);
+    // Only the note of the values can vouch for one that has lost a conflict.
+    if (rivals(added, 0).length > 1) return restoreOf?.(path, parent)?.isExact === true;
+    return restoreOf?.wasEditedWith(mapOf(row.definition, row.id), parent) === true;
+  };
+  const changes = valuesOf(row);
+  return row.before !== null && changes.length > 0 && changes.every(isIt);
+}
+
+const valuesOf = ({ definition, id, changes }: ProposedRow): Change[] =>
+  changes.filter(({ path }) => path !== mapOf(definition, id) + EDITED_SUFFIX);
+
+const clearingAt = ({ definition, id }: ProposedRow, path: Path): Reference | undefined =>
+  definition.references.find((each) => !isCascading(each) && path === mapOf(definition, id) + suffixOfReference(each));
 
 /** A restored row may have another parent that is gone, or a unique value that was taken meanwhile. */
 const isWhole = (row: ProposedRow, batch: ProposedBatch): boolean =>
@@ -62,28 +102,31 @@ const isWhole = (row: ProposedRow, batch: ProposedBatch): boolean =>
     ({ row: after }) => checkParents(row, after, batch) === true && checkUnique(row, after, batch) === true,
   );
 
-/** The rows of a cycle would otherwise answer for each other, and no function would be asked. */
-function parentOutsideCycle({ records }: SpaceReader, reference: Reference, id: string): string | undefined {
-  const { child, parent } = reference;
-  const parentId = parentIdOf(records, reference, id);
-  if (parentId === undefined || child.name !== parent.name) return parentId;
-  for (const { key } of lineageOf(records, parent, parentId)) if (key === `${child.name}/${id}`) return undefined;
-  return parentId;
+/** Returns the cascading parents. In a cycle it returns none: the rows would answer for each other, and no function would be asked. */
+function parentsIn({ records }: SpaceReader, { definition, id }: ProposedRow): (readonly [Reference, string])[] {
+  if (leadsToCycle(snapshotOf(records), definition, id)) return [];
+  return definition.references.filter(isCascading).flatMap((reference) => {
+    const parent = parentIdOf(records, reference, id);
+    return parent === undefined ? [] : [[reference, parent] as const];
+  });
 }
+
+const isMissingAfter = ({ after }: SpaceReader, definition: Definition, id: string): boolean =>
+  isMissing(snapshotOf(after.records), definition, id);
 
 /** Refuses a value in an orphan, which nobody would see. A clearing reference to a missing row does no harm. */
 export function checkParents(row: ProposedRow, after: AnyRow, { reader }: ProposedBatch): true | string {
   const isLost = ({ column, parent }: Reference): boolean =>
-    after[column.name] !== undefined && isMissing(reader.after.records, parent, after[column.name] as string);
+    after[column.name] !== undefined && isMissingAfter(reader, parent, after[column.name] as string);
   return !row.definition.references.filter(isCascading).some(isLost) || row.changes.every(isRemoval) || ORPHAN_REASON;
 }
 
-/** A row that has a duplicate already may keep its value. */
+/** A row that has a duplicate already may keep its value. An orphan's value is taken, because its parent may return. */
 export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: ProposedBatch): true | string {
   const { definition, before } = row;
   const taken = [...definition.columns.values()].filter(({ name, isUnique }) => {
     if (!isUnique || !isClaim(after[name]) || (before !== null && isSame(before.row[name], after[name]))) return false;
-    const holders = readRows(reader.after, definition).filter({ [name]: after[name] } as never);
+    const holders = storedRowsWith(reader.after, definition, { [name]: after[name] });
     return holders.some(({ id }) => id !== row.id);
   });
   const issues = taken.map(({ name }) => ({ field: name, message: TAKEN }));

@@ -9,7 +9,7 @@
  * row from one that has not arrived, and a row that arrives or returns brings its children back.
  */
 import { hasCode } from '../../../crdts/error.ts';
-import { keyPrefix, type Path, typed } from '../../../crdts/path.ts';
+import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typed } from '../../../crdts/path.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
 import { ID_SUFFIX, isId, suffixOf } from '../../../crdts/row-layout.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
@@ -21,12 +21,35 @@ export interface RelationSource {
   nowMs(): number;
   /** Default: it holds every key. */
   holds?(key: string): boolean;
+  /** Earlier answers by key, if the records cannot change. Without them, reading a deep tree takes quadratic time. */
+  readonly known?: Known | undefined;
+}
+
+export type Known = Readonly<Record<'missing' | 'cyclic', Map<string, boolean>>>;
+
+export const nothingKnown = (): Known => ({ missing: new Map(), cyclic: new Map() });
+
+const snapshots = new WeakMap<RelationSource, RelationSource>();
+
+/** For records that do not change, such as those of a rule's reader. */
+export function snapshotOf(records: RelationSource): RelationSource {
+  const entries = (path: Path): readonly Entry[] => records.entries(path);
+  if (!snapshots.has(records)) snapshots.set(records, { entries, nowMs: () => records.nowMs(), known: nothingKnown() });
+  return snapshots.get(records)!;
 }
 
 export const ORPHAN_REASON = 'What it belongs to was deleted, or was never saved.';
 
 /** Throws `PathTooLong`. */
 export const mapOf = ({ name }: Definition, id: string): Path => typed(keyPrefix(`${name}/${id}`), 'map');
+
+/** Returns the paths under which a row has its documents and files. */
+export function belongingsOf({ name, documents, files }: Definition, id: string): Path[] {
+  const fits = (key: string): boolean => keysPrefix(key).length < PATH_BYTES_MAX;
+  const keysOf = (names: readonly string[], end: string): string[] =>
+    names.map((each) => `${name}/${id}/${each}${end}`).filter(fits);
+  return [...keysOf(documents, '').map(keyPrefix), ...keysOf(files, '/').map(keysPrefix)];
+}
 
 /** The path of a reference, relative to the map of its row. */
 export const suffixOfReference = ({ column }: Reference): Path => suffixOf(column.storedName, 'register');
@@ -47,35 +70,62 @@ export function parentIdOf(source: RelationSource, reference: Reference, id: str
   }
 }
 
-/** Yields a row and the rows that it cascades from, by key. References may form a cycle, so each is yielded once. */
-export function* lineageOf(
-  source: RelationSource,
-  definition: Definition,
-  id: string,
-): Generator<{ readonly key: string; readonly definition: Definition; readonly id: string }> {
-  const key = `${definition.name}/${id}`;
-  const rows = new Map([[key, { key, definition, id }]]);
-  for (const row of rows.values()) {
-    yield row;
-    for (const reference of row.definition.references.filter(isCascading)) {
-      const parentId = parentIdOf(source, reference, row.id);
-      const parentKey = `${reference.parent.name}/${parentId}`;
-      if (parentId !== undefined) rows.set(parentKey, { key: parentKey, definition: reference.parent, id: parentId });
-    }
-  }
-}
-
-/** `visit` gets the key of each row that the answer depends on. */
+/** `onMissing` gets the keys of the row and of those between it and the absent one, unless the source knew of them. */
 export function isMissing(
   source: RelationSource,
   definition: Definition,
   id: string,
-  visit?: (key: string) => void,
+  onMissing?: (key: string) => void,
 ): boolean {
-  for (const row of lineageOf(source, definition, id)) {
-    visit?.(row.key);
-    if (source.holds?.(row.key) !== false && !hasId(source, row.definition, row.id)) return true;
+  const isAbsent = ({ key, definition, id }: Ancestor): boolean =>
+    source.holds?.(key) !== false && !hasId(source, definition, id);
+  return leadsTo(source, ancestorOf(definition, id), source.known?.missing ?? new Map(), isAbsent, onMissing);
+}
+
+/** True if the row, or one that it cascades from, also cascades from itself. */
+export const leadsToCycle = (source: RelationSource, definition: Definition, id: string): boolean =>
+  leadsTo(source, ancestorOf(definition, id), source.known?.cyclic ?? new Map(), 'cycle');
+
+interface Ancestor {
+  readonly key: string;
+  readonly definition: Definition;
+  readonly id: string;
+}
+
+const ancestorOf = (definition: Definition, id: string): Ancestor => ({
+  key: `${definition.name}/${id}`,
+  definition,
+  id,
+});
+
+/** Searches the rows that `start` cascades from, depth first. A tree may be too deep for recursion. */
+function leadsTo(
+  source: RelationSource,
+  start: Ancestor,
+  known: Map<string, boolean>,
+  goal: 'cycle' | ((row: Ancestor) => boolean),
+  onFound?: (key: string) => void,
+): boolean {
+  const parentsOf = ({ definition, id }: Ancestor): Ancestor[] =>
+    definition.references.filter(isCascading).flatMap((reference) => {
+      const parent = parentIdOf(source, reference, id);
+      return parent === undefined ? [] : ancestorOf(reference.parent, parent);
+    });
+  /** True for the rows between `start` and the current one. */
+  const visited = new Map<string, boolean>();
+  const stack = [{ key: '', left: [start] }];
+  while (stack.length > 0) {
+    const row = stack.at(-1)!.left.pop();
+    if (row === undefined) visited.set(stack.pop()!.key, false);
+    else if (known.get(row.key) ?? (goal === 'cycle' ? visited.get(row.key) : !visited.has(row.key) && goal(row))) {
+      for (const { key } of [...stack.slice(1), row]) if (known.size < known.set(key, true).size) onFound?.(key);
+      return true;
+    } else if (!known.has(row.key) && !visited.has(row.key)) {
+      visited.set(row.key, true);
+      stack.push({ key: row.key, left: parentsOf(row) });
+    }
   }
+  for (const key of visited.keys()) known.set(key, false);
   return false;
 }
 

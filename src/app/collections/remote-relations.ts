@@ -74,10 +74,15 @@ export class RemoteRelations {
   }
 
   /** Returns the rows that show the value, the winner first. */
-  async holdersOf(definition: Definition, column: Column, value: unknown): Promise<AnyRow[]> {
+  async holdersOf(
+    definition: Definition,
+    column: Column,
+    value: unknown,
+    table = this.#tableOf(definition),
+  ): Promise<AnyRow[]> {
     if (!isClaim(value)) return [];
     const plan = withCondition(planOf(definition, {}), { ...equality(column, value), values: [value] });
-    const found = await this.#tableOf(definition).query(this.#rows, plan, this.#options);
+    const found = await table.query(this.#rows, plan, this.#options);
     return found.map(({ row }) => row).sort((a, b) => compareRaw(a.id, b.id));
   }
 
@@ -130,7 +135,7 @@ export class RemoteRelations {
     earlier: readonly RowOperation[],
   ): Promise<boolean> {
     const prefix = `${definition.name}/`;
-    const stored = await ifReadable(this.holdersOf(definition, column, value));
+    const stored = await ifReadable(this.holdersOf(definition, column, value, new RemoteTable(definition, 'stored')));
     const holders = new Set(stored?.map((row) => prefix + row.id));
     for (const { key, op, edits = [] } of earlier) {
       const written = key.startsWith(prefix) && !key.includes('/', prefix.length) && writtenIn(edits, column);

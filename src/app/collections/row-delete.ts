@@ -4,7 +4,7 @@
  * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
  * that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
  */
-import { endOfPrefix, keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typeOf } from '../../../crdts/path.ts';
+import { endOfPrefix, type Path, typeOf } from '../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
 import { removeRecord, writeTombstone } from '../../../crdts/types/register.ts';
@@ -15,8 +15,8 @@ import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import { unclaimedIn } from '../../core/replica/outcomes/lost-rows.ts';
 import { BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import type { Write } from '../../runtime/node/write.ts';
-import type { Definition } from './definition.ts';
 import { type Parts, partsOf } from './parts.ts';
+import { belongingsOf } from './relations.ts';
 
 /** Also deletes the row's documents, files and cascading children, and clears the other references to them all. */
 export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
@@ -32,14 +32,6 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
       for (const prefix of belongingsOf(row.parts.table.definition, row.id)) void host.removeUnder(prefix);
     }
   });
-}
-
-/** Returns the paths under which a row has its documents and files. */
-export function belongingsOf({ name, documents, files }: Definition, id: string): Path[] {
-  const fits = (key: string): boolean => keysPrefix(key).length < PATH_BYTES_MAX;
-  const keysOf = (names: readonly string[], end: string): string[] =>
-    names.map((each) => `${name}/${id}/${each}${end}`).filter(fits);
-  return [...keysOf(documents, '').map(keyPrefix), ...keysOf(files, '/').map(keysPrefix)];
 }
 
 interface Cascade {

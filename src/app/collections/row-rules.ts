@@ -28,7 +28,7 @@ import type { Column, Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
 import { keepIndexes } from './indexes/member-indexes.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
-import { checkParents, checkUnique, followsParent } from './relation-rules.ts';
+import { checkParents, checkUnique, followsParent, reasonIfMoved } from './relation-rules.ts';
 import { describe, type Issue } from './validation.ts';
 
 export interface RowRequest {
@@ -192,7 +192,7 @@ class RowChecker {
     if (followsParent(row, this.#batch, this.#allowsInexactRestores)) return true;
     if (before !== null && idChange !== undefined && isRemoval(idChange)) {
       const answer = this.#ask('delete', row, { before: before.row });
-      if (answer !== true) return answer;
+      if (answer !== true) return (isRefusal(answer) && reasonIfMoved(row, this.#batch)) || answer;
     }
     for (const after of existsAfter ? row.outcomes() : []) {
       const answer = this.#checkOutcome(row, after);

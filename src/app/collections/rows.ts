@@ -70,6 +70,9 @@ export const STORED_AS_REGISTER = 'the value is stored as a register, which a co
 /** The issue of a cascading reference whose row is missing. See relations.ts. */
 export const ORPHANED = 'the row that it refers to is deleted, or has not arrived';
 
+export const isOrphan = ({ problem }: StoredRow): boolean =>
+  problem?.issues.some(({ message }) => message === ORPHANED) === true;
+
 /** Says whether the row that a reference names is missing. */
 export type IsMissing = (column: Column, id: string) => boolean;
 

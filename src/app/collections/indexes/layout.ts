@@ -157,7 +157,8 @@ export class Layout {
       const input = registerValue(read(suffix), 0);
       const own = input === undefined ? undefined : readingOf(column, input);
       const reading = own ?? readingOf(column, undefined);
-      if (reading === undefined) return isExpiring ? IRREGULAR : undefined;
+      // No query shows an invalid row, but a cascade has to find it.
+      if (reading === undefined) return isExpiring || this.#definition.references.length > 0 ? IRREGULAR : undefined;
       if (
         isIndexed &&
         (own === undefined || this.#isFallback(column, own)) &&

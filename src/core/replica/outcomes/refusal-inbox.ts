@@ -35,6 +35,7 @@ import {
   RUNS_MAX,
   type StoredRefusal,
   stateIn,
+  UNLISTED,
 } from './stored-refusals.ts';
 
 /** Beyond this size, the oldest refusals are replaced by a summary. That is about 150,000 small records. */
@@ -178,7 +179,9 @@ export class RefusalInbox {
     const dropped: RefusedBatch[] = [];
     for (const records of [...batches.values()].slice(0, -1)) {
       if (state.bytes <= 0.75 * this.#bytesMax) break;
-      for (const { id } of records) this.#delete(state, id);
+      // A note without its items would say that the app has dismissed them (src/app/collections/orphans.ts).
+      const notes = UNLISTED + batchOf((records[0] as StoredRefusal).id);
+      for (const { id } of [...records, ...refusalsIn(this.#engine.store, notes, `${notes}~`)]) this.#delete(state, id);
       dropped.push({ ...(records[0] as StoredRefusal), dots, records });
     }
     if (dropped.length > 0) this.#put(state, summaryOf(dropped));

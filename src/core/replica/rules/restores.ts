@@ -73,13 +73,18 @@ export class Restores {
       if (change !== undefined && !answers.has(unit)) answers.set(unit, this.#verify(change, token, records));
       return answers.get(unit);
     };
-    return (path, row) => {
+    const restoreOf = (path: Path, row?: Path): Restore | undefined => {
       const restore = verified(unitOf(path));
       if (restore === undefined || row === undefined) return restore;
       const ofRow = verified(row)?.note;
       const origin = ofRow?.kind === 'row' ? ofRow : this.#restoredFrom(row, records);
       return origin?.batch === restore.note.batch ? restore : undefined;
     };
+    const wasEditedWith = (other: Path, row: Path): boolean => {
+      const note = verified(row)?.note;
+      return note?.kind === 'row' && this.#notes.of(other).some(({ batch }) => batch === note.batch);
+    };
+    return Object.assign(restoreOf, { wasEditedWith });
   }
 
   /** Returns the note of the delete whose restore has created the stored row. */

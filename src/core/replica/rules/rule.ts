@@ -97,7 +97,11 @@ export interface Restore {
  * Returns undefined unless the change at `path` is part of a restore. With the path of a row's map, it must also have
  * been deleted with that row, which this batch or an earlier one has restored.
  */
-export type RestoreOf = (path: Path, row?: Path) => Restore | undefined;
+export interface RestoreOf {
+  (path: Path, row?: Path): Restore | undefined;
+  /** True if this batch restores `row`, and that row's delete was the last to remove anything from the map `other`. */
+  wasEditedWith(other: Path, row: Path): boolean;
+}
 
 export interface Question {
   /** The record that a refusal names. */

@@ -13,6 +13,9 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
+import { hostOf } from '../../../../src/app/live/source.ts';
+import { encodeValue } from '../../../../crdts/types/register.ts';
+import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { openLeaf, openProxied } from '../../../support/files.ts';
@@ -25,14 +28,18 @@ afterEachTidy();
 
 const key = generateKey();
 const tasks = defineCollection('tasks', { author: '', slug: unique(''), above: ref('self', { onDelete: 'cascade' }) });
-const comments = defineCollection('comments', {
-  task: ref(tasks, { onDelete: 'cascade' }),
-  author: '',
-  text: '',
-  likes: counter(),
-  tags: set<string>(),
-});
-const pins = defineCollection('pins', { task: ref(tasks, { onDelete: 'clear' }), author: '' });
+const comments = defineCollection(
+  'comments',
+  {
+    task: ref(tasks, { onDelete: 'cascade' }),
+    author: '',
+    text: '',
+    likes: counter(),
+    tags: set<string>(),
+  },
+  { documents: ['body'] },
+);
+const pins = defineCollection('pins', { task: ref(tasks, { onDelete: 'clear' }), author: '', note: '' });
 const own = {
   insert: ({ user, after }: any) => after.author === user || 'Not yours.',
   update: ({ user, before }: any) => before.author === user || 'Not yours.',
@@ -220,4 +227,108 @@ test('after a partition, both members keep both rows and name the same winner', 
   }
   await collection(member, tasks).update('b', { slug: 'mate' });
   await until(() => collection(other, tasks).duplicates.get().length === 0);
+});
+
+test('an orphan is listed anew after an edit, and its dismissal removes its documents', async () => {
+  const { hub, ann, bob } = await setUp(undefined, 'bob');
+  await ann.batch(() => [
+    collection(ann, comments).insert({ ...COMMENT, id: 'c' }),
+    ann.register('comments/c/body').set(''),
+  ]);
+  await ann.synced();
+  await bob.delete('tasks/a');
+  await until(() => listedOn(ann).length === 1);
+  await collection(ann, comments).update('c', { text: 'later' });
+  await until(() => listedOn(ann)[0]?.['text'] === 'later');
+  await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
+  await until(() => [...hub.keys()].length === 0);
+});
+
+test('an orphan that a full list of refusals drops is not taken for a dismissed one', async () => {
+  const { hub, ann, bob } = await setUp(undefined, 'bob');
+  await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
+  await ann.synced();
+  await bob.delete('tasks/a');
+  await until(() => listedOn(ann).length === 1);
+  const refusals = refusalsOf(hostOf(ann).context);
+  const large = { ...refusals.list[0]!, key: 'other', fields: [], value: encodeValue('x'.repeat(1_000_000)) };
+  await refusals.change(
+    [],
+    Array.from({ length: 34 }, (_, i) => ({ ...large, id: `f${10 + i}` })),
+  );
+  await until(() => listedOn(ann).length === 1);
+  await ann.synced();
+  expect(hub.has('comments/c')).toBe(true);
+});
+
+test('the undo of a delete refills a reference although its row was edited meanwhile', async () => {
+  const { hub, ann, bob } = await setUp(RULES, 'bob');
+  await collection(ann, pins).insert({ id: 'p', task: 'a', author: 'ann' });
+  await collection(ann, pins).insert({ id: 'empty', author: 'ann' });
+  await until(() => collection(bob, pins).count().get() === 2);
+  const history = undoHistory(bob);
+  expect(await verdictOn(collection(bob, tasks).delete('a'))).toBe('accepted');
+  expect(await verdictOn(collection(ann, pins).update('p', { note: 'edited' }))).toBe('accepted');
+  await bob.synced();
+  expect(await verdictOn(history.undo())).toBe('accepted');
+  expect(collection(hub, pins).get('p')).toMatchObject({ task: 'a', note: 'edited' });
+
+  expect(await verdictOn(collection(bob, tasks).delete('a'))).toBe('accepted');
+  const more = bob.batch(() => [
+    collection(bob, tasks).insert({ id: 'a', author: 'bob' }),
+    collection(bob, pins).update('empty', { task: 'a' }),
+  ]);
+  expect(await verdictOn(more)).toContain('Not yours.');
+});
+
+test('a delete that meets the move of a child says so', async () => {
+  const { ann, bob, proxy } = await setUp(RULES, 'bob');
+  await ann.batch(() => [
+    collection(ann, tasks).insert({ id: 'b', author: 'ann' }),
+    collection(ann, comments).insert({ ...COMMENT, id: 'c' }),
+  ]);
+  await until(() => shownOn(bob) === 1);
+  proxy.cut();
+  const verdict = verdictOn(collection(bob, tasks).delete('a'));
+  expect(await verdictOn(collection(ann, comments).update('c', { task: 'b' }))).toBe('accepted');
+  proxy.mend();
+  expect(await verdict).toContain('moved');
+});
+
+test('rows that clear each other do not vouch for their return', async () => {
+  const twins = defineCollection('twins', { other: ref('self', { onDelete: 'clear' }) });
+  const { member } = await openProxied({ key, validate: rowRules(twins, { delete: () => true }) });
+  const { insert, update } = collection(member, twins);
+  await member.batch(() => [insert({ id: 'a' }), insert({ id: 'b', other: 'a' }), update('a', { other: 'b' })]);
+  const leaf = await openLeaf(`ws://127.0.0.1:${member.port}`, {
+    token: issueToken(key, { user: 'ann', write: [''] }),
+  });
+  await leaf.synced();
+  const history = undoHistory(leaf);
+  expect(await verdictOn(leaf.batch(() => ['a', 'b'].map(collection(leaf, twins).delete)))).toBe('accepted');
+  expect(await verdictOn(history.undo())).toContain('cannot be inserted');
+});
+
+test('the delete of a deep tree, and its undo, stay within the reads that rules may make', async () => {
+  const { hub, bob } = await setUp(RULES, 'bob');
+  const plain = collection(hub, defineCollection('tasks', { above: '' }));
+  await hub.batch(() =>
+    Array.from({ length: 500 }, (_, i) => plain.insert({ id: `t${i}`, above: i === 0 ? 'a' : `t${i - 1}` })),
+  );
+  await until(() => collection(bob, tasks).count().get() === 501);
+  const history = undoHistory(bob);
+  expect([await verdictOn(collection(bob, tasks).delete('a')), await verdictOn(history.undo())]).toEqual([
+    'accepted',
+    'accepted',
+  ]);
+});
+
+test('an orphan keeps its unique value, on the device and on the member', async () => {
+  const { ann, bob } = await setUp(RULES, 'bob');
+  await collection(ann, tasks).insert({ id: 'b', author: 'ann', slug: 'tea', above: 'a' });
+  await until(() => collection(bob, tasks).get('b') !== undefined);
+  expect(await verdictOn(bob.delete('tasks/a'))).toBe('accepted');
+  expect(() => collection(bob, tasks).insert({ author: 'bob', slug: 'tea' })).toThrow('another row');
+  const plain = collection(bob, defineCollection('tasks', { author: '', slug: '' }));
+  expect(await verdictOn(plain.insert({ author: 'bob', slug: 'tea' }))).toContain('another row');
 });

@@ -73,6 +73,16 @@ describe('references', () => {
     expect([c.get('early')?.task, c.problems.get()]).toEqual(['late', []]);
   });
 
+  test('a cascade also deletes a child that does not fit the schema', async () => {
+    const { store, t } = await setUp(1);
+    const notes = defineCollection('notes', { task: ref(tasks, { onDelete: 'cascade' }), text: z.string() });
+    await collection(store, defineCollection('notes', { task: '' })).insert({ task: 't0' });
+    collection(store, notes).problems.get();
+    await indexed(store);
+    await t.delete('t0');
+    expect([...store.keys('notes/')]).toEqual([]);
+  });
+
   test('saving a row that shows a cleared reference writes nothing', async () => {
     const { store, t } = await setUp();
     await store.delete('people/ann');
