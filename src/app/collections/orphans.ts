@@ -176,8 +176,9 @@ export class Orphans {
     }
     const start = note.id.slice(UNLISTED.length);
     const listed = Array.from(refusalsIn(engine.store, `${start}-`, `${start}.`), (each) => each.id);
-    // What was handed back stays listed if somebody else has removed the row.
-    if (name === undefined) return this.#change(this.#table.exists(id) ? [note.id, ...listed] : [note.id], []);
+    // What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that.
+    if (name === undefined && listed.length > 0 && !this.#table.exists(id)) return;
+    if (name === undefined) return this.#change([note.id, ...listed], []);
     const records = this.#recordsOf(id, name);
     const current = records.at(-1)!;
     if (current.id !== note.id || current.slot !== note.slot) this.#change([note.id, ...listed], records);

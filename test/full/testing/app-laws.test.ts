@@ -89,6 +89,12 @@ test("the undo of a delete that another tab had made first is refused with that 
   expect(counts['batches without effect']).toBe(1);
 });
 
+test('an orphan that is deleted and then restored with its parent leaves the list', { timeout }, async () => {
+  const replay = [18, 19, 20, 21, 24, 25, 27, 30, 31, 34, 38];
+  const { counts } = await boardWith().testBoard({ relations: 'orphans', hasRules: false }, { seed: 111, replay });
+  expect(counts['batches accepted']).toBe(9);
+});
+
 test.each([3, 53])('votes are judged one by one while a member is away (seed %i)', { timeout }, async (seed) => {
   const options: BoardOptions = { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] };
   const { counts } = await boardWith().testBoard(options, { seed, runs: 1 });
