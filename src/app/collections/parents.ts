@@ -11,7 +11,15 @@ import type { Hub } from '../live/hub.ts';
 import { hostOf } from '../live/source.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition, Reference } from './definition.ts';
-import { isCascading, isMissing, mapOf, nothingKnown, type RelationSource, suffixOfReference } from './relations.ts';
+import {
+  isCascading,
+  isMissing,
+  type Known,
+  mapOf,
+  nothingKnown,
+  type RelationSource,
+  suffixOfReference,
+} from './relations.ts';
 
 /** Beyond this many rows that were found missing, children are looked up for every row. */
 const MISSED_MAX = 10_000;
@@ -39,8 +47,8 @@ export class Parents {
   readonly #dependents = new WeakCache<Set<Dependent>>();
   /** The keys of the rows that were found missing. Null if there were too many. */
   #missed: Set<string> | null = new Set();
-  /** The answers since the last step. */
-  #known = nothingKnown();
+  /** The records with the answers since the last step. */
+  #snapshot: (RelationSource & { readonly known: Known }) | undefined;
   /** The prefixes that the store held at the last step, so that reads do not change between steps. */
   #held: readonly string[] | null;
 
@@ -60,9 +68,10 @@ export class Parents {
   }
 
   isMissing(definition: Definition, id: string): boolean {
-    if (this.#known.missing.size > KNOWN_MAX) this.#known = nothingKnown();
-    const known = this.#hub.source.isWriting ? undefined : this.#known;
-    return isMissing({ ...this.records, known }, definition, id, this.#noteMissed);
+    if (this.#hub.source.isWriting) return isMissing(this.records, definition, id, this.#noteMissed);
+    if (this.#snapshot === undefined || this.#snapshot.known.missing.size > KNOWN_MAX)
+      this.#snapshot = { ...this.records, known: nothingKnown() };
+    return isMissing(this.#snapshot, definition, id, this.#noteMissed);
   }
 
   readonly #noteMissed = (key: string): void => {
@@ -75,7 +84,7 @@ export class Parents {
   }
 
   #withDependents(changed: readonly Path[] | null): readonly Path[] | null {
-    if (this.#known.missing.size > 0) this.#known = nothingKnown();
+    this.#snapshot = undefined;
     const held = this.#held;
     this.#held = this.#interests;
     if (changed === null || held !== this.#held) return null;

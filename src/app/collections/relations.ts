@@ -98,6 +98,15 @@ const ancestorOf = (definition: Definition, id: string): Ancestor => ({
   id,
 });
 
+function parentsOf(source: RelationSource, { definition, id }: Ancestor): Ancestor[] {
+  const parents: Ancestor[] = [];
+  for (const reference of definition.references) {
+    const parent = isCascading(reference) ? parentIdOf(source, reference, id) : undefined;
+    if (parent !== undefined) parents.push(ancestorOf(reference.parent, parent));
+  }
+  return parents;
+}
+
 /** Searches the rows that `start` cascades from, depth first. A tree may be too deep for recursion. */
 function leadsTo(
   source: RelationSource,
@@ -106,11 +115,7 @@ function leadsTo(
   goal: 'cycle' | ((row: Ancestor) => boolean),
   onFound?: (key: string) => void,
 ): boolean {
-  const parentsOf = ({ definition, id }: Ancestor): Ancestor[] =>
-    definition.references.filter(isCascading).flatMap((reference) => {
-      const parent = parentIdOf(source, reference, id);
-      return parent === undefined ? [] : ancestorOf(reference.parent, parent);
-    });
+  if (known.has(start.key)) return known.get(start.key)!;
   /** True for the rows between `start` and the current one. */
   const visited = new Map<string, boolean>();
   const stack = [{ key: '', left: [start] }];
@@ -122,7 +127,7 @@ function leadsTo(
       return true;
     } else if (!known.has(row.key) && !visited.has(row.key)) {
       visited.set(row.key, true);
-      stack.push({ key: row.key, left: parentsOf(row) });
+      stack.push({ key: row.key, left: parentsOf(source, row) });
     }
   }
   for (const key of visited.keys()) known.set(key, false);
