@@ -207,13 +207,16 @@ interface MiniSearch {
 
 type MiniSearchClass = (new (options: object) => MiniSearch) & { loadJSON(json: string, options: object): MiniSearch };
 
+/** Only its name leads to the package's build for Node. */
+const loadMiniSearch = (library: string): MiniSearchClass => createRequire(library)('minisearch') as MiniSearchClass;
+
 const FIELDS = { fields: ['text'] };
 
 /** Returns the time to index texts that are in memory already. */
 export function fillMiniSearch(library: string, dir: string, count: number): number {
   const documents = Array.from({ length: count }, (_, i) => commentAt(i, count / 10));
   const beginMs = performance.now();
-  const index = new (createRequire(import.meta.url)(library) as MiniSearchClass)(FIELDS);
+  const index = new (loadMiniSearch(library))(FIELDS);
   index.addAll(documents);
   const ms = performance.now() - beginMs;
   writeFileSync(`${dir}/index.json`, JSON.stringify(index));
@@ -222,7 +225,7 @@ export function fillMiniSearch(library: string, dir: string, count: number): num
 
 /** It reloads a saved index, which is faster than indexing the rows again. */
 export function queryMiniSearch(library: string, dir: string): Measured {
-  const Library = createRequire(import.meta.url)(library) as MiniSearchClass;
+  const Library = loadMiniSearch(library);
   const beginMs = performance.now();
   const index = Library.loadJSON(readFileSync(`${dir}/index.json`, 'utf8'), FIELDS);
   const search = (text: string): unknown => index.search(text, { prefix: true, combineWith: 'AND' }).slice(0, 20);
