@@ -17,7 +17,7 @@ import { hostOf } from '../../../../src/app/live/source.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
-import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { generateKey, issueToken, type OpenOptions, type Store, type Write } from '../../../../src/index.ts';
 import { openLeaf, openProxied } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
 import { spacesOption } from '../../../support/spaces.ts';
@@ -40,10 +40,11 @@ const comments = defineCollection(
   { documents: ['body'] },
 );
 const pins = defineCollection('pins', { task: ref(tasks, { onDelete: 'clear' }), author: '', note: '' });
+type Request<Side extends string> = { user: string | null } & Record<Side, { author: string }>;
 const own = {
-  insert: ({ user, after }: any) => after.author === user || 'Not yours.',
-  update: ({ user, before }: any) => before.author === user || 'Not yours.',
-  delete: ({ user, before }: any) => before.author === user || 'Not yours.',
+  insert: ({ user, after }: Request<'after'>) => after.author === user || 'Not yours.',
+  update: ({ user, before }: Request<'before'>) => before.author === user || 'Not yours.',
+  delete: ({ user, before }: Request<'before'>) => before.author === user || 'Not yours.',
 };
 const RULES = [rowRules(tasks, own), rowRules(comments, own), rowRules(pins, own)];
 const COMMENT = { task: 'a', author: 'ann', text: 'an hour of notes', likes: 2, tags: ['late'] };
@@ -54,8 +55,8 @@ const listedOn = (store: Store) =>
     .get()
     .flatMap(({ rows }) => rows.map(({ values }) => values));
 const shownOn = (store: Store) => collection(store, comments).count().get();
-const verdictOn = async (write: any): Promise<string> =>
-  (await write).replicated({ copies: 1 }).then(
+const verdictOn = async (write: Write | undefined): Promise<string> =>
+  (await write!).replicated({ copies: 1 }).then(
     () => 'accepted',
     (error: Error) => error.message,
   );

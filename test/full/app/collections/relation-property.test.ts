@@ -6,8 +6,10 @@ import {
   children,
   collection,
   defineCollection,
+  type Definition,
   field,
   isEmpty,
+  type Match,
   not,
   oneOf,
   parent,
@@ -15,6 +17,8 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import { Keeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import type { Live } from '../../../../src/app/live/index.ts';
+import type { Store } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { indexed, indexKeysOf } from '../../../support/indexes.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
@@ -60,7 +64,9 @@ const RAW = {
   comments: defineCollection('comments', { task: '', text: '', rank: 0 }),
 };
 type Name = keyof typeof RAW;
-type Row = { id: string; [name: string]: any };
+/** The fields of all three collections. */
+type Row = Record<'id' | 'slug' | 'task' | 'text', string> &
+  Record<'project' | 'above', string | undefined> & { rank: number };
 type Model = Record<Name, Map<string, Row>>;
 
 const IDS = { projects: ['p', 'q'], tasks: ['a', 'b', 'c', 'd', 'é'], comments: ['1', '10', '2', '3', '4', '5', '6'] };
@@ -120,7 +126,7 @@ function shownIn(model: Model): Record<Name, Row[]> {
     projects: all('projects'),
     tasks: all('tasks')
       .filter(({ id }) => !isMissing(model, id))
-      .map((row) => ({ ...row, project: model.projects.has(row.project) ? row.project : undefined })),
+      .map((row) => ({ ...row, project: model.projects.has(row.project!) ? row.project : undefined })),
     comments: all('comments').filter(({ task }) => !isMissing(model, task)),
   };
 }
@@ -138,7 +144,10 @@ function deleteFrom(model: Model, name: Name, id: string): void {
 /** Returns the fields that a checked write stores, or undefined if it must throw. */
 function writtenBy(model: Model, { name, id, values }: Write): object | undefined {
   const stored = model[name].get(id);
-  const shown: Partial<Row> = { ...stored, project: model.projects.has(stored?.project) ? stored?.project : undefined };
+  const shown: Record<string, unknown> = {
+    ...stored,
+    project: model.projects.has(stored?.project ?? '') ? stored?.project : undefined,
+  };
   const changed = Object.fromEntries(
     Object.entries(values!).filter(([each, value]) => !stored || shown[each] !== value),
   );
@@ -154,8 +163,8 @@ function matches({ text }: Row, search: string): boolean {
 }
 
 /** Each live value, with its meaning. */
-function valuesOf(store: never, { projects, tasks, comments }: ReturnType<typeof define>) {
-  const [p, t, c] = [collection(store, projects), collection(store, tasks), collection(store, comments)] as any[];
+function valuesOf(store: Store, { projects, tasks, comments }: ReturnType<typeof define>) {
+  const [p, t, c] = [collection(store, projects), collection(store, tasks), collection(store, comments)];
   type Shown = Record<Name, Row[]>;
   const byRank = (rows: Row[], sign = 1): Row[] => rows.toSorted((a, b) => sign * (a.rank - b.rank));
   const of = (all: Shown, { id }: Row): Row[] => all.comments.filter(({ task }) => task === id);
@@ -175,7 +184,7 @@ function valuesOf(store: never, { projects, tasks, comments }: ReturnType<typeof
     best: children(comments, { orderBy: ['rank', 'desc'], limit: 2 }),
     below: children(tasks, { include: { count: childCount(comments) } }),
   };
-  const values: [any, (all: Shown) => unknown][] = [
+  const values: [Live<unknown>, (all: Shown) => unknown][] = [
     [t.query({ include, orderBy: 'rank', limit: 3 }), (all) => byRank(all.tasks).slice(0, 3).map(withRelated(all))],
     [t.page({ include, limit: 9 }), (all) => ({ rows: all.tasks.map(withRelated(all)) })],
     [
@@ -215,7 +224,7 @@ function valuesOf(store: never, { projects, tasks, comments }: ReturnType<typeof
     [isEmpty(), (row) => row.project === undefined],
     ['p', (row) => row.project === 'p'],
     [not('p'), (row) => row.project !== 'p'],
-  ] as [unknown, (row: Row) => boolean][]) {
+  ] as [Match<string | undefined>, (row: Row) => boolean][]) {
     values.push([t.count({ where: { project } }), (all) => all.tasks.filter(holds).length]);
     values.push([
       t.query({ where: { project }, orderBy: 'rank', limit: 2 }),
@@ -238,8 +247,8 @@ function valuesOf(store: never, { projects, tasks, comments }: ReturnType<typeof
   const read = (all: Shown): void => {
     for (const slug of ['', 'x', 'y'])
       expect(t.getBy('slug', slug)).toEqual(all.tasks.find((row) => slug && row.slug === slug));
-    for (const way of ['asc', 'desc']) {
-      const paged: Row[] = [];
+    for (const way of ['asc', 'desc'] as const) {
+      const paged: object[] = [];
       for (let page = c.page({ search: 'te', orderBy: ['id', way], limit: 1 }).get(); ; ) {
         paged.push(...page.rows);
         if (page.next === undefined) break;
@@ -261,25 +270,26 @@ test('relations, searches and unique fields equal a plain evaluation over arrays
       const model: Model = { projects: new Map(), tasks: new Map(), comments: new Map() };
       const apply = (each: Write): void => {
         const { name, id, values, isRaw } = each;
-        const table = collection(store, (isRaw ? RAW : kept)[name] as never) as any;
+        const table = collection(store, (isRaw ? RAW : kept)[name] as Definition);
         if (values === null)
           return void [table.delete(id), isRaw ? model[name].delete(id) : deleteFrom(model, name, id)];
         const written = isRaw ? values : writtenBy(model, each);
-        const run = () => void (model[name].has(id) ? table.update(id, values) : table.insert({ id, ...values }));
+        const run = () =>
+          void (model[name].has(id) ? table.update(id, values as never) : table.insert({ id, ...values } as never));
         if (written === undefined) return expect(codeThrown(run)).toBe('InvalidRow');
         run();
-        model[name].set(id, { ...model[name].get(id), id, ...written });
+        model[name].set(id, { ...model[name].get(id), id, ...written } as Row);
       };
       /** What the subscribers of the first definitions were last told. */
       let heard: unknown[] = [];
       const check = (): void => {
         const all = shownIn(model);
-        const followed = valuesOf(store as never, kept);
+        const followed = valuesOf(store, kept);
         if (heard.length === 0)
           followed.values.forEach(([live], at) => live.subscribe((value: unknown) => (heard[at] = value)));
         for (const [at, [, meaning]] of followed.values.entries())
           expect(heard[at], `value ${at}`).toEqual(meaning(all));
-        const fresh = valuesOf(store as never, define(hasIndexes));
+        const fresh = valuesOf(store, define(hasIndexes));
         for (const [at, [live, meaning]] of fresh.values.entries())
           expect(live.get(), `new value ${at}`).toEqual(meaning(all));
         followed.read(all);
