@@ -60,9 +60,12 @@ const withRow =
   };
 
 /** There are few values, so that users often want the same one. The device refuses one that it knows to be taken. */
-function withValue({ random }: Device, write: (value: string) => unknown): unknown {
+const withValue = ({ random }: Device, write: (value: string) => unknown): unknown =>
+  unlessInvalid(() => write(random.pick(['a', 'b', 'c'])));
+
+function unlessInvalid(write: () => unknown): unknown {
   try {
-    return write(random.pick(['a', 'b', 'c']));
+    return write();
   } catch (error) {
     if ((error as HearsayError).code !== 'InvalidRow') throw error;
     return undefined;
@@ -91,9 +94,11 @@ const ACTIONS: Record<string, AppAction<Related, undefined>> = {
     }),
   setCode: withRow('tasks', (device, id) => withValue(device, (code) => device.collections.tasks.update(id, { code }))),
   moveTask: withRow('tasks', (device, id) =>
-    device.collections.tasks.update(
-      id,
-      device.random.chance(0.5) ? { project: anyOf(device, 'projects') } : { above: anyOf(device, 'tasks') },
+    unlessInvalid(() =>
+      device.collections.tasks.update(
+        id,
+        device.random.chance(0.5) ? { project: anyOf(device, 'projects') } : { above: anyOf(device, 'tasks') },
+      ),
     ),
   ),
   describe: withRow('tasks', async ({ space, random }, id) => {

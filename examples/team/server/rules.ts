@@ -2,7 +2,7 @@
  * What each role may write. Every member of the cluster checks each write of a page, however long it was offline, and
  * refuses what the schemas lack. The server's own writes are not checked.
  */
-import type { SpaceReader } from 'hearsay';
+import type { ReadingRule, SpaceReader } from 'hearsay';
 import { defineRules, readRows } from 'hearsay/collections';
 import { canEdit, canManage, memberId, members, teamSchema, userSchema } from '../src/schema.ts';
 
@@ -59,4 +59,8 @@ const userRules = defineRules(userSchema, {
   notifications: { update: ({ changed }) => changed.every((name) => name === 'isRead') },
 });
 
-export const rules = [...teamRules, ...userRules];
+/** A file that was attached while its task was being deleted has no row whose rules could judge it. */
+const fileRule: ReadingRule = ({ key, token }, reader) =>
+  !/^tasks\/[^/]+\/files\//.test(key) || canEdit(roleOf(token?.user ?? null, reader)) || READ_ONLY;
+
+export const rules = [...teamRules, ...userRules, fileRule];

@@ -41,8 +41,8 @@ export interface RefusedWrite extends Omit<Notice, 'type' | 'value'> {
 
 interface Dismissable<Item> extends Live<readonly Item[]> {
   /**
-   * Deletes an item from the device. Resolves when that is durable, also if the id is unknown. Throws `InvalidOption`
-   * or `StorageClosed`.
+   * Deletes an item from the device. If it is the insert of an orphan, that hidden row is then deleted everywhere. Resolves
+   * when the item's removal is durable, also if the id is unknown. Throws `InvalidOption` or `StorageClosed`.
    */
   readonly dismiss: (id: string) => Promise<void>;
 }

@@ -1,7 +1,10 @@
 /** Checks the references and unique values of a write against the rows that this store has. Members check them again (relation-rules.ts). */
 import type { FieldEdit } from '../../../crdts/row-layout.ts';
+import type { Column } from './column.ts';
 import { invalidRow } from './edits.ts';
+import { parentsOf } from './parents.ts';
 import type { Parts } from './parts.ts';
+import { closesCycle, CYCLIC } from './relations.ts';
 import { isOrphan } from './rows.ts';
 import { isClaim, TAKEN } from './unique.ts';
 import { type Issue, readingOf } from './validation.ts';
@@ -13,8 +16,12 @@ export function checkEdits(
   edits: readonly FieldEdit[],
   isWritten = (): boolean => true,
 ): void {
-  const { definition, isMissing } = parts.table;
+  const { definition, hub, isMissing } = parts.table;
   const issues: Issue[] = [];
+  const isCyclic = (column: Column, parent: string): boolean =>
+    definition.references.some(
+      (each) => each.column === column && closesCycle(parentsOf(hub).records, each, id, parent),
+    );
   // An orphan keeps its values, because its parent may return.
   const isOther = (other: string): boolean => {
     const stored = other === id ? undefined : parts.table.current(other);
@@ -28,6 +35,7 @@ export function checkEdits(
     if (value === undefined) continue;
     if (reference && isMissing(column, value as string))
       issues.push({ field: name, message: `there is no row with the id ${value as string}` });
+    else if (reference && isCyclic(column, value as string)) issues.push({ field: name, message: CYCLIC });
     else if (isUnique && isClaim(value) && parts.indexes.lookupOf(column).idsWith([value]).some(isOther))
       issues.push({ field: name, message: TAKEN });
   }

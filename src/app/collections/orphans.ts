@@ -6,6 +6,9 @@
  *                                             ├──the row is edited──▶ listed anew
  *                                             └──the parent returns──▶ no longer listed
  *
+ * A row is removed only if this leaf has inserted it under a parent that is gone. A moved or restored row may hold other
+ * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan stay with it.
+ *
  * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. An unlisted
  * *note* among the stored refusals tells a dismissed row from one that was never listed. All of this is derived from
  * stored state, so any tab can do it, also after a restart.
@@ -14,7 +17,8 @@ import { Clock } from '../../../crdts/clock.ts';
 import { isPresent, removalsUnder } from '../../../crdts/host.ts';
 import { endOfName, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
-import { EDITED, ORDER } from '../../../crdts/row-layout.ts';
+import { EDITED, ID_SUFFIX, ORDER } from '../../../crdts/row-layout.ts';
+import { isEntered } from '../../../crdts/timestamp.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { encodeValue, rivals } from '../../../crdts/types/register.ts';
 import type { Observed } from '../../api/store/space/context.ts';
@@ -29,7 +33,16 @@ import { hostOf, type Source } from '../live/source.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { hashOf } from './indexes/signature.ts';
 import { decidesExistence, parentsOf } from './parents.ts';
-import { belongingsOf, isCascading, ORPHAN_REASON, parentIdOf, suffixOfReference } from './relations.ts';
+import {
+  belongingsOf,
+  hasId,
+  HIDDEN_REASON,
+  isCascading,
+  isOrphanReason,
+  ORPHAN_REASON,
+  parentIdOf,
+  suffixOfReference,
+} from './relations.ts';
 import type { Table } from './table.ts';
 
 /** The work of one turn of the event loop. */
@@ -38,6 +51,16 @@ const TURN_DOTS = 2_000;
 
 /** The interval at which the end of a wait is noticed. */
 const POLL_MS = 250;
+
+/** This leaf's write that makes a row an orphan. */
+interface Lost {
+  readonly entry: Entry;
+  readonly path: Path;
+  /** It is part of the row's insert. */
+  readonly isInsert: boolean;
+  /** The parent is itself an orphan. */
+  readonly isParentStored: boolean;
+}
 
 export class Orphans {
   readonly #table: Table;
@@ -127,9 +150,7 @@ export class Orphans {
   /** Returns the notes by the id of their row. */
   #notes(): Map<string, StoredRefusal> {
     const start = `${this.#table.definition.name}/`;
-    const notes = this.#refusals.unlisted.filter(
-      ({ key, reason }) => reason === ORPHAN_REASON && key.startsWith(start),
-    );
+    const notes = this.#refusals.unlisted.filter(({ key, reason }) => isOrphanReason(reason) && key.startsWith(start));
     return new Map(
       notes.map((note) => [note.key.slice(start.length), note] as const).filter(([id]) => !id.includes('/')),
     );
@@ -146,15 +167,21 @@ export class Orphans {
     this.#schedule('soon');
   };
 
-  /** Returns this leaf's write that makes the row an orphan, if there is one and no member has refused it. */
-  #lostReference(id: string, own: Clock): Entry | undefined {
+  /** Returns undefined also if a member has refused the write. */
+  #lostReference(id: string, own: Clock): Lost | undefined {
     const table = this.#table;
+    const { records } = parentsOf(table.hub);
     for (const reference of table.definition.references.filter(isCascading)) {
-      const [entry] = rivals(this.#source.entries(table.pathOf(id) + suffixOfReference(reference)), Date.now());
+      const path = table.pathOf(id) + suffixOfReference(reference);
+      const [entry] = rivals(records.entries(path), Date.now());
       if (entry === undefined || !own.has(entry.actor, entry.n) || this.#refusals.dots.has(entry.actor, entry.n))
         continue;
-      const parent = parentIdOf(parentsOf(table.hub).records, reference, id);
-      if (parent !== undefined && table.isMissing(reference.column, parent) && table.exists(id)) return entry;
+      const parent = parentIdOf(records, reference, id);
+      if (parent === undefined || !table.isMissing(reference.column, parent) || !table.exists(id)) continue;
+      // On a leaf, the events of a batch share their timestamp.
+      const isWithIt = ({ actor, time }: Entry): boolean => actor === entry.actor && time === entry.time;
+      const isInsert = isEntered(entry) && rivals(records.entries(table.pathOf(id) + ID_SUFFIX), 0).every(isWithIt);
+      return { entry, path, isInsert, isParentStored: hasId(records, reference.parent, parent) };
     }
     return undefined;
   }
@@ -162,27 +189,26 @@ export class Orphans {
   #examine(
     { engine }: Observed,
     id: string,
-    lost: Entry | undefined,
+    lost: Lost | undefined,
     note: StoredRefusal | undefined,
     mayList: boolean,
   ): void {
-    const name = lost && idOf(lost.time, lost);
     this.#waiting.delete(id);
     if (note === undefined) {
-      if (name === undefined) return;
+      if (lost === undefined) return;
       if (!mayList) return void this.#waiting.add(id);
       this.#noted.push(id);
-      return this.#change([], this.#recordsOf(id, name));
+      return this.#change([], this.#recordsOf(id, lost));
     }
     const start = note.id.slice(UNLISTED.length);
     const listed = Array.from(refusalsIn(engine.store, `${start}-`, `${start}.`), (each) => each.id);
     // What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that.
-    if (name === undefined && listed.length > 0 && !this.#table.exists(id)) return;
-    if (name === undefined) return this.#change([note.id, ...listed], []);
-    const records = this.#recordsOf(id, name);
+    if (lost === undefined && listed.length > 0 && !this.#table.exists(id)) return;
+    if (lost === undefined) return this.#change([note.id, ...listed], []);
+    const records = this.#recordsOf(id, lost);
     const current = records.at(-1)!;
     if (current.id !== note.id || current.slot !== note.slot) this.#change([note.id, ...listed], records);
-    else if (listed.length === 0) this.#remove(id);
+    else if (listed.length === 0 && lost.isInsert && !lost.isParentStored) this.#remove(id);
   }
 
   #change(removed: readonly string[], added: readonly StoredRefusal[]): void {
@@ -202,11 +228,12 @@ export class Orphans {
     }
   }
 
-  /** Returns the whole row as one refused insert, and last its note. The note's `slot` changes with the values. */
-  #recordsOf(id: string, name: string): StoredRefusal[] {
-    const map = this.#table.pathOf(id);
+  /** Returns the whole row or its reference as one refused batch, and last its note. The note's `slot` changes with the values. */
+  #recordsOf(id: string, { entry, path: own, isInsert }: Lost): StoredRefusal[] {
+    const name = idOf(entry.time, entry);
+    const start = isInsert ? this.#table.pathOf(id) : own;
     const nowMs = Date.now();
-    const records = [...this.#source.scan(map, endOfPrefix(map))].flatMap(([path, entries]) => {
+    const records = [...this.#source.scan(start, endOfPrefix(start))].flatMap(([path, entries]) => {
       const { key, fields, type, element } = parsePath(path);
       if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs))
         return [];
@@ -217,7 +244,8 @@ export class Orphans {
       return { key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element), value };
     });
     const slot = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
-    const verdict = { reason: ORPHAN_REASON, atMs: nowMs, batchSize: records.length, batchCount: 1, missingCount: 0 };
+    const reason = isInsert ? ORPHAN_REASON : HIDDEN_REASON;
+    const verdict = { reason, atMs: nowMs, batchSize: records.length, batchCount: 1, missingCount: 0 };
     return [
       ...records.map((record, at) => ({ ...record, ...verdict, id: `${name}-${digits(at, 6)}`, isDropped: false })),
       { ...records[0]!, ...verdict, id: UNLISTED + name, slot, value: NO_BYTES, isDropped: true },

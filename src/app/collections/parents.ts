@@ -61,6 +61,7 @@ export class Parents {
       holds: (key) => this.#held?.some((prefix) => key.startsWith(prefix)) ?? true,
     };
     hub.withDependents = (paths) => this.#withDependents(paths);
+    hub.referencesTo = (row) => this.#referencesTo(nameAt(row, 0));
   }
 
   get #interests(): readonly string[] | null {
@@ -114,11 +115,19 @@ export class Parents {
         parents.set(dependent, (parents.get(dependent) ?? new Set<string>()).add(id));
       }
     }
-    return [...parents].flatMap(([{ reference, childrenOf }, ids]) =>
-      childrenOf([...ids]).map((id) => mapOf(reference.child, id) + suffixOfReference(reference)),
+    return [...parents].flatMap(([dependent, ids]) => pathsOf(dependent, [...ids]));
+  }
+
+  #referencesTo(key: string): Path[] {
+    const slash = key.lastIndexOf('/');
+    return [...(this.#dependents.find(key.slice(0, slash)) ?? [])].flatMap((each) =>
+      pathsOf(each, [key.slice(slash + 1)]),
     );
   }
 }
+
+const pathsOf = ({ reference, childrenOf }: Dependent, parents: readonly string[]): Path[] =>
+  childrenOf(parents).map((id) => mapOf(reference.child, id) + suffixOfReference(reference));
 
 export const decidesExistence = ({ references }: Definition, suffix: Path): boolean =>
   suffix === ID_SUFFIX || references.some((each) => isCascading(each) && suffix === suffixOfReference(each));

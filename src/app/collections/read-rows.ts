@@ -6,9 +6,11 @@
  *
  * Invariant: the result is that of a scan.
  */
+import { readStored } from '../../../crdts/corruption.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keyPrefix, keysPrefix, nameAt, PATH_BYTES_MAX, type Path, typed } from '../../../crdts/path.ts';
-import { isId } from '../../../crdts/row-layout.ts';
+import { isId, suffixOf } from '../../../crdts/row-layout.ts';
+import { registerValue } from '../../../crdts/types/register.ts';
 import { indexNotReady, type PathEntries, type SpaceReader } from '../../core/replica/rules/reader.ts';
 import { columnIn, type Condition, conditionsOf, equality, meetsAll } from './conditions.ts';
 import type { Definition } from './definition.ts';
@@ -23,6 +25,7 @@ import { isMissing, missingFor, snapshotOf } from './relations.ts';
 import { RowBuckets } from './row-buckets.ts';
 import { type AnyRow, RowReader } from './rows.ts';
 import { BINARY } from './sorting.ts';
+import { readingOf } from './validation.ts';
 
 /** Testing this many decoded rows takes about as long as reading one record. */
 const ROWS_PER_READ = 20;
@@ -238,9 +241,22 @@ class JudgedRows {
     const ids = new Set(usable.unindexed);
     for (const path of this.#reader.overlaid(prefix, endOfPrefix(prefix)))
       ids.add(nameAt(path, 0).slice(this.#definition.name.length + 1));
-    const rows = [...ids].flatMap((id) => this.#known(id) ?? []);
+    const rows = [...ids].filter(isId).map((id) => ({ id }));
+    const exceptions = new RowBuckets(this.#definition, rows, ({ id }, name) => this.#valueOf(id, name));
     const plan = planOf(this.#definition, { locale: BINARY });
-    return { ...usable, exceptions: new RowBuckets(this.#definition, rows), plan, ranges: new Map() };
+    return { ...usable, exceptions, plan, ranges: new Map() };
+  }
+
+  /** A row may lack entries because it is large, so this reads only the one field if it can. */
+  #valueOf(id: string, name: string): unknown {
+    const column = this.#definition.columns.get(name);
+    if (column?.type !== 'register') return name === 'id' ? id : this.#known(id)?.[name];
+    const map = mapOrNull(`${this.#definition.name}/${id}`);
+    if (map === null) return undefined;
+    const { records } = this.#reader;
+    const path = map + suffixOf(column.storedName, 'register');
+    const input = readStored(path, () => registerValue(records.entries(path), records.nowMs()));
+    return (readingOf(column, input) ?? readingOf(column, undefined))?.output;
   }
 }
 

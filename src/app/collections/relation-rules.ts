@@ -15,6 +15,8 @@ import { isSame } from './equality.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { storedRowsWith } from './read-rows.ts';
 import {
+  closesCycle,
+  CYCLIC,
   isCascading,
   isMissing,
   leadsToCycle,
@@ -77,14 +79,12 @@ function isRestored(row: ProposedRow, { reader, restoreOf }: ProposedBatch, allo
 
 /** The batch only fills references that the delete of a returning row has cleared. Other fields may have been edited since. */
 function isRefilled(row: ProposedRow, { reader, restoreOf }: ProposedBatch): boolean {
-  const isIt = ({ path, before, added }: Change): boolean => {
+  const isIt = (change: Change): boolean => {
+    const { path, before } = change;
     const reference = clearingAt(row, path);
     const id = reference && parentIdOf(reader.after.records, reference, row.id);
     if (id === undefined || rivals(before, 0).length > 0 || isMissingAfter(reader, reference!.parent, id)) return false;
-    const parent = mapOf(reference!.parent, id);
-    // Only the note of the values can vouch for one that has lost a conflict.
-    if (rivals(added, 0).length > 1) return restoreOf?.(path, parent)?.isExact === true;
-    return restoreOf?.wasEditedWith(mapOf(row.definition, row.id), parent) === true;
+    return restoreOf?.wasClearedWith(change, mapOf(reference!.parent, id)) === true;
   };
   const changes = valuesOf(row);
   return row.before !== null && changes.length > 0 && changes.every(isIt);
@@ -114,11 +114,18 @@ function parentsIn({ records }: SpaceReader, { definition, id }: ProposedRow): (
 const isMissingAfter = ({ after }: SpaceReader, definition: Definition, id: string): boolean =>
   isMissing(snapshotOf(after.records), definition, id);
 
-/** Refuses a value in an orphan, which nobody would see. A clearing reference to a missing row does no harm. */
+/** Refuses a value in an orphan, which nobody would see, and a move that closes a cycle. A clearing reference to a missing row does no harm. */
 export function checkParents(row: ProposedRow, after: AnyRow, { reader }: ProposedBatch): true | string {
-  const isLost = ({ column, parent }: Reference): boolean =>
-    after[column.name] !== undefined && isMissingAfter(reader, parent, after[column.name] as string);
-  return !row.definition.references.filter(isCascading).some(isLost) || row.changes.every(isRemoval) || ORPHAN_REASON;
+  const { definition, id, before } = row;
+  for (const reference of row.changes.every(isRemoval) ? [] : definition.references.filter(isCascading)) {
+    const { name: field } = reference.column;
+    const parent = after[field] as string | undefined;
+    if (parent === undefined) continue;
+    if (isMissingAfter(reader, reference.parent, parent)) return ORPHAN_REASON;
+    if (before !== null && before.row[field] !== parent && closesCycle(reader.after.records, reference, id, parent))
+      return `Invalid row for ${definition.name}: ${describe([{ field, message: CYCLIC }])}.`;
+  }
+  return true;
 }
 
 /** A row that has a duplicate already may keep its value. An orphan's value is taken, because its parent may return. */

@@ -39,6 +39,12 @@ export function snapshotOf(records: RelationSource): RelationSource {
 }
 
 export const ORPHAN_REASON = 'What it belongs to was deleted, or was never saved.';
+export const HIDDEN_REASON = 'It was put under something that is deleted, and is hidden until it is moved elsewhere.';
+
+export const isOrphanReason = (reason: string): boolean => reason === ORPHAN_REASON || reason === HIDDEN_REASON;
+
+/** The issue of a reference that would close a cycle. */
+export const CYCLIC = 'a row cannot be below itself';
 
 /** Throws `PathTooLong`. */
 export const mapOf = ({ name }: Definition, id: string): Path => typed(keyPrefix(`${name}/${id}`), 'map');
@@ -85,6 +91,17 @@ export function isMissing(
 /** True if the row, or one that it cascades from, also cascades from itself. */
 export const leadsToCycle = (source: RelationSource, definition: Definition, id: string): boolean =>
   leadsTo(source, ancestorOf(definition, id), source.known?.cyclic ?? new Map(), 'cycle');
+
+/** True if the row `id` would cascade from itself with this parent. */
+export const closesCycle = (source: RelationSource, reference: Reference, id: string, parent: string): boolean =>
+  isCascading(reference) &&
+  reference.parent === reference.child &&
+  leadsTo(
+    source,
+    ancestorOf(reference.parent, parent),
+    new Map(),
+    (row) => row.key === `${reference.child.name}/${id}`,
+  );
 
 interface Ancestor {
   readonly key: string;
@@ -135,7 +152,7 @@ function leadsTo(
 }
 
 /** A corrupt record is never mistaken for a deleted one. */
-function hasId(source: RelationSource, definition: Definition, id: string): boolean {
+export function hasId(source: RelationSource, definition: Definition, id: string): boolean {
   try {
     return liveEntries(source.entries(mapOf(definition, id) + ID_SUFFIX), source.nowMs()).length > 0;
   } catch (error) {

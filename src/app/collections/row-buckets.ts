@@ -13,9 +13,16 @@ type Buckets = Map<string | undefined, AnyRow[]>;
 export class RowBuckets {
   readonly rows: readonly AnyRow[];
   readonly #definition: Definition;
+  readonly #valueOf: (row: AnyRow, name: string) => unknown;
   readonly #fields = new Map<string, Buckets>();
 
-  constructor(definition: Definition, rows: readonly AnyRow[]) {
+  /** With `valueOf`, the rows need only their ids. */
+  constructor(
+    definition: Definition,
+    rows: readonly AnyRow[],
+    valueOf = (row: AnyRow, name: string): unknown => row[name],
+  ) {
+    this.#valueOf = valueOf;
     this.#definition = definition;
     this.rows = rows;
   }
@@ -37,7 +44,8 @@ export class RowBuckets {
     const buckets: Buckets = new Map();
     const isSet = this.#definition.columns.get(name)?.type === 'set';
     for (const row of this.rows) {
-      const values = isSet ? (row[name] as readonly unknown[]) : [row[name]];
+      const value = this.#valueOf(row, name);
+      const values = isSet ? ((value ?? []) as readonly unknown[]) : [value];
       for (const key of values.length === 0 ? [bucketOf(undefined)] : values.map(bucketOf))
         if (buckets.get(key)?.push(row) === undefined) buckets.set(key, [row]);
     }

@@ -183,9 +183,11 @@ class RowChecker {
     const { before, existsAfter, idChange } = row;
     if (!existsAfter && !row.changes.every((change) => isRemoval(change) || isTake(change))) {
       const reason = `${name} has no such row. It may have been deleted, or its insert may have been refused.`;
-      // Apps show the reason for a collection's update to their users.
+      // Apps show the reason for a collection's update, or for a row's document or file, to their users.
       const isUpdate = row.changes.some(({ path }) => path.endsWith(EDITED_SUFFIX));
-      return isUpdate ? reason : `${reason} A new row needs the field id, set to the last part of its key.`;
+      return isUpdate || row.changed.every((each) => each.startsWith('/') && each !== '/')
+        ? reason
+        : `${reason} A new row needs the field id, set to the last part of its key.`;
     }
     // When the value expired, the row would change without any rule being asked.
     if (row.hasTtl) return `The rows of ${name} cannot have a time to live.`;

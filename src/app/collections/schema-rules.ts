@@ -223,6 +223,13 @@ function checkFlags(owner: string, flags: Readonly<Record<string, unknown>>): vo
 /** The rule may come from another copy of the package. */
 const scopeOf = (rule: AnyRule): SchemaJudge['scope'][] => ('scope' in rule ? [(rule as SchemaJudge).scope] : []);
 
+/** Returns the collections that the rules judge in a space. */
+export function judgedIn(rules: readonly AnyRule[], space: string | undefined): Definition[] {
+  const best = Math.max(0, ...rules.flatMap(scopeOf).map(({ spaces }) => matchLength(spaces, space)));
+  const applying = rules.filter((rule) => scopeOf(rule).every(({ spaces }) => matchLength(spaces, space) === best));
+  return applying.flatMap((rule) => ('definitions' in rule && (rule.definitions as Definition[])) || []);
+}
+
 /** Returns -1 if the schema is not for this space. A schema for every space has the shortest match. */
 function matchLength(spaces: string | undefined, space: string | undefined): number {
   if (spaces === undefined) return 0;

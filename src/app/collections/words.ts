@@ -1,5 +1,5 @@
 /**
- * Splits text into the words that a search compares, without case and accents.
+ * Splits text into the words that a search compares, without case and accents. Katakana counts as hiragana.
  *
  * Chinese, Japanese, Thai, Lao, Khmer and Burmese have no spaces between words. A run of their characters is one word
  * here, and a search finds it from any character on. So an index has a *key* for each pair of them:
@@ -49,6 +49,7 @@ function wordsOf(text: string): string[] {
   return (
     bare
       .replace(/[ßæœøłđðıς]/g, (letter) => PLAIN[letter]!)
+      .replace(/[\u30a1-\u30f6]/g, (katakana) => String.fromCharCode(katakana.charCodeAt(0) - 0x60))
       .normalize('NFC')
       .match(WORD) ?? []
   );

@@ -28,6 +28,8 @@ export class Hub {
   readonly values = new WeakCache<object>();
   /** Adds to the paths of a step those of the rows that read differently because of them. Returns null if any may. */
   withDependents: ((paths: readonly Path[] | null) => readonly Path[] | null) | undefined;
+  /** Returns the paths of the references to a row, given the path of its map. */
+  referencesTo: ((row: Path) => readonly Path[]) | undefined;
   readonly #index = new PrefixIndex<Cursor>();
   readonly #held = new Set<Cursor>();
   readonly #due = new Set<() => void>();

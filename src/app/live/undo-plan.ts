@@ -6,7 +6,7 @@
  *     the step created it, and others have since changed it     it stays as it is
  *     the step deleted a row                                    it returns whole, with the edits that met the delete
  *
- * Others also change a row by adding a key under its own, such as an attachment in `tasks/7/files/`.
+ * Others also change a row by adding a key under its own, such as an attachment in `tasks/7/files/`, or a reference to it.
  *
  * A step that changed the amount of a stock is reverted whole or not at all. Otherwise an order could stay while its
  * items return to the stock.
@@ -28,6 +28,7 @@ import { decodeValue, registerValue, rivals, writeTombstone } from '../../../crd
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { type DeletedDocument, deleteDocumentAgain, restoreDocument } from './deleted-documents.ts';
+import { hubOf } from './hub.ts';
 import { hostOf, type Source } from './source.ts';
 import { expanded } from './undo-counters.ts';
 import { type FileChange, fileIn } from './undo-files.ts';
@@ -100,17 +101,16 @@ export class Plan {
       (change) => isEffective(change) && !opened.has(change.trace.path),
     );
 
-    const kept = units
-      .filter((unit) => this.#isExtended(unit, step))
-      .flatMap(({ prefix }) => [prefix, keysUnder(prefix)]);
+    const kept: Path[] = [];
     const isKept = (path: Path): boolean => kept.some((prefix) => path.startsWith(prefix));
-    for (const change of effective) {
-      const { path } = change.trace;
-      if (!isKept(path) && this.#canRevert(path) && !this.#isInDoubt(change))
-        this.#outcomes.set(path, this.#reverted(change));
-    }
-    const skippedUnits = units.filter((unit) => isKept(unit.prefix) || !this.#planUnit(unit));
-    for (const { paths } of skippedUnits) for (const path of paths) this.#outcomes.delete(path);
+    let staying = units.filter((unit) => this.#isExtended(unit, step));
+    let skippedUnits: Unit[];
+    // A row that stays keeps the rows that it refers to.
+    do {
+      for (const { prefix } of staying) kept.push(prefix, keysUnder(prefix));
+      skippedUnits = this.#planRecords(effective, units, isKept);
+      staying = units.filter((unit) => this.#wouldLeaveReferences(unit));
+    } while (staying.length > 0);
     this.#planMoves(units);
     const isWhole =
       effective.every(({ trace }) => this.#outcomes.has(trace.path)) &&
@@ -147,6 +147,29 @@ export class Plan {
       .map(({ actor, n }) => ({ actor, n }));
     this.files = files.filter(({ path }) => !isLeftAlone && !isKept(path));
     this.skipped = effective.filter(({ trace }) => !this.#outcomes.has(trace.path));
+  }
+
+  /** Starts the plan anew. Returns the units that are left alone. */
+  #planRecords(changes: readonly Change[], units: readonly Unit[], isKept: (path: Path) => boolean): Unit[] {
+    this.#outcomes.clear();
+    this.#restored.length = 0;
+    for (const change of changes) {
+      const { path } = change.trace;
+      if (!isKept(path) && this.#canRevert(path) && !this.#isInDoubt(change))
+        this.#outcomes.set(path, this.#reverted(change));
+    }
+    const skipped = units.filter((unit) => isKept(unit.prefix) || !this.#planUnit(unit));
+    for (const { paths } of skipped) for (const path of paths) this.#outcomes.delete(path);
+    return skipped;
+  }
+
+  #wouldLeaveReferences({ isRow, anchor, prefix }: Unit): boolean {
+    if (!isRow || !this.#outcomes.has(anchor) || this.#planned(anchor) !== undefined) return false;
+    return (
+      hubOf(this.#source.store)
+        .referencesTo?.(prefix)
+        .some((path) => !this.#outcomes.has(path)) === true
+    );
   }
 
   /** Call once the edits are written. */

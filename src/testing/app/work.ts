@@ -12,7 +12,7 @@ import { encodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
-import { ORPHAN_REASON } from '../../app/collections/relations.ts';
+import { isOrphanReason } from '../../app/collections/relations.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
 import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
 import { WITHHELD } from '../../core/replica/outcomes/withholding.ts';
@@ -143,7 +143,7 @@ export class Work {
     }
     for (const { id, key, reason } of refusedWrites(store).get()) {
       const [actor, n] = dotOfId(id);
-      const write = reason === ORPHAN_REASON ? ledger.writeOf({ actor, n }) : undefined;
+      const write = isOrphanReason(reason) ? ledger.writeOf({ actor, n }) : undefined;
       const isStored = store.map(key).field(ID).register().get() !== undefined;
       if (write?.batch.isAccepted && isStored && !orphans.some((orphan) => orphan.key === key))
         throw violation(11, `The device of ${this.#user} lists ${key} of ${write.batch.name} as lost, but shows it.`);
@@ -163,7 +163,7 @@ export class Work {
   }
 
   #wasListed(key: string): boolean {
-    return [...this.#items.keys()].some((item) => item.key === key && item.reason === ORPHAN_REASON);
+    return [...this.#items.keys()].some((item) => item.key === key && isOrphanReason(item.reason ?? ''));
   }
 
   /** Without `device`, the space is gone from the device or closed for good, and so is the work that it handed back. */

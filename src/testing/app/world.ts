@@ -5,7 +5,7 @@ import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { ClusterKey } from '../../platform/auth/key.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
-import type { Definition } from '../../app/collections/definition.ts';
+import { judgedIn } from '../../app/collections/schema-rules.ts';
 import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 import { type Environment, openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/store/space/positions.ts';
@@ -379,15 +379,14 @@ export class World {
   /** Laws 11 and 12. Only the rules of a single member see every value that is taken. */
   #followRelations({ name }: Member, space: TestedSpace, data: Store | Space): void {
     const { rules = [], members, versions } = this.#app;
-    const judged =
-      members > 1 ? [] : [rules].flat().flatMap((rule) => ('definitions' in rule && rule.definitions) || []);
+    const judged = members > 1 ? [] : judgedIn([rules].flat(), space.name ?? this.#app.space);
     const relations = new RelationCheck(`The store of ${name}${space.where}`, data, versions[0]);
     if (relations.isIdle) return;
     // A member that reads a collection also removes its leftovers.
     space.ledger.follow(data, name + space.where, this.#writtenOnMember, true);
     relations.follow(
       () => !space.isDeleted,
-      () => relations.checkNoDuplicates(judged as Definition[]),
+      () => relations.checkNoDuplicates(judged),
     );
   }
 

@@ -2,6 +2,7 @@
  * The routes behind a client's collections. The node knows how a row is stored. The client applies the schema, and the node
  * uses it only to keep indexes. The test for the row's existence and the write are one synchronous step, and the write is one batch.
  */
+import { PATH_BYTES_MAX } from '../../../../crdts/path.ts';
 import { isStockEdit, refuseTakes } from '../../../../crdts/row-layout.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import { type ApiIndexes, INDEX_ENTRIES_MAX, INDEX_RANGES_MAX, type IndexRequest } from '../../types/api-indexes.ts';
@@ -117,7 +118,10 @@ export const ROW_ROUTES: readonly Route[] = [
       {
         signature: TEXT,
         ranges: list(object({ start: INDEX_KEY, end: INDEX_KEY }), { maxItems: INDEX_RANGES_MAX }),
-        'words?': object({ prefixes: list({ ...TEXT, maxLength: 100 }, { maxItems: 100 }), 'from?': TEXT }),
+        'words?': object({
+          prefixes: list({ ...TEXT, maxLength: 100 }, { maxItems: 100 }),
+          'from?': { ...TEXT, maxLength: PATH_BYTES_MAX },
+        }),
         reverse: BOOLEAN,
         limit: integer(1, INDEX_ENTRIES_MAX + 1),
       },

@@ -29,13 +29,17 @@ export async function send(
   const bytes = 'raw' in answer ? answer.raw : Buffer.from('text' in answer ? answer.text : jsonText(answer.json));
   const claim = unread.claim(slot.user, () => disconnect(response));
   if (!claim.take(bytes.length)) {
-    // Another method may have had an effect, and a health check must not fail because of other strangers.
-    if (response.req.method === 'GET' && slot.user !== ANONYMOUS) throw overloaded('unread responses');
+    // Another request may have had an effect, and a health check must not fail because of other strangers.
+    if (isRead(response.req) && slot.user !== ANONYMOUS) throw overloaded('unread responses');
     claim.add(bytes.length);
   }
   await sendWhole(response, status, headers, bytes).finally(() => claim.release());
   if ('json' in answer) answer.after?.();
 }
+
+/** Two reads have a body, and so are a POST. */
+const isRead = ({ method, url = '' }: IncomingMessage): boolean =>
+  method === 'GET' || (method === 'POST' && /^\/v1\/(spaces\/[^/]+\/)?(index|rows)(\?|$)/.test(url));
 
 /** Sends an error response. `responseHeaders` has extra response headers. */
 export async function refuse(

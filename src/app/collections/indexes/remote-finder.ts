@@ -5,6 +5,7 @@
  * Each result comes from one answer, which describes one instant. If that has too few entries, the next request starts again with a higher
  * limit. Joining pages instead would miss a row that moves between them.
  */
+import { PATH_BYTES_MAX } from '../../../../crdts/path.ts';
 import { firstIndex } from '../../../../crdts/search.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
 import type { RemoteRows } from '../../../api/client/rows.ts';
@@ -65,7 +66,8 @@ export class RemoteFinder {
     if (search !== undefined) {
       const isAlone = fit === undefined || (byId !== undefined && fit.fixedCount + fit.bounds.length === 0);
       const limit = !isAlone ? FEW_ROWS : byId === undefined ? ALL : Math.min(count + 1, ALL);
-      const words = { prefixes: search.prefixes.slice(0, 100), from: byId && after?.id };
+      const from = byId && after && after.id.length <= PATH_BYTES_MAX ? after.id : undefined;
+      const words = { prefixes: search.prefixes.slice(0, 100), from };
       const answer = await this.#ask(rows, { ranges: [], words, reverse: byId === 'desc', limit }, options);
       if (answer === undefined) return undefined;
       const { found, unindexed } = answer;

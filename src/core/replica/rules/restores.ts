@@ -32,6 +32,9 @@ import { except } from './values.ts';
 /** A unit with more records or values gets no note. A note then stays below the limit for a value. */
 const VALUES_MAX = 10_000;
 
+/** A spent note keeps this many values, which may be references that a delete has cleared. */
+const CLEARED_MAX = 16;
+
 export interface RestoresParts extends DeleteNotesParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly records: RecordSource;
@@ -80,11 +83,12 @@ export class Restores {
       const origin = ofRow?.kind === 'row' ? ofRow : this.#restoredFrom(row, records);
       return origin?.batch === restore.note.batch ? restore : undefined;
     };
-    const wasEditedWith = (other: Path, row: Path): boolean => {
+    const wasClearedWith = ({ path, added }: Change, row: Path): boolean => {
       const note = verified(row)?.note;
-      return note?.kind === 'row' && this.#notes.of(other).some(({ batch }) => batch === note.batch);
+      const own = this.#notes.of(unitOf(path)).find(({ batch }) => note?.kind === 'row' && batch === note.batch);
+      return own !== undefined && this.#valuesIn(path, added).every((value) => own.values.includes(value));
     };
-    return Object.assign(restoreOf, { wasEditedWith });
+    return Object.assign(restoreOf, { wasClearedWith });
   }
 
   /** Returns the note of the delete whose restore has created the stored row. */
@@ -170,7 +174,8 @@ export class Restores {
   }
 
   #spend(unit: Path, note: DeleteNote, incarnation: string): void {
-    this.#notes.put(unit, { ...note, kind: 'spent', state: this.#digests.of(incarnation), values: [], paths: [] });
+    const values = note.kind === 'values' && note.values.length <= CLEARED_MAX ? note.values : [];
+    this.#notes.put(unit, { ...note, kind: 'spent', state: this.#digests.of(incarnation), values, paths: [] });
   }
 
   #ofValues(changes: readonly Change[]): Contents {

@@ -99,8 +99,8 @@ export interface Restore {
  */
 export interface RestoreOf {
   (path: Path, row?: Path): Restore | undefined;
-  /** True if this batch restores `row`, and that row's delete was the last to remove anything from the map `other`. */
-  wasEditedWith(other: Path, row: Path): boolean;
+  /** True if this batch restores `row`, and that row's delete has removed these values of another row. That may have been edited since. */
+  wasClearedWith(change: Change, row: Path): boolean;
 }
 
 export interface Question {

@@ -104,6 +104,8 @@ test('at the limit on unread responses, a connection of the user who holds most 
   await eventually(async () => expect(await gauge(member, 'unread_bytes')).toBeGreaterThan(67_000_000));
   expect(await gauge(member, 'unread_bytes')).toBeLessThan(64 * 2 ** 20);
   expect(await statusOf(member, 'ann', '/v1/keys/large')).toBe(503);
+  await member.map('row').set('large', 'x'.repeat(1_000_000));
+  expect(await statusOf(member, 'ann', '/v1/rows', { method: 'POST', body: { keys: ['row'] } })).toBe(503);
   expect(await statusOf(member, 'bob', '/v1/keys/large')).toBe(200);
   await eventually(async () => expect(await gauge(member, 'under_way')).toBe(0));
 });

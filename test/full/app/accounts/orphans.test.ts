@@ -39,7 +39,12 @@ const comments = defineCollection(
   },
   { documents: ['body'] },
 );
-const pins = defineCollection('pins', { task: ref(tasks, { onDelete: 'clear' }), author: '', note: '' });
+const pins = defineCollection('pins', {
+  task: ref(tasks, { onDelete: 'clear' }),
+  other: ref(tasks, { onDelete: 'clear' }),
+  author: '',
+  note: '',
+});
 type Request<Side extends string> = { user: string | null } & Record<Side, { author: string }>;
 const own = {
   insert: ({ user, after }: Request<'after'>) => after.author === user || 'Not yours.',
@@ -166,13 +171,17 @@ test("the task's rules judge a cascade over other users' rows, and its undo", as
   ]);
 });
 
-test('a cycle of references does not let its rows be deleted without a rule', async () => {
+test('a move into a cycle is refused, and the rows of a cycle are not deleted without a rule', async () => {
   const { member } = await openProxied({ key, validate: rowRules(tasks, { insert: () => true, update: () => true }) });
   const leaf = await openLeaf(`ws://127.0.0.1:${member.port}`, {
     token: issueToken(key, { user: 'ann', write: [''] }),
   });
   const { insert, update, delete: remove } = collection(leaf, tasks);
-  await leaf.batch(() => [insert({ id: 'a' }), insert({ id: 'b', above: 'a' }), update('a', { above: 'b' })]);
+  const plain = collection(leaf, defineCollection('tasks', { above: '' }));
+  await leaf.batch(() => [insert({ id: 'c' }), insert({ id: 'd', above: 'c' })]);
+  expect(() => update('c', { above: 'd' })).toThrow('below itself');
+  expect(await verdictOn(plain.update('c', { above: 'd' }))).toContain('below itself');
+  await leaf.batch(() => [plain.insert({ id: 'a', above: 'b' }), plain.insert({ id: 'b', above: 'a' })]);
   expect(await verdictOn(remove('a'))).toContain('cannot be deleted');
 });
 
@@ -275,11 +284,17 @@ test('the undo of a delete refills a reference although its row was edited meanw
   expect(collection(hub, pins).get('p')).toMatchObject({ task: 'a', note: 'edited' });
 
   expect(await verdictOn(collection(bob, tasks).delete('a'))).toBe('accepted');
-  const more = bob.batch(() => [
-    collection(bob, tasks).insert({ id: 'a', author: 'bob' }),
-    collection(bob, pins).update('empty', { task: 'a' }),
-  ]);
-  expect(await verdictOn(more)).toContain('Not yours.');
+  for (const [id, patch] of [
+    ['empty', { task: 'a' }],
+    ['p', { other: 'a' }],
+  ] as const) {
+    const more = bob.batch(() => [
+      collection(bob, tasks).insert({ id: 'a', author: 'bob' }),
+      collection(bob, pins).update(id, patch),
+    ]);
+    expect(await verdictOn(more)).toContain('Not yours.');
+    await until(() => collection(bob, tasks).get('a') === undefined);
+  }
 });
 
 test('a delete that meets the move of a child says so', async () => {
@@ -332,4 +347,45 @@ test('an orphan keeps its unique value, on the device and on the member', async 
   expect(() => collection(bob, tasks).insert({ author: 'bob', slug: 'tea' })).toThrow('another row');
   const plain = collection(bob, defineCollection('tasks', { author: '', slug: '' }));
   expect(await verdictOn(plain.insert({ author: 'bob', slug: 'tea' }))).toContain('another row');
+});
+
+test('a row that was moved under a deleted parent survives its dismissal, with its children, and can be moved back', async () => {
+  const { hub, ann, bob, proxy } = await setUp(undefined, 'bob');
+  await collection(hub, tasks).insert({ id: 'old' });
+  await until(() => collection(ann, tasks).get('old') !== undefined);
+  await collection(ann, comments).insert({ ...COMMENT, task: 'old' });
+  proxy.cut();
+  await collection(bob, tasks).delete('a');
+  expect(await verdictOn(collection(ann, tasks).update('old', { above: 'a' }))).toBe('accepted');
+  proxy.mend();
+  await until(() => listedOn(ann).length === 2);
+  expect(refusedOn(ann).get()[1]).toMatchObject({ rows: [{ id: 'old', kind: 'update', values: { above: 'a' } }] });
+  for (const { id } of refusedOn(ann).get()) await refusedOn(ann).dismiss(id);
+  // The removal of this one shows that the leaf has dealt with the dismissals.
+  await collection(ann, defineCollection('comments', { task: '' })).insert({ id: 'last', task: 'a' });
+  await until(() => listedOn(ann).length === 1);
+  await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
+  await until(() => !ann.has('comments/last'));
+  await collection(ann, tasks).update('old', { above: undefined });
+  await until(() => shownOn(bob) === 1);
+});
+
+test('an undo keeps the rows that somebody else has added children to, and removes the others', async () => {
+  const { ann, bob } = await setUp(undefined, 'bob');
+  const history = undoHistory(bob);
+  const { insert, query } = collection(bob, tasks);
+  await bob.batch(() => [
+    insert({ id: 'b' }),
+    insert({ id: 'c', above: 'b' }),
+    insert({ id: 'd', above: 'b' }),
+    insert({ id: 'e', above: 'd' }),
+  ]);
+  await until(() => collection(ann, tasks).get('c') !== undefined);
+  await collection(ann, comments).insert({ ...COMMENT, task: 'c' });
+  await until(() => shownOn(bob) === 1);
+  expect([history.undo()?.skipped, query().ids.get(), shownOn(bob)]).toEqual([
+    ['tasks/b', 'tasks/c'],
+    ['a', 'b', 'c'],
+    1,
+  ]);
 });

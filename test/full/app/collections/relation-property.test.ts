@@ -151,9 +151,13 @@ function writtenBy(model: Model, { name, id, values }: Write): object | undefine
   const changed = Object.fromEntries(
     Object.entries(values!).filter(([each, value]) => !stored || shown[each] !== value),
   );
-  const isTaken = changed.slug && shownIn(model).tasks.some((row) => row.slug === changed.slug && row.id !== id);
+  const isTaken = changed.slug && [...model.tasks.values()].some((row) => row.slug === changed.slug && row.id !== id);
   const isDangling = changed.project !== undefined && !model.projects.has(changed.project);
-  return isTaken || isDangling || isMissing(model, changed.above ?? changed.task) ? undefined : changed;
+  const above = new Set<string | undefined>([changed.above]);
+  for (const each of above) above.add(model.tasks.get(each!)?.above);
+  return isTaken || isDangling || (name === 'tasks' && above.has(id)) || isMissing(model, changed.above ?? changed.task)
+    ? undefined
+    : changed;
 }
 
 function matches({ text }: Row, search: string): boolean {

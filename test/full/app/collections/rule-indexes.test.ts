@@ -150,7 +150,7 @@ test('a member with a schema answers requests for index entries, within a limit'
   const whole = { start: '', end: '\xff' };
   const request = { signature: new Layout(pages).signature, ranges: [whole], reverse: false, limit: 1_000 };
   expect((await rows.index('pages/', request))?.entries[0]).toHaveLength(400);
-  const words = { prefixes: ['', 'x'], from: 'y'.repeat(5_000) };
+  const words = { prefixes: ['', 'x'], from: 'y'.repeat(1_024) };
   const ranges = [
     { start: 'z', end: 'a' },
     { start: '\0'.repeat(1_600), end: '\x01' },
@@ -219,4 +219,14 @@ test('a named space gets its indexes with its first row, keeps them when it is u
   expect(step.mock.results.filter(({ value }) => value)).toEqual([]);
   step.mockRestore();
   expect(Math.max(...reads)).toBeLessThan(20);
+});
+
+test('a row that is too large for entries costs a lookup one read', async () => {
+  const reads: number[] = [];
+  const member = await openMember({ validate: uniqueSlugs(reads) });
+  const tags = Array.from({ length: 300 }, (_, i) => `t${i}`);
+  for (const slug of ['a', 'b', 'c']) await collection(member, plain).insert({ slug, tags });
+  await collection(clientOf(member), plain).insert({ slug: 'd' });
+  expect(reads[0]).toBeLessThan(30);
+  await expect(collection(clientOf(member), plain).insert({ slug: 'b' })).rejects.toThrow('Taken.');
 });
