@@ -7,7 +7,8 @@
  *                                             └──the parent returns──▶ no longer listed
  *
  * A row is removed only if this leaf has inserted it under a parent that is gone. A moved or restored row may hold other
- * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan stay with it.
+ * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan are not lost while
+ * it is there, so they are not listed.
  *
  * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. An unlisted
  * *note* among the stored refusals tells a dismissed row from one that was never listed. All of this is derived from
@@ -58,8 +59,6 @@ interface Lost {
   readonly path: Path;
   /** It is part of the row's insert. */
   readonly isInsert: boolean;
-  /** The parent is itself an orphan. */
-  readonly isParentStored: boolean;
 }
 
 export class Orphans {
@@ -178,10 +177,11 @@ export class Orphans {
         continue;
       const parent = parentIdOf(records, reference, id);
       if (parent === undefined || !table.isMissing(reference.column, parent) || !table.exists(id)) continue;
+      if (hasId(records, reference.parent, parent)) continue;
       // On a leaf, the events of a batch share their timestamp.
       const isWithIt = ({ actor, time }: Entry): boolean => actor === entry.actor && time === entry.time;
       const isInsert = isEntered(entry) && rivals(records.entries(table.pathOf(id) + ID_SUFFIX), 0).every(isWithIt);
-      return { entry, path, isInsert, isParentStored: hasId(records, reference.parent, parent) };
+      return { entry, path, isInsert };
     }
     return undefined;
   }
@@ -208,7 +208,7 @@ export class Orphans {
     const records = this.#recordsOf(id, lost);
     const current = records.at(-1)!;
     if (current.id !== note.id || current.slot !== note.slot) this.#change([note.id, ...listed], records);
-    else if (listed.length === 0 && lost.isInsert && !lost.isParentStored) this.#remove(id);
+    else if (listed.length === 0 && lost.isInsert) this.#remove(id);
   }
 
   #change(removed: readonly string[], added: readonly StoredRefusal[]): void {

@@ -9,7 +9,7 @@
  * Others also change a row by adding a key under its own, such as an attachment in `tasks/7/files/`, or a reference to it.
  *
  * A step that changed the amount of a stock is reverted whole or not at all. Otherwise an order could stay while its
- * items return to the stock.
+ * items return to the stock. So is the redo of a cascade, or a task could stay and lose its comments.
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
@@ -105,11 +105,10 @@ export class Plan {
     const isKept = (path: Path): boolean => kept.some((prefix) => path.startsWith(prefix));
     let staying = units.filter((unit) => this.#isExtended(unit, step));
     let skippedUnits: Unit[];
-    // A row that stays keeps the rows that it refers to.
     do {
       for (const { prefix } of staying) kept.push(prefix, keysUnder(prefix));
       skippedUnits = this.#planRecords(effective, units, isKept);
-      staying = units.filter((unit) => this.#wouldLeaveReferences(unit));
+      staying = this.#stillReferenced(units);
     } while (staying.length > 0);
     this.#planMoves(units);
     const isWhole =
@@ -119,7 +118,9 @@ export class Plan {
     const reversals = mayRevert
       ? amounts.map((each) => reversalOf(each, host, this.#outcomes.get(each.path)?.value))
       : [null];
-    const isLeftAlone = reversals.includes(null) && stocks.some(({ amount }) => amount !== 0);
+    const isLeftAlone =
+      (reversals.includes(null) && stocks.some(({ amount }) => amount !== 0)) ||
+      skippedUnits.some((unit) => this.#splitsCascade(unit, step));
     if (isLeftAlone) {
       this.#outcomes.clear();
       this.#documentEdits.clear();
@@ -163,13 +164,26 @@ export class Plan {
     return skipped;
   }
 
-  #wouldLeaveReferences({ isRow, anchor, prefix }: Unit): boolean {
-    if (!isRow || !this.#outcomes.has(anchor) || this.#planned(anchor) !== undefined) return false;
-    return (
-      hubOf(this.#source.store)
-        .referencesTo?.(prefix)
-        .some((path) => !this.#outcomes.has(path)) === true
+  /** Returns the rows that the plan removes although a reference to them stays. Their own references then stay too. */
+  #stillReferenced(units: readonly Unit[]): Unit[] {
+    const isRemoved = ({ isRow, anchor }: Unit): boolean =>
+      isRow && this.#outcomes.has(anchor) && this.#planned(anchor) === undefined;
+    const targets = new Map(
+      units.filter(isRemoved).flatMap((unit) => this.#referencesTo(unit).map((path) => [path, unit])),
     );
+    const staying = new Set([...targets].flatMap(([path, unit]) => (this.#outcomes.has(path) ? [] : unit)));
+    for (const { paths } of staying) for (const path of paths) if (targets.has(path)) staying.add(targets.get(path)!);
+    return [...staying];
+  }
+
+  /** True if the redo of a delete keeps this row, but would delete its children or clear the references to it. */
+  #splitsCascade(unit: Unit, step: Step): boolean {
+    if (!step.isUndo || !unit.isRow || this.#existed(unit)[0]) return false;
+    return this.#referencesTo(unit).some((path) => this.#outcomes.has(path));
+  }
+
+  #referencesTo({ prefix }: Unit): readonly Path[] {
+    return hubOf(this.#source.store).referencesTo?.(prefix) ?? [];
   }
 
   /** Call once the edits are written. */

@@ -136,16 +136,17 @@ export class Work {
 
   /** Law 11. Call in the end, with the orphans that the device hides. */
   checkOrphans(ledger: Ledger, store: Store | Space, orphans: readonly Orphan[]): void {
+    const isStored = (key: string): boolean => store.map(key).field(ID).register().get() !== undefined;
     for (const { key, entry, parentKey } of orphans) {
-      const batch = ledger.writeOf(entry)?.batch;
+      // A row under a stored orphan returns with it, or is handed back once that is removed.
+      const batch = isStored(parentKey) ? undefined : ledger.writeOf(entry)?.batch;
       if (batch !== undefined && this.#batches.includes(batch) && !this.#wasListed(key))
         throw violation(11, `${batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`);
     }
     for (const { id, key, reason } of refusedWrites(store).get()) {
       const [actor, n] = dotOfId(id);
       const write = isOrphanReason(reason) ? ledger.writeOf({ actor, n }) : undefined;
-      const isStored = store.map(key).field(ID).register().get() !== undefined;
-      if (write?.batch.isAccepted && isStored && !orphans.some((orphan) => orphan.key === key))
+      if (write?.batch.isAccepted && isStored(key) && !orphans.some((orphan) => orphan.key === key))
         throw violation(11, `The device of ${this.#user} lists ${key} of ${write.batch.name} as lost, but shows it.`);
     }
   }

@@ -32,7 +32,7 @@ import { except } from './values.ts';
 /** A unit with more records or values gets no note. A note then stays below the limit for a value. */
 const VALUES_MAX = 10_000;
 
-/** A spent note keeps this many values, which may be references that a delete has cleared. */
+/** A spent note keeps its values if there are at most this many. They may be references that a delete has cleared. */
 const CLEARED_MAX = 16;
 
 export interface RestoresParts extends DeleteNotesParts {

@@ -358,8 +358,8 @@ test('a row that was moved under a deleted parent survives its dismissal, with i
   await collection(bob, tasks).delete('a');
   expect(await verdictOn(collection(ann, tasks).update('old', { above: 'a' }))).toBe('accepted');
   proxy.mend();
-  await until(() => listedOn(ann).length === 2);
-  expect(refusedOn(ann).get()[1]).toMatchObject({ rows: [{ id: 'old', kind: 'update', values: { above: 'a' } }] });
+  await until(() => listedOn(ann).length > 0);
+  expect(refusedOn(ann).get()).toMatchObject([{ rows: [{ id: 'old', kind: 'update', values: { above: 'a' } }] }]);
   for (const { id } of refusedOn(ann).get()) await refusedOn(ann).dismiss(id);
   // The removal of this one shows that the leaf has dealt with the dismissals.
   await collection(ann, defineCollection('comments', { task: '' })).insert({ id: 'last', task: 'a' });
@@ -388,4 +388,17 @@ test('an undo keeps the rows that somebody else has added children to, and remov
     ['a', 'b', 'c'],
     1,
   ]);
+});
+
+test('the redo of a cascade changes nothing if somebody has added a child since the undo', async () => {
+  const { ann, bob } = await setUp(undefined, 'bob');
+  await collection(ann, comments).insert(COMMENT);
+  await until(() => shownOn(bob) === 1);
+  const history = undoHistory(bob);
+  await collection(bob, tasks).delete('a');
+  await history.undo();
+  await Promise.all([bob.synced(), ann.synced()]).then(() => ann.synced());
+  await collection(ann, comments).insert(COMMENT);
+  await until(() => shownOn(bob) === 2);
+  expect([history.redo(), shownOn(bob)]).toEqual([undefined, 2]);
 });
