@@ -51,6 +51,8 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /rows/t%2F1', 200, { op: 'update', edits: [] }],
   ['GET /rows/t%2F1', 200],
   ['GET /rows', 200],
+  ['POST /rows', 200, { keys: ['a'] }],
+  ['POST /index?prefix=a/', 200, { signature: '1,2', ranges: [], reverse: false, limit: 1 }],
   ['POST /batch', 200, { operations: [{ key: 'b', op: 'set', value: 2 }] }],
   ['GET /stocks', 200],
   ['GET /stocks/none', 404],
