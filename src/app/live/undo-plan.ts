@@ -108,7 +108,11 @@ export class Plan {
     do {
       for (const { prefix } of staying) kept.push(prefix, keysUnder(prefix));
       skippedUnits = this.#planRecords(effective, units, isKept);
-      staying = this.#stillReferenced(units);
+      // A row that a redo cannot delete keeps its files too.
+      const spared = skippedUnits.filter(
+        (unit) => this.#isDeletedAgain(unit, step) && exists(this.#source, unit.anchor),
+      );
+      staying = [...spared.filter(({ prefix }) => !isKept(prefix)), ...this.#stillReferenced(units)];
     } while (staying.length > 0);
     this.#planMoves(units);
     const isWhole =
@@ -178,8 +182,11 @@ export class Plan {
 
   /** True if the redo of a delete keeps this row, but would delete its children or clear the references to it. */
   #splitsCascade(unit: Unit, step: Step): boolean {
-    if (!step.isUndo || !unit.isRow || this.#existed(unit)[0]) return false;
-    return this.#referencesTo(unit).some((path) => this.#outcomes.has(path));
+    return this.#isDeletedAgain(unit, step) && this.#referencesTo(unit).some((path) => this.#outcomes.has(path));
+  }
+
+  #isDeletedAgain(unit: Unit, step: Step): boolean {
+    return step.isUndo && unit.isRow && !this.#existed(unit)[0];
   }
 
   #referencesTo({ prefix }: Unit): readonly Path[] {

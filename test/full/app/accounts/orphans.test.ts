@@ -12,6 +12,7 @@ import {
   set,
   unique,
 } from '../../../../src/app/collections/index.ts';
+import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
@@ -401,4 +402,21 @@ test('the redo of a cascade changes nothing if somebody has added a child since 
   await collection(ann, comments).insert(COMMENT);
   await until(() => shownOn(bob) === 2);
   expect([history.redo(), shownOn(bob)]).toEqual([undefined, 2]);
+});
+
+test('the redo of a delete that keeps an edited row keeps its files', async () => {
+  const notes = defineCollection('notes', { text: '' }, { files: ['files'] });
+  const { member } = await openProxied({ key, pace: QUICK });
+  const leaf = await openLeaf(`ws://127.0.0.1:${member.port}`, {
+    token: issueToken(key, { user: 'ann', write: [''] }),
+  });
+  await collection(member, notes).insert({ id: 'n' });
+  await filesOf(member).put('notes/n/files/f', Uint8Array.of(1));
+  const history = undoHistory(member);
+  await collection(member, notes).delete('n');
+  await history.undo();
+  await leaf.synced();
+  await verdictOn(collection(leaf, notes).update('n', { text: 'edited' }));
+  await history.redo();
+  expect([...member.keys()]).toEqual(['notes/n', 'notes/n/files/f']);
 });
