@@ -405,7 +405,9 @@ test('a document or file under a row is an update of that row', async () => {
   const [ann, bob] = [await openLeaf(member, 'ann'), await openLeaf(member, 'bob')];
   const put = (leaf: Store, name: string): PromiseLike<string> => answerTo(filesOf(leaf).put(name, new Uint8Array(9)));
   expect(await put(bob, 'todos/a/photo')).toMatch('Not yours.');
-  expect(await put(ann, 'todos/b/photo')).toMatch(ROW_GONE);
+  const underNoRow = await put(ann, 'todos/b/photo');
+  expect(underNoRow).toMatch(ROW_GONE);
+  expect(underNoRow).not.toMatch(NO_ROW);
   expect([await put(ann, 'todos/a/photo'), await put(ann, 'todos/a')]).toEqual(['ok', 'ok']);
   for (const leaf of [ann, bob]) {
     const doc = new Y.Doc();
