@@ -4,7 +4,7 @@
  */
 import type { Space } from '../../api/store/space/space-api.ts';
 import { type Follow, type Live, LiveValue } from '../live/live.ts';
-import { isSameArray } from '../live/sharing.ts';
+import { isSameArray, reuseArray } from '../live/sharing.ts';
 import { sourceOf } from '../live/source.ts';
 import { liveSpaceState, type MissingSpace, type SpaceState } from '../live/space-state.ts';
 import { WeakCache } from '../live/weak-cache.ts';
@@ -154,10 +154,10 @@ function merging(parts: readonly Part[], plan: QueryPlan): Live<RowsAcross<AnyRo
     lists = found;
     const states = answers.map(({ state }) => state);
     const next = {
-      rows: reuse(shown.rows, rows),
+      rows: reuseArray(shown.rows, rows),
       count: answers.reduce((sum, { count }) => sum + count, 0),
       isLoading: states.includes('loading'),
-      missing: reuse(
+      missing: reuseArray(
         shown.missing,
         states.filter((state) => typeof state === 'object'),
       ),
@@ -169,9 +169,6 @@ function merging(parts: readonly Part[], plan: QueryPlan): Live<RowsAcross<AnyRo
     return () => stops.forEach((stop) => stop());
   });
 }
-
-const reuse = <Item>(before: readonly Item[], next: readonly Item[]): readonly Item[] =>
-  before === next || isSameArray(before, next) ? before : Object.freeze(next);
 
 /** Returns the first rows of the sorted lists. Of rows that tie, those of the earlier list come first. */
 function merge(lists: readonly (readonly Found[])[], plan: QueryPlan): readonly Found[] {
@@ -198,7 +195,7 @@ function queriesOf(space: Space, definition: Definition, { include, ...options }
   const rows = collection(space, definition);
   const { orderBy: _, limit, after, ...filter } = options;
   return {
-    sorted: rows.sorted(options).sorted,
+    sorted: rows.sorted(options),
     includes: rows.includes(include),
     count: limit === undefined && after === undefined ? undefined : rows.count(filter),
   };

@@ -192,10 +192,9 @@ export class Collection<F extends Fields> {
   }
 
   /** Internal: use `queryAcross`. */
-  sorted(options: QueryOptions<F>): { readonly sorted: Sorted; readonly plan: QueryPlan } {
+  sorted(options: QueryOptions<F>): Sorted {
     warnOfUndefined(this.definition, options.where);
-    const plan = planOf(this.definition, options as QueryOptions<Fields>);
-    return { sorted: this.#sorted(plan), plan };
+    return this.#sorted(planOf(this.definition, options as QueryOptions<Fields>));
   }
 
   #sorted(plan: QueryPlan): Sorted {

@@ -8,7 +8,7 @@
  */
 import type { Hub } from '../live/hub.ts';
 import { type Follow, type Live, LiveValue } from '../live/live.ts';
-import { isSameArray } from '../live/sharing.ts';
+import { isSameArray, reuseArray } from '../live/sharing.ts';
 import type { IncludePlan } from './include.ts';
 import { parentsOf } from './parents.ts';
 import { type Parts, partsOf } from './parts.ts';
@@ -52,7 +52,7 @@ export class Includes {
       return made.set(row, isSame ? known : Object.freeze({ ...row, ...Object.fromEntries(own) })).get(row)!;
     });
     this.#made = made;
-    this.#last = { rows, values, result: kept(last?.result, next) };
+    this.#last = { rows, values, result: reuseArray(last?.result, next) };
     return this.#last.result;
   }
 
@@ -80,9 +80,6 @@ function followAll(sources: readonly { readonly follow: Follow }[], wake: () => 
   const stops = sources.map(({ follow }) => follow(wake));
   return () => stops.forEach((stop) => stop());
 }
-
-const kept = <Item>(previous: readonly Item[] | undefined, next: readonly Item[]): readonly Item[] =>
-  previous !== undefined && isSameArray(previous, next) ? previous : Object.freeze(next);
 
 /** The values of one included name. A *group* has the related rows for one id of a parent: that row, or its children. */
 class Included {
@@ -127,7 +124,7 @@ class Included {
     if (kind === 'childCount') return (this.#values = rows.map(({ id }) => this.#groups.get(id)!.size));
     let at = 0;
     const listOf = (key: string, { size }: Map<string, unknown>): Rows =>
-      kept(this.#lists.get(key), attached.slice(at, (at += size)));
+      reuseArray(this.#lists.get(key), attached.slice(at, (at += size)));
     this.#lists = new Map(Array.from(this.#groups, ([key, group]) => [key, listOf(key, group)]));
     const lists = rows.map((row) => this.#lists.get(keyOf(row) ?? ''));
     return (this.#values = kind === 'parent' ? lists.map((list) => list?.[0]) : lists);

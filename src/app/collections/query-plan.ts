@@ -155,6 +155,12 @@ export const withCondition = (plan: QueryPlan, condition: Condition): QueryPlan 
   matches: (row) => condition.test(row[condition.name]) && plan.matches(row),
 });
 
+/** True if the plan's filter accepts an empty value of this field, or if it has none for the field and sorts by it. */
+export function dependsOnEmpty({ conditions, sorts }: QueryPlan, name: string): boolean {
+  const own = conditions.filter((each) => each.name === name);
+  return own.length === 0 ? (sorts ?? []).some(([each]) => each === name) : own.every(({ test }) => test(undefined));
+}
+
 const noCursor = (): Error => invalidOption('Paging by cursor needs an orderBy of fields, not a function.');
 
 function filtersOf(definition: Definition, where: object): Condition[] {

@@ -34,7 +34,7 @@ import { describe, type Issue } from './validation.ts';
 export interface RowRequest {
   /** The user that the writer's token names, or null. */
   readonly user: string | null;
-  /** The app's own claims in that token. Empty if there are none. */
+  /** The custom claims in the writer's token, or an empty object. */
   readonly claims: AppClaims;
   readonly token: Grant | null;
   /** Undefined in the default space. */

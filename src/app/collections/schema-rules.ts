@@ -51,7 +51,7 @@ import { invalidOption } from './sorting.ts';
 export interface KeyRequest extends ProposedWrite {
   /** The user that the writer's token names, or null. */
   readonly user: string | null;
-  /** The app's own claims in that token. Empty if there are none. */
+  /** The custom claims in the writer's token, or an empty object. */
   readonly claims: AppClaims;
   /** The space before the batch. `reader.after` includes the batch. */
   readonly reader: SpaceReader;

@@ -33,6 +33,10 @@ export function share<T>(previous: unknown, next: T): T {
   return next;
 }
 
+/** Returns `previous` if it has the same elements, and otherwise `next`, frozen. */
+export const reuseArray = <Item>(previous: readonly Item[] | undefined, next: readonly Item[]): readonly Item[] =>
+  previous === next || (previous !== undefined && isSameArray(previous, next)) ? previous : Object.freeze(next);
+
 /** Compares the elements by identity. Those before index `from` are known to be the same. */
 export function isSameArray(a: ArrayLike<unknown>, b: ArrayLike<unknown>, from = 0): boolean {
   if (a.length !== b.length) return false;

@@ -21,10 +21,9 @@ import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
 import type { Column } from '../column.ts';
 import { type Finder, isSelected } from '../query.ts';
-import type { QueryPlan } from '../query-plan.ts';
+import { dependsOnEmpty, type QueryPlan } from '../query-plan.ts';
 import { type ValidRow, valueIn } from '../row-list.ts';
 import type { AnyRow, StoredRow } from '../rows.ts';
-import type { Sorts } from '../sorting.ts';
 import type { Table } from '../table.ts';
 import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit } from './fit.ts';
@@ -243,13 +242,11 @@ export class Indexes {
   }
 
   /** A row whose reference shows as cleared has its entries in the wrong place. That matters if the query may want it. */
-  #withCleared(exceptions: Exceptions, { fields }: Fit, { conditions, sorts }: QueryPlan): Exceptions {
+  #withCleared(exceptions: Exceptions, { fields }: Fit, plan: QueryPlan): Exceptions {
     const table = this.#table;
     const ids = table.definition.references.flatMap(({ column, onDelete }) => {
-      const isIt = ([name]: Sorts[number]): boolean => name === column.name;
-      const own = conditions.filter(({ name }) => name === column.name);
-      const isWanted = own.length === 0 ? sorts?.some(isIt) : own.every(({ test }) => test(undefined));
-      if (onDelete !== 'clear' || !isWanted || !fields.some(isIt)) return [];
+      const isIndexed = fields.some(([name]) => name === column.name);
+      if (onDelete !== 'clear' || !isIndexed || !dependsOnEmpty(plan, column.name)) return [];
       const lookup = this.lookupOf(column);
       return lookup.idsWith(lookup.values().filter((id) => id !== undefined && table.isMissing(column, id as string)));
     });

@@ -16,7 +16,7 @@ import {
   type IndexRequest,
 } from '../../../api/types/api-indexes.ts';
 import type { Definition } from '../definition.ts';
-import type { QueryPlan } from '../query-plan.ts';
+import { dependsOnEmpty, type QueryPlan } from '../query-plan.ts';
 import { rowOfValues, type ValidRow } from '../row-list.ts';
 import { allCandidates, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit, rangeOf } from './fit.ts';
@@ -81,14 +81,11 @@ export class RemoteFinder {
   }
 
   /** A row whose reference shows as cleared has its entries in the wrong place. That matters if the query may want it. */
-  #indexesFor({ conditions, sorts }: QueryPlan): readonly Index[] {
+  #indexesFor(plan: QueryPlan): readonly Index[] {
     const { indexes, references } = this.#definition;
-    const misplaced = references.flatMap(({ column: { name }, onDelete }) => {
-      const own = conditions.filter((each) => each.name === name);
-      const isWanted =
-        own.length === 0 ? sorts?.some(([each]) => each === name) : own.every(({ test }) => test(undefined));
-      return onDelete === 'clear' && isWanted ? name : [];
-    });
+    const misplaced = references.flatMap(({ column: { name }, onDelete }) =>
+      onDelete === 'clear' && dependsOnEmpty(plan, name) ? name : [],
+    );
     if (indexes.length === 0) return [];
     return this.#layout.indexes.filter(({ fields }) => !fields.some(([name]) => misplaced.includes(name)));
   }
