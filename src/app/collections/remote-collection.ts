@@ -193,7 +193,7 @@ export class RemoteCollection<F extends Fields> {
     const { id, isProvided } = idToInsert(definition, values);
     const edits = this.#checked(id, insertEdits(definition, this.#table.pathOf(id), values));
     try {
-      await this.#relations(options, rows).check(definition, id, edits, earlier);
+      await this.#relations(options, rows).check('insert', definition, id, edits, earlier);
     } catch (error) {
       // If the row exists, the node answers with `RowExists`, or with the result of an earlier attempt.
       const mayExist = isProvided && earlier === undefined && hasCode(error, ['InvalidRow']);
@@ -220,7 +220,7 @@ export class RemoteCollection<F extends Fields> {
     const target = await this.#table.target(this.#rows, id, options);
     if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
     const edits = this.#checked(id, updateEdits(this.definition, target, changes));
-    await this.#relations(waitOf(options)).check(this.definition, id, edits, earlier);
+    await this.#relations(waitOf(options)).check('update', this.definition, id, edits, earlier);
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
   };
 
@@ -251,7 +251,7 @@ export class RemoteCollection<F extends Fields> {
       return MISSING;
     }
     if (!mayBeRetry && edits.length === 0) return { dots: [] };
-    if (target.exists) await this.#relations(waitOf(options), rows).check(this.definition, id, edits);
+    if (target.exists) await this.#relations(waitOf(options), rows).check('update', this.definition, id, edits);
     return rows.update(this.#table.keyOf(id), edits, options);
   };
 

@@ -13,7 +13,8 @@ import { invalidRow } from './edits.ts';
 import { isSame, keyOf } from './equality.ts';
 import type { IncludePlan } from './include.ts';
 import { planOf, type QueryPlan, withCondition } from './query-plan.ts';
-import { missingParents } from './remote-parents.ts';
+import { CYCLIC, isCascading } from './relations.ts';
+import { canHave, missingParents, storedParent } from './remote-parents.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { AnyRow } from './rows.ts';
 import { compareRaw } from './sorting.ts';
@@ -105,6 +106,7 @@ export class RemoteRelations {
 
   /** Checks the references and unique values of a write, which follows the `earlier` operations of its batch. Throws `InvalidRow`. */
   async check(
+    kind: 'insert' | 'update',
     definition: Definition,
     id: string,
     edits: readonly FieldEdit[],
@@ -121,10 +123,37 @@ export class RemoteRelations {
       const last = before.findLast(({ key, op }) => op !== 'update' && key === `${parent?.name}/${value as string}`);
       if (parent && (last ? last.op === 'delete' : isMissing(column, value as string)))
         issues.push({ field: column.name, message: `there is no row with the id ${value as string}` });
+      else if (kind === 'update' && parent && (await this.#closesCycle(definition, id, column, value, before)))
+        issues.push({ field: column.name, message: CYCLIC });
       else if (column.isUnique && (await this.#isTaken(definition, id, column, value, before)))
         issues.push({ field: column.name, message: TAKEN });
     }
     if (issues.length > 0) throw invalidRow(definition, issues);
+  }
+
+  /** True if the row would cascade from itself with this parent. It takes one request per ancestor. */
+  async #closesCycle(
+    definition: Definition,
+    id: string,
+    column: Column,
+    parent: unknown,
+    earlier: readonly RowOperation[],
+  ): Promise<boolean> {
+    const references = definition.references.filter((each) => isCascading(each) && each.parent === definition);
+    const options = { ...this.#options, fields: references.map((each) => each.column.storedName) };
+    const ancestors = new Set(references.some((each) => each.column === column) ? [parent] : []);
+    for (const ancestor of ancestors) {
+      if (ancestor === id) return true;
+      if (!canHave(definition, ancestor)) continue;
+      const key = `${definition.name}/${ancestor}`;
+      const [row] = await this.#rows.several([key], options);
+      const edits = earlier.flatMap((each) => (each.key === key && each.edits) || []).toReversed();
+      for (const reference of references) {
+        const written = writtenIn(edits, reference.column);
+        ancestors.add(written ? written.value : row && storedParent(row, reference));
+      }
+    }
+    return false;
   }
 
   async #isTaken(

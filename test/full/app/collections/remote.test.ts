@@ -411,6 +411,20 @@ describe('with references, search and unique fields', () => {
   });
 });
 
+test('a row cannot be moved below itself, also on a member without rules', async () => {
+  const tree = defineCollection('tree', { up: ref('self', { onDelete: 'cascade' }) });
+  const node = await openNode();
+  const rows = collection(clientOf(node), tree);
+  for (const [id, up] of [['a'], ['b', 'a'], ['c', 'b']] as const) await rows.insert({ id, up });
+  for (const up of ['a', 'b', 'c']) await expect(rows.update('a', { up })).rejects.toThrow('cannot be below itself');
+  await expect(rows.toUpdate('a', { up: 'c' })).rejects.toThrow('cannot be below itself');
+  const earlier = [await rows.toUpdate('c', { up: null })];
+  earlier.push(await rows.toUpdate('a', { up: 'c' }, { earlier }));
+  await expect(rows.toUpdate('c', { up: 'a' }, { earlier })).rejects.toThrow('cannot be below itself');
+  await clientOf(node).batch(earlier);
+  expect((await rows.query()).map(({ up }) => up)).toEqual(['c', 'a', undefined]);
+});
+
 test('types follow from the schema, and mistakes reject as in a store', async () => {
   const client = clientOf(await openNode());
   const rows = collection(client, tasks);
