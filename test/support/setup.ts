@@ -1,6 +1,6 @@
 /** Runs before every test file: properties and fixtures draw from the seed of the run. */
 import fc from 'fast-check';
-import { afterAll, beforeEach, vi } from 'vitest';
+import { afterAll, beforeEach, expect, vi } from 'vitest';
 import { SEED } from './effort.ts';
 import { restartSeeds } from './seeds.ts';
 
@@ -9,3 +9,5 @@ restartSeeds('');
 beforeEach(({ task }) => restartSeeds(task.fullTestName));
 // The next file may run in this process.
 afterAll(() => void vi.restoreAllMocks());
+// Promises have no visible state, so a comparison that lacks an `await` would pass whatever they hold.
+expect.addEqualityTesters([(a, b) => (a instanceof Promise && b instanceof Promise ? a === b : undefined)]);

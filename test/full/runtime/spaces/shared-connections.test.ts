@@ -144,7 +144,7 @@ test('a user who has taken all channels of a member does not keep another user o
 
 test('devices that use only named spaces leave nothing in the default space, also across restarts', async () => {
   const [member] = (await openCluster(1, { key })) as [Store];
-  const state = async (): Promise<unknown> => [(await member.session()).token(), member.status().members.length];
+  const state = async (): Promise<unknown> => [await (await member.session()).token(), member.status().members.length];
   const before = await state();
   for (const user of ['ann', 'bob']) {
     const options = { dir: temporaryDir(), token: tokenOf({ user }) };
