@@ -85,6 +85,8 @@ export class ShownValues {
   readonly #made: Made | undefined;
   /** The actors whose values all count as shown. */
   readonly #actors: ReadonlySet<Actor> | undefined;
+  /** This device's actors, read on first use. */
+  #device: ReadonlySet<Actor> | undefined;
 
   constructor({ runs, chains, times }: Shown, since: number, results: OrderResults, engine: Engine, made?: Made) {
     this.#actors = results.areKnownSince(since) ? undefined : actorsOfDevice(engine);
@@ -128,13 +130,25 @@ export class ShownValues {
     const decide: Edit['decide'] = (entries, dot) => {
       const unseen = entries.filter((entry) => !this.has(path, entry));
       if (unseen.length === 0) return edit.decide(entries, dot);
-      if (typeOf(path) === 'counter')
-        return ofKind(unseen, 'live').length === 0 ? edit.decide(entries, dot) : this.#reset(path, entries, unseen);
-      const shown = entries.filter((entry) => !unseen.includes(entry));
-      const decision = edit.decide(shown, dot);
-      return decision && { ...decision, keep: [...decision.keep, ...unseen] };
+      return this.#beside(unseen, edit, entries, dot) ?? this.#repeatedRemoval(path, entries, unseen);
     };
     return { ...edit, decide };
+  }
+
+  /** Decides as if the edit were concurrent with the `unseen` entries. */
+  #beside(unseen: readonly Entry[], { path, decide }: Edit, entries: readonly Entry[], dot: Dot): Decision | null {
+    if (typeOf(path) === 'counter')
+      return ofKind(unseen, 'live').length === 0 ? decide(entries, dot) : this.#reset(path, entries, unseen);
+    const shown = entries.filter((entry) => !unseen.includes(entry));
+    const decision = decide(shown, dot);
+    return decision && { ...decision, keep: [...decision.keep, ...unseen] };
+  }
+
+  /** Returns a tombstone if another tab has removed the value first. A member may refuse that removal and accept this one. */
+  #repeatedRemoval(path: Path, entries: readonly Entry[], unseen: readonly Entry[]): Decision | null {
+    const isOfDevice = ({ actor }: Entry): boolean => (this.#device ??= actorsOfDevice(this.#engine)).has(actor);
+    if (!ofKind(unseen, 'ghost').some(isOfDevice)) return null;
+    return { keep: entries, kind: 'ghost', body: markOf(this.#chains.get(path) ?? []), expires: 0 };
   }
 
   /** Leaves the record as the join of the reset and the unseen additions would. */

@@ -81,12 +81,18 @@ test("a follower tab's removal covers a value that a member has put back meanwhi
   expect(counts).toMatchObject({ 'times storage was full': 1, 'batches refused': 1, 'action deleteProject': 1 });
 });
 
-test("the undo of a delete that another tab had made first is refused with that tab's delete", {
+test('the undo of a refused delete that another tab had made first restores nothing twice', {
   timeout,
 }, async () => {
   const replay = [5, 11, 12, 13, 14, 15, 20, 23, 24];
   const { counts } = await boardWith().testBoard({ relations: 'orphans', tabs: 2 }, { seed: 32, replay });
-  expect(counts['batches without effect']).toBe(1);
+  expect(counts).toMatchObject({ 'batches refused': 3 });
+});
+
+test("a follower's cascade includes the children that another tab has just deleted", { timeout }, async () => {
+  const options: BoardOptions = { relations: 'all', tabs: 2, hasRedo: true, faults: ['storage'] };
+  const { counts } = await boardWith().testBoard(options, { seed: 211, replay: [5, 7, 11] });
+  expect(counts).toMatchObject({ 'action deleteTask': 3, 'batches refused': 3 });
 });
 
 test('an orphan that is deleted and then restored with its parent leaves the list', { timeout }, async () => {
