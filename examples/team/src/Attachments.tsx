@@ -1,7 +1,6 @@
 /** A list of a team's files, to download and delete. */
 import { type FileInfo, filesOf } from 'hearsay/files';
-import { useLive, useQueryIds, useSpace } from 'hearsay/react';
-import { taskOfFile, tasks } from './schema.ts';
+import { useSpace } from 'hearsay/react';
 import { download, useAction, useIsConnected } from './ui.tsx';
 
 export function Attachments({ attached, mayEdit }: { attached: readonly FileInfo[]; mayEdit: boolean }) {
@@ -36,19 +35,5 @@ export function Attachments({ attached, mayEdit }: { attached: readonly FileInfo
       ))}
       {problem}
     </>
-  );
-}
-
-/** Somebody may attach a file while its task is being deleted. */
-export function FilesOfDeletedTasks({ mayEdit }: { mayEdit: boolean }) {
-  const ids = new Set(useQueryIds(tasks));
-  const files = useLive(filesOf(useSpace()).live('tasks/'));
-  const left = files.filter(({ key, upload }) => upload === null && !ids.has(taskOfFile(key)));
-  if (left.length === 0) return null;
-  return (
-    <section className="card stack" aria-label="Files of deleted tasks">
-      <h2>Files of deleted tasks</h2>
-      <Attachments attached={left} mayEdit={mayEdit} />
-    </section>
   );
 }

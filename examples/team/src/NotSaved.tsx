@@ -49,6 +49,12 @@ function NotSavedInSpace() {
       ...unsentFiles.map(({ key }) => files.dismiss(key)),
     ]);
 
+  const downloadButton = ({ key, name, file }: { key: string; name: string | undefined; file: string }) => (
+    <button key={key} className="link" onClick={() => run(async () => download((await files.get(key, { file }))!))}>
+      Download {name}
+    </button>
+  );
+
   return (
     <section className="card stack not-saved" aria-label="Not saved">
       <h2>Some changes {team && `in ${team}`} were not saved</h2>
@@ -58,9 +64,13 @@ function NotSavedInSpace() {
           {rows.map((row) => (
             <RowChange key={keyOf(row)} changes={changes.filter((each) => headOf(each) === row)} />
           ))}
-          {files.map(({ key, kind, name }) => (
-            <p key={key}>{kind === 'delete' ? 'Deleting a file' : `Restoring the file “${name}”`}</p>
-          ))}
+          {files.map(({ key, kind, name, file }) =>
+            file ? (
+              downloadButton({ key, name, file })
+            ) : (
+              <p key={key}>{kind === 'delete' ? 'Deleting a file' : `Restoring the file “${name}”`}</p>
+            ),
+          )}
           {[...documents, ...writes].map(({ key }, at) =>
             key === NOTE ? (
               <Suspense key={at}>
@@ -73,11 +83,7 @@ function NotSavedInSpace() {
           )}
         </div>
       ))}
-      {unsentFiles.map(({ key, name, file }) => (
-        <button key={key} className="link" onClick={() => run(async () => download((await files.get(key, { file }))!))}>
-          Download {name}
-        </button>
-      ))}
+      {unsentFiles.map(downloadButton)}
       {problem}
       <button onClick={() => run(dismiss)}>Dismiss</button>
     </section>

@@ -4,7 +4,7 @@ import { type FileInfo, filesOf } from 'hearsay/files';
 import type { UndoHistory } from 'hearsay/live';
 import { useCollection, useField, useLive, useQuery, useSpace } from 'hearsay/react';
 import { memo, useState } from 'react';
-import { Attachments, FilesOfDeletedTasks } from './Attachments.tsx';
+import { Attachments } from './Attachments.tsx';
 import { Comments } from './Comments.tsx';
 import { canEdit, canManage, comments, filesPrefix, type Member, type Task, taskOfFile, tasks } from './schema.ts';
 import { counted, Problem, TextForm, useAction } from './ui.tsx';
@@ -67,7 +67,6 @@ export function Tasks({ me, people, history }: Props) {
         ))}
       </ul>
       {shown.length === 0 && <p className="empty">{isFiltered ? 'No task matches.' : 'No tasks yet.'}</p>}
-      <FilesOfDeletedTasks mayEdit={canEdit(me.role)} />
     </>
   );
 }
@@ -161,12 +160,8 @@ function Details({ task: { id, author }, me, attached }: { task: Task; me: Membe
     await Promise.all(chosen.map((file) => files.put(filesPrefix(id) + crypto.randomUUID(), file)));
   }
 
-  async function remove() {
-    // A file has no key until it is uploaded.
-    await Promise.all(attached.filter(({ upload }) => upload !== null).map(({ key }) => files.delete(key)));
-    // This also deletes the task's comments and files. One undo brings them all back.
-    await rows.delete(id);
-  }
+  // This also deletes the task's comments and files. One undo brings them all back.
+  const remove = () => rows.delete(id);
 
   return (
     <div className="details">

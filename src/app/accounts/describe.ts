@@ -46,10 +46,12 @@ export interface UnsavedDocument {
 /** A change to a file that a schema or a collection declares. `files.withheld()` lists the uploads that were refused. */
 export interface UnsavedFile {
   readonly key: string;
-  /** `put` brings a file back in an undo, or chooses it in a conflict. */
+  /** `put` attaches a file to a row that is gone, brings one back in an undo, or chooses one in a conflict. */
   readonly kind: 'put' | 'delete';
   /** The name of the file. Absent for a delete. */
   readonly name?: string;
+  /** Present for a file whose row is gone. `files.get(key, { file })` returns its contents until it is dismissed. */
+  readonly file?: string;
   /** Present if a collection declares the file. */
   readonly owner?: UnsavedOwner;
 }
@@ -97,8 +99,12 @@ export function declaredIn(given: Schema | readonly (Schema | Definition)[]): De
   };
 }
 
-/** For a document, a write's `value` is true unless it is a delete. */
-export function describe(records: readonly UnsavedWrite[], { definitions, areas }: Declared): Unsaved {
+/** For a document, a write's `value` is true unless it is a delete. `hasContents`: the files are still stored. */
+export function describe(
+  records: readonly UnsavedWrite[],
+  { definitions, areas }: Declared,
+  hasContents = false,
+): Unsaved {
   const rows = new Map<string, Draft>();
   const documents = new Map<string, UnsavedDocument>();
   const files = new Map<string, UnsavedFile>();
@@ -113,7 +119,7 @@ export function describe(records: readonly UnsavedWrite[], { definitions, areas 
       documents.set(key, { key, kind: isEdit ? 'edit' : 'delete', ...(owner && { owner }) });
       continue;
     }
-    const file = area?.kind === 'files' || owner !== undefined ? fileOf(record) : undefined;
+    const file = area?.kind === 'files' || owner !== undefined ? fileOf(record, hasContents) : undefined;
     if (file !== undefined) {
       files.set(key, { ...file, ...(owner && { owner }) });
       continue;
@@ -167,11 +173,11 @@ function ownerOf(
 }
 
 /** Returns undefined if the record does not describe a file. */
-function fileOf({ key, fields, type, value, isTooLarge }: UnsavedWrite): UnsavedFile | undefined {
+function fileOf({ key, fields, type, value, isTooLarge }: UnsavedWrite, hasContents: boolean): UnsavedFile | undefined {
   if (type !== 'register' || fields.length > 0 || isTooLarge === true) return undefined;
   if (value === undefined) return { key, kind: 'delete' };
-  const name = descriptionIn(value)?.name;
-  return name === undefined ? undefined : { key, kind: 'put', name };
+  const description = descriptionIn(value);
+  return description && { key, kind: 'put', name: description.name, ...(hasContents && { file: description.file }) };
 }
 
 /** The longest name wins, so a definition that was made by `under` is preferred. */

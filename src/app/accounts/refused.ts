@@ -3,6 +3,7 @@ import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { batchOf, type Notice } from '../../core/cluster/notices.ts';
 import type { Definition } from '../collections/definition.ts';
+import { ORPHAN_FILE_REASON } from '../collections/relations.ts';
 import type { Schema } from '../collections/schema.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
@@ -41,8 +42,9 @@ export interface RefusedWrite extends Omit<Notice, 'type' | 'value'> {
 
 interface Dismissable<Item> extends Live<readonly Item[]> {
   /**
-   * Deletes an item from the device. If it is the insert of an orphan, that hidden row is then deleted everywhere. Resolves
-   * when the item's removal is durable, also if the id is unknown. Throws `InvalidOption` or `StorageClosed`.
+   * Deletes an item from the device. If it is the insert of an orphan, that hidden row is then deleted everywhere. So
+   * is a file whose row is gone. Resolves when the item's removal is durable, also if the id is unknown.
+   * Throws `InvalidOption` or `StorageClosed`.
    */
   readonly dismiss: (id: string) => Promise<void>;
 }
@@ -157,7 +159,7 @@ function actionOf(records: readonly StoredRefusal[], declared: Declared): Refuse
     id: batchOf((records.at(-1) as StoredRefusal).id),
     reason,
     atMs,
-    ...describe(writes, declared),
+    ...describe(writes, declared, reason === ORPHAN_FILE_REASON),
     batchCount: batches.reduce((sum, { batchCount }) => sum + batchCount, 0),
     missingCount: batches.reduce((sum, { missingCount }) => sum + missingCount, lost.length),
   };

@@ -1,86 +1,83 @@
 /**
- * Hands back the orphans of a leaf: rows whose cascading reference it has written, and whose parent is missing
- * (relations.ts). A member that already has the delete refuses such a row. This covers a row that reached it first.
+ * Hands back the orphans of a leaf: its rows whose parent is missing (orphan-rows.ts), and its files whose row is
+ * (orphan-files.ts). With rules, a member that already has the delete refuses them. This covers those that it accepted.
  *
  *     orphan ──all writes have a verdict──▶ listed ──the app dismisses it──▶ removed
- *                                             ├──the row is edited──▶ listed anew
+ *                                             ├──it is edited──▶ listed anew
  *                                             └──the parent returns──▶ no longer listed
  *
- * A row is removed only if this leaf has inserted it under a parent that is gone. A moved or restored row may hold other
- * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan are not lost while
- * it is there, so they are not listed.
- *
  * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. An unlisted
- * *note* among the stored refusals tells a dismissed row from one that was never listed. All of this is derived from
+ * *note* among the stored refusals tells a dismissed orphan from one that was never listed. All of this is derived from
  * stored state, so any tab can do it, also after a restart.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import { isPresent, removalsUnder } from '../../../crdts/host.ts';
-import { endOfName, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
-import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
-import { EDITED, ID_SUFFIX, ORDER } from '../../../crdts/row-layout.ts';
-import { isEntered } from '../../../crdts/timestamp.ts';
-import { counterValue } from '../../../crdts/types/counter.ts';
-import { encodeValue, rivals } from '../../../crdts/types/register.ts';
+import type { Host } from '../../../crdts/host.ts';
+import type { Path } from '../../../crdts/path.ts';
+import { NO_BYTES } from '../../../crdts/record.ts';
+import type { Edit } from '../../../crdts/records.ts';
 import type { Observed } from '../../api/store/space/context.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
-import { savedIdentity } from '../../core/cluster/identity.ts';
-import { pathOfNode, recordOf } from '../../core/cluster/node-record.ts';
-import { digits, idOf } from '../../core/cluster/notices.ts';
+import { digits } from '../../core/cluster/notices.ts';
 import { refusalsIn, UNLISTED } from '../../core/replica/outcomes/stored-refusals.ts';
 import { idle, soon } from '../../platform/system/timers.ts';
 import { Cursor } from '../live/hub.ts';
 import { hostOf, type Source } from '../live/source.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { hashOf } from './indexes/signature.ts';
-import { decidesExistence, parentsOf } from './parents.ts';
-import {
-  belongingsOf,
-  hasId,
-  HIDDEN_REASON,
-  isCascading,
-  isOrphanReason,
-  ORPHAN_REASON,
-  parentIdOf,
-  suffixOfReference,
-} from './relations.ts';
 import type { Table } from './table.ts';
 
 /** The work of one turn of the event loop. */
-const TURN_ROWS = 200;
-const TURN_DOTS = 2_000;
+const TURN_SUSPECTS = 200;
 
 /** The interval at which the end of a wait is noticed. */
 const POLL_MS = 250;
 
-/** This leaf's write that makes a row an orphan. */
-interface Lost {
-  readonly entry: Entry;
-  readonly path: Path;
-  /** It is part of the row's insert. */
-  readonly isInsert: boolean;
+export type OrphanRecord = Pick<StoredRefusal, 'key' | 'fields' | 'type' | 'element' | 'value'>;
+
+export interface Orphan {
+  /** The start of the ids of its refusals, in the format of `idOf`. It is the same in every tab. */
+  readonly name: string;
+  readonly reason: string;
+  /** Returns what is handed back: at least one record. */
+  readonly records: () => OrphanRecord[];
+  /** Absent if the orphan stays stored after it is dismissed. */
+  readonly removal?: (host: Host<unknown>) => Edit[];
+}
+
+/** Finds one kind of orphan in one collection, and gives each an id. */
+export interface OrphanFinder {
+  /** Begins a search of what is stored, because the changes are not known. */
+  restart(observed: Observed): void;
+  /** Returns the next paths of that search. It is called in each turn, before `find`. */
+  search(observed: Observed): Path[];
+  readonly isSearching: boolean;
+  /** Returns the ids of what this record may have made an orphan. */
+  suspectsAt(path: Path): string[];
+  /** Returns undefined for the note of another finder. */
+  idOfNote(key: string, reason: string): string | undefined;
+  /** `wasFound`: it was an orphan when it was last examined. */
+  find(id: string, wasFound: boolean): Orphan | undefined;
+  /** Whether an item stays although `find` no longer returns its orphan. */
+  staysListed(id: string): boolean;
 }
 
 export class Orphans {
-  readonly #table: Table;
+  readonly #finder: OrphanFinder;
   readonly #source: Source;
   readonly #refusals: Refusals;
   readonly #cursor: Cursor;
   readonly #suspects = new Set<string>();
   /** The orphans that wait for the verdicts. */
   readonly #waiting = new Set<string>();
-  /** This leaf's events that are still to be searched for references. */
-  #unsearched = new Clock();
-  /** The rows that have a note, or their items, may have changed. */
+  /** The orphans that have a note, or their items, may have changed. */
   #areNotesDue = true;
-  /** The rows that had a note. A full list of refusals drops notes too. */
+  /** The orphans that had a note. A full list of refusals drops notes too. */
   #noted: string[] = [];
-  /** Set while rows are listed. */
+  /** Set while orphans are listed. */
   #unsubscribe: (() => void) | undefined;
   #due: 'soon' | 'later' | undefined;
 
-  constructor(table: Table) {
-    this.#table = table;
+  constructor(table: Table, finder: OrphanFinder) {
+    this.#finder = finder;
     this.#source = table.hub.source;
     this.#refusals = refusalsOf(hostOf(this.#source.store).context);
     this.#cursor = new Cursor(table.hub, table.prefix);
@@ -111,48 +108,42 @@ export class Orphans {
   }
 
   #work(observed: Observed): void {
-    const own = ownEventsOf(observed);
     const notes = this.#notes();
     this.#cursor.pull((paths) => {
-      if (paths === null) this.#unsearched = own.clone();
+      if (paths === null) this.#finder.restart(observed);
       else this.#suspect(paths);
       this.#areNotesDue = true;
     });
-    this.#suspect(observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path));
+    this.#suspect(this.#finder.search(observed));
     for (const id of this.#areNotesDue ? [...notes.keys(), ...this.#noted] : []) this.#suspects.add(id);
     this.#noted = [...notes.keys()];
     this.#areNotesDue = false;
     const isDecided = (): boolean => this.#source.store.status().leaf?.onlyHere === 0;
     const mayList = this.#waiting.size > 0 && isDecided();
     for (const id of mayList ? this.#waiting : []) this.#suspects.add(id);
-    let left = TURN_ROWS;
+    let left = TURN_SUSPECTS;
     for (const id of this.#suspects) {
-      this.#examine(observed, id, this.#lostReference(id, own), notes.get(id), mayList);
+      this.#examine(observed, id, notes.get(id), mayList);
       this.#suspects.delete(id);
       if (--left === 0) break;
     }
     this.#followRefusals(notes.size > 0);
-    if (this.#suspects.size > 0 || !this.#unsearched.isEmpty) this.#schedule('soon');
+    if (this.#suspects.size > 0 || this.#finder.isSearching) this.#schedule('soon');
     else if (this.#waiting.size > 0) this.#schedule(isDecided() ? 'soon' : 'later');
   }
 
   #suspect(paths: Iterable<Path>): void {
-    const table = this.#table;
-    for (const path of paths) {
-      const isIt =
-        path.startsWith(table.prefix) && decidesExistence(table.definition, path.slice(endOfName(path, 0) + 1));
-      const id = isIt ? table.idOf(path) : undefined;
-      if (id !== undefined) this.#suspects.add(id);
-    }
+    for (const path of paths) for (const id of this.#finder.suspectsAt(path)) this.#suspects.add(id);
   }
 
-  /** Returns the notes by the id of their row. */
+  /** Returns the notes by the id of their orphan. */
   #notes(): Map<string, StoredRefusal> {
-    const start = `${this.#table.definition.name}/`;
-    const notes = this.#refusals.unlisted.filter(({ key, reason }) => isOrphanReason(reason) && key.startsWith(start));
-    return new Map(
-      notes.map((note) => [note.key.slice(start.length), note] as const).filter(([id]) => !id.includes('/')),
-    );
+    const notes = new Map<string, StoredRefusal>();
+    for (const note of this.#refusals.unlisted) {
+      const id = this.#finder.idOfNote(note.key, note.reason);
+      if (id !== undefined) notes.set(id, note);
+    }
+    return notes;
   }
 
   #followRefusals(isNeeded: boolean): void {
@@ -166,49 +157,23 @@ export class Orphans {
     this.#schedule('soon');
   };
 
-  /** Returns undefined also if a member has refused the write. */
-  #lostReference(id: string, own: Clock): Lost | undefined {
-    const table = this.#table;
-    const { records } = parentsOf(table.hub);
-    for (const reference of table.definition.references.filter(isCascading)) {
-      const path = table.pathOf(id) + suffixOfReference(reference);
-      const [entry] = rivals(records.entries(path), Date.now());
-      if (entry === undefined || !own.has(entry.actor, entry.n) || this.#refusals.dots.has(entry.actor, entry.n))
-        continue;
-      const parent = parentIdOf(records, reference, id);
-      if (parent === undefined || !table.isMissing(reference.column, parent) || !table.exists(id)) continue;
-      if (hasId(records, reference.parent, parent)) continue;
-      // On a leaf, the events of a batch share their timestamp.
-      const isWithIt = ({ actor, time }: Entry): boolean => actor === entry.actor && time === entry.time;
-      const isInsert = isEntered(entry) && rivals(records.entries(table.pathOf(id) + ID_SUFFIX), 0).every(isWithIt);
-      return { entry, path, isInsert };
-    }
-    return undefined;
-  }
-
-  #examine(
-    { engine }: Observed,
-    id: string,
-    lost: Lost | undefined,
-    note: StoredRefusal | undefined,
-    mayList: boolean,
-  ): void {
+  #examine({ engine }: Observed, id: string, note: StoredRefusal | undefined, mayList: boolean): void {
+    const orphan = this.#finder.find(id, note !== undefined || this.#waiting.has(id));
     this.#waiting.delete(id);
     if (note === undefined) {
-      if (lost === undefined) return;
+      if (orphan === undefined) return;
       if (!mayList) return void this.#waiting.add(id);
       this.#noted.push(id);
-      return this.#change([], this.#recordsOf(id, lost));
+      return this.#change([], refusalsFor(orphan));
     }
     const start = note.id.slice(UNLISTED.length);
     const listed = Array.from(refusalsIn(engine.store, `${start}-`, `${start}.`), (each) => each.id);
-    // What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that.
-    if (lost === undefined && listed.length > 0 && !this.#table.exists(id)) return;
-    if (lost === undefined) return this.#change([note.id, ...listed], []);
-    const records = this.#recordsOf(id, lost);
+    if (orphan === undefined && listed.length > 0 && this.#finder.staysListed(id)) return;
+    if (orphan === undefined) return this.#change([note.id, ...listed], []);
+    const records = refusalsFor(orphan);
     const current = records.at(-1)!;
     if (current.id !== note.id || current.slot !== note.slot) this.#change([note.id, ...listed], records);
-    else if (listed.length === 0 && lost.isInsert) this.#remove(id);
+    else if (listed.length === 0) this.#remove(orphan);
   }
 
   #change(removed: readonly string[], added: readonly StoredRefusal[]): void {
@@ -216,41 +181,27 @@ export class Orphans {
     this.#refusals.change(removed, added).then(this.#recheckNotes, () => {});
   }
 
-  #remove(id: string): void {
+  #remove({ removal }: Orphan): void {
+    if (removal === undefined) return;
     const host = hostOf(this.#source.store);
     try {
-      const prefixes = [this.#table.pathOf(id), ...belongingsOf(this.#table.definition, id)];
-      unrecorded(this.#source, () => host.write(prefixes.flatMap((prefix) => removalsUnder(host, prefix)))).catch(
-        () => {},
-      );
+      unrecorded(this.#source, () => host.write(removal(host))).catch(() => {});
     } catch {
-      // The user may no longer write the row. It stays hidden.
+      // The user may no longer write its key. It stays stored.
     }
   }
+}
 
-  /** Returns the whole row or its reference as one refused batch, and last its note. The note's `slot` changes with the values. */
-  #recordsOf(id: string, { entry, path: own, isInsert }: Lost): StoredRefusal[] {
-    const name = idOf(entry.time, entry);
-    const start = isInsert ? this.#table.pathOf(id) : own;
-    const nowMs = Date.now();
-    const records = [...this.#source.scan(start, endOfPrefix(start))].flatMap(([path, entries]) => {
-      const { key, fields, type, element } = parsePath(path);
-      if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs))
-        return [];
-      const value =
-        type === 'register'
-          ? Uint8Array.from(rivals(entries, nowMs)[0]!.body)
-          : encodeValue(type !== 'counter' || Number(counterValue(entries)));
-      return { key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element), value };
-    });
-    const slot = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
-    const reason = isInsert ? ORPHAN_REASON : HIDDEN_REASON;
-    const verdict = { reason, atMs: nowMs, batchSize: records.length, batchCount: 1, missingCount: 0 };
-    return [
-      ...records.map((record, at) => ({ ...record, ...verdict, id: `${name}-${digits(at, 6)}`, isDropped: false })),
-      { ...records[0]!, ...verdict, id: UNLISTED + name, slot, value: NO_BYTES, isDropped: true },
-    ];
-  }
+/** Returns the orphan as one refused batch, and last its note. The note's `slot` changes with the values. */
+function refusalsFor(orphan: Orphan): StoredRefusal[] {
+  const { name, reason } = orphan;
+  const records = orphan.records().map((record) => ({ ...record, slot: '' }));
+  const slot = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
+  const verdict = { reason, atMs: Date.now(), batchSize: records.length, batchCount: 1, missingCount: 0 };
+  return [
+    ...records.map((record, at) => ({ ...record, ...verdict, id: `${name}-${digits(at, 6)}`, isDropped: false })),
+    { ...records[0]!, ...verdict, id: UNLISTED + name, slot, value: NO_BYTES, isDropped: true },
+  ];
 }
 
 const forgotten = new FinalizationRegistry<() => void>((stop) => stop());
@@ -262,13 +213,4 @@ function followWeakly(cursor: Cursor, wake: () => void): void {
     wake,
     cursor.follow(() => weak.deref()?.()),
   );
-}
-
-/** A follower tab has no identity, so this reads the stored one. */
-function ownEventsOf({ engine }: Observed): Clock {
-  const node = savedIdentity(engine.store)?.node ?? '';
-  const own = new Clock();
-  for (const { actor } of recordOf(node, engine.storedRecord(pathOfNode(node)))?.runs ?? [])
-    if (engine.clock.max(actor) > 0) own.add(actor, 1, engine.clock.max(actor));
-  return own;
 }

@@ -4,6 +4,8 @@ import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition } from './definition.ts';
 import { Indexes } from './indexes/finder.ts';
 import { ManualOrder } from './order.ts';
+import { OrphanFiles } from './orphan-files.ts';
+import { OrphanRows } from './orphan-rows.ts';
 import { Orphans } from './orphans.ts';
 import { parentsOf } from './parents.ts';
 import { isCascading } from './relations.ts';
@@ -35,6 +37,8 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
     parts.held.push(partsOf(hub, reference.parent));
   }
   for (const { child } of definition.referrers) parts.held.push(partsOf(hub, child));
-  if (hub.source.isLeaf && definition.references.some(isCascading)) parts.held.push(new Orphans(table));
+  if (hub.source.isLeaf && definition.references.some(isCascading))
+    parts.held.push(new Orphans(table, new OrphanRows(table)));
+  if (hub.source.isLeaf && definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
   return parts;
 }

@@ -40,6 +40,7 @@ export function snapshotOf(records: RelationSource): RelationSource {
 
 export const ORPHAN_REASON = 'What it belongs to was deleted, or was never saved.';
 export const HIDDEN_REASON = 'It was put under something that is deleted, and is hidden until it is moved elsewhere.';
+export const ORPHAN_FILE_REASON = 'What it was attached to was deleted, or was never saved.';
 
 export const isOrphanReason = (reason: string): boolean => reason === ORPHAN_REASON || reason === HIDDEN_REASON;
 

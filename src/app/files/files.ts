@@ -9,6 +9,7 @@ import { HearsayError, overLimit } from '../../../crdts/error.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import { soon } from '../../platform/system/timers.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
+import { withOrigin } from '../live/file-origin.ts';
 import { type Live, reportErrors } from '../live/live.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
 import { keepFiles } from '../live/undo-files.ts';
@@ -169,7 +170,8 @@ export class Files {
     const type = givenType ?? (source as Partial<Blob>).type ?? '';
     for (const [option, label] of Object.entries({ name, type }))
       check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);
-    const draft = { file: randomId(), name, type, size, hash: '', storedMs };
+    const file = sourceOf(this.#store).isLeaf ? withOrigin(this.#store, key, randomId()) : randomId();
+    const draft = { file, name, type, size, hash: '', storedMs };
     const seen = this.#seen(key);
     this.#putting.set(draft.file, key);
     const ended = hostOf(this.#store).context?.unwritten.hold();

@@ -132,8 +132,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await has(ann.locator('.task .title'), 'Descale1 comment');
   expect([...renders]).toEqual(['render Descale']);
 
-  // Offline, what the device lacks says so. A file stays reachable if its task is deleted meanwhile, and a comment is
-  // handed back.
+  // Offline, what the device lacks says so. A file and a comment are handed back if their task is deleted meanwhile.
   await attach(ann, 'manual.txt', 'Vinegar');
   await click(bob, 'Open: Descale');
   await has(bob.locator('.details'), 'manual.txt');
@@ -153,12 +152,12 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await bob.getByText('This team is not on this device yet.').waitFor();
   await bob.goto(kitchen);
   line.mend();
-  const orphans = { name: 'Files of deleted tasks' };
-  for (const page of [ann, bob]) await has(page.getByRole('region', orphans), /tasksreceipt\.txt1 kB×$/);
-  expect(await download(bob, 'receipt.txt')).toBe('Paid');
-  await click(bob, 'Delete receipt.txt');
-  await ann.getByRole('region', orphans).waitFor({ state: 'detached' });
-  await has(ann.getByRole('region', { name: 'Not saved' }), /was deleted[^“]*New comment “It is paid”Dismiss$/);
+  const handedBack = ann.getByRole('region', { name: 'Not saved' });
+  await has(handedBack, /attached to was deleted[^“]*Download receipt\.txt/);
+  await has(handedBack, /belongs to was deleted[^“]*New comment “It is paid”/);
+  expect(await handedBack.locator('p, button').count()).toBe(3);
+  expect(await Promise.all([ann, bob].map((page) => page.getByText('receipt.txt').count()))).toEqual([1, 0]);
+  expect(await download(ann, 'Download receipt.txt')).toBe('Paid');
   await click(ann, 'Dismiss');
 
   // So is a comment that reaches the server after the delete.

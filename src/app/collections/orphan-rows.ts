@@ -1,0 +1,135 @@
+/**
+ * Finds the orphan rows of a leaf (orphans.ts): rows whose cascading reference it has written, and whose parent is
+ * missing (relations.ts).
+ *
+ * A row is removed only if this leaf has inserted it under a parent that is gone. A moved or restored row may hold other
+ * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan are not lost while
+ * it is there, so they are not listed.
+ */
+import { Clock } from '../../../crdts/clock.ts';
+import { isPresent, removalsUnder } from '../../../crdts/host.ts';
+import { endOfName, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
+import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
+import { EDITED, ID_SUFFIX, ORDER } from '../../../crdts/row-layout.ts';
+import { isEntered } from '../../../crdts/timestamp.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { encodeValue, rivals } from '../../../crdts/types/register.ts';
+import type { Observed } from '../../api/store/space/context.ts';
+import { type Refusals, refusalsOf } from '../../api/store/space/refusals.ts';
+import { savedIdentity } from '../../core/cluster/identity.ts';
+import { pathOfNode, recordOf } from '../../core/cluster/node-record.ts';
+import { idOf } from '../../core/cluster/notices.ts';
+import { hostOf } from '../live/source.ts';
+import type { Orphan, OrphanFinder, OrphanRecord } from './orphans.ts';
+import { decidesExistence, parentsOf } from './parents.ts';
+import {
+  belongingsOf,
+  hasId,
+  HIDDEN_REASON,
+  isCascading,
+  isOrphanReason,
+  ORPHAN_REASON,
+  parentIdOf,
+  suffixOfReference,
+} from './relations.ts';
+import type { Table } from './table.ts';
+
+/** The work of one turn of the event loop. */
+const TURN_DOTS = 2_000;
+
+export class OrphanRows implements OrphanFinder {
+  readonly #table: Table;
+  readonly #refusals: Refusals;
+  /** This leaf's events, as of this turn's `search`. */
+  #own = new Clock();
+  /** Those that are still to be searched for references. */
+  #unsearched = new Clock();
+
+  constructor(table: Table) {
+    this.#table = table;
+    this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
+  }
+
+  get isSearching(): boolean {
+    return !this.#unsearched.isEmpty;
+  }
+
+  restart(observed: Observed): void {
+    this.#unsearched = ownEventsOf(observed);
+  }
+
+  search(observed: Observed): Path[] {
+    this.#own = ownEventsOf(observed);
+    return observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
+  }
+
+  suspectsAt(path: Path): string[] {
+    const table = this.#table;
+    const isIt =
+      path.startsWith(table.prefix) && decidesExistence(table.definition, path.slice(endOfName(path, 0) + 1));
+    const id = isIt ? table.idOf(path) : undefined;
+    return id === undefined ? [] : [id];
+  }
+
+  idOfNote(key: string, reason: string): string | undefined {
+    const start = `${this.#table.definition.name}/`;
+    const id = key.slice(start.length);
+    return isOrphanReason(reason) && key.startsWith(start) && !id.includes('/') ? id : undefined;
+  }
+
+  /** Returns undefined also if a member has refused the write. */
+  find(id: string): Orphan | undefined {
+    const table = this.#table;
+    const { records } = parentsOf(table.hub);
+    for (const reference of table.definition.references.filter(isCascading)) {
+      const path = table.pathOf(id) + suffixOfReference(reference);
+      const [entry] = rivals(records.entries(path), Date.now());
+      if (entry === undefined || !this.#own.has(entry.actor, entry.n) || this.#refusals.dots.has(entry.actor, entry.n))
+        continue;
+      const parent = parentIdOf(records, reference, id);
+      if (parent === undefined || !table.isMissing(reference.column, parent) || !table.exists(id)) continue;
+      if (hasId(records, reference.parent, parent)) continue;
+      // On a leaf, the events of a batch share their timestamp.
+      const isWithIt = ({ actor, time }: Entry): boolean => actor === entry.actor && time === entry.time;
+      const isInsert = isEntered(entry) && rivals(records.entries(table.pathOf(id) + ID_SUFFIX), 0).every(isWithIt);
+      const name = idOf(entry.time, entry);
+      if (!isInsert) return { name, reason: HIDDEN_REASON, records: () => this.#recordsUnder(path) };
+      const prefixes = [table.pathOf(id), ...belongingsOf(table.definition, id)];
+      return {
+        name,
+        reason: ORPHAN_REASON,
+        records: () => this.#recordsUnder(table.pathOf(id)),
+        removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)),
+      };
+    }
+    return undefined;
+  }
+
+  /** What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that. */
+  staysListed(id: string): boolean {
+    return !this.#table.exists(id);
+  }
+
+  #recordsUnder(start: Path): OrphanRecord[] {
+    const nowMs = Date.now();
+    return [...this.#table.hub.source.scan(start, endOfPrefix(start))].flatMap(([path, entries]) => {
+      const { key, fields, type, element } = parsePath(path);
+      if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs))
+        return [];
+      const value =
+        type === 'register'
+          ? Uint8Array.from(rivals(entries, nowMs)[0]!.body)
+          : encodeValue(type !== 'counter' || Number(counterValue(entries)));
+      return { key, fields, type, element: element === undefined ? NO_BYTES : encodeValue(element), value };
+    });
+  }
+}
+
+/** A follower tab has no identity, so this reads the stored one. */
+function ownEventsOf({ engine }: Observed): Clock {
+  const node = savedIdentity(engine.store)?.node ?? '';
+  const own = new Clock();
+  for (const { actor } of recordOf(node, engine.storedRecord(pathOfNode(node)))?.runs ?? [])
+    if (engine.clock.max(actor) > 0) own.add(actor, 1, engine.clock.max(actor));
+  return own;
+}
