@@ -95,6 +95,12 @@ test("a follower's cascade includes the children that another tab has just delet
   expect(counts).toMatchObject({ 'action deleteTask': 3, 'batches refused': 3 });
 });
 
+test('a restored row keeps its defaults after a refused delete and a late one', { timeout }, async () => {
+  const replay = [12, 16, 19, 22, 23, 31, 40];
+  const { counts } = await boardWith().testBoard({ relations: 'all' }, { seed: 216, runs: 1, replay });
+  expect(counts['batches refused']).toBeGreaterThan(0);
+});
+
 test('an orphan that is deleted and then restored with its parent leaves the list', { timeout }, async () => {
   const replay = [18, 19, 20, 21, 24, 25, 27, 30, 31, 34, 38];
   const { counts } = await boardWith().testBoard({ relations: 'orphans', hasRules: false }, { seed: 111, replay });

@@ -182,9 +182,11 @@ export class LinkGate implements Gate {
     // The notes come first, because they tell which of the other dots are reissues.
     if (notes.length > 0) apply(notes);
     const others = notes.length === 0 ? records : records.filter(({ path }) => !isNote(path));
-    const preJoinStates = others
-      .filter(({ path }) => path[0] !== SYSTEM)
-      .map((record) => this.#preJoinStates.of(record, either(covered, record.causalContext ?? NOTHING)));
+    const arrivals = others.filter(({ path }) => path[0] !== SYSTEM).map((record) => ({ record }));
+    const stateOf = this.#preJoinStates.among(arrivals, ({ record }) =>
+      either(covered, record.causalContext ?? NOTHING),
+    );
+    const preJoinStates = arrivals.map(stateOf);
     apply(others);
     for (const preJoinState of preJoinStates) if (preJoinState !== null) this.#evaluator.follow(preJoinState);
     this.#evaluator.noted(notes.map(({ path }) => path));

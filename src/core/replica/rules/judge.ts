@@ -186,10 +186,10 @@ export class Judge {
     if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);
     else {
       this.#evaluator.restores?.accepting(changed, this.#token);
-      for (const { record, ahead, covered, wide } of batch) {
-        const coverage = either(ahead, covered);
-        const preJoinState = this.#evaluator.hasNotes ? this.#preJoinStates.of(record, coverage) : null;
-        engine.receive([record], coverage, ahead, wide);
+      const stateOf = this.#evaluator.hasNotes ? this.#preJoinStates.among(batch, coverageOf) : null;
+      for (const arrival of batch) {
+        const preJoinState = stateOf?.(arrival) ?? null;
+        engine.receive([arrival.record], coverageOf(arrival), arrival.ahead, arrival.wide);
         if (preJoinState !== null) this.#evaluator.follow(preJoinState);
       }
     }
@@ -249,9 +249,8 @@ export class Judge {
   /** Adds to each change the reissues that it would remove. If it is refused, they are reissued again, in its name. */
   #followed(changes: Change[], batch: readonly Arrival[]): Change[] {
     if (!this.#evaluator.hasNotes) return changes;
-    const preJoinStates = new Map(
-      batch.map(({ record, ahead, covered }) => [record.path, this.#preJoinStates.of(record, either(ahead, covered))]),
-    );
+    const stateOf = this.#preJoinStates.among(batch, coverageOf);
+    const preJoinStates = new Map(batch.map((arrival) => [arrival.record.path, stateOf(arrival)]));
     return changes.map((change) => {
       const preJoinState = preJoinStates.get(change.path);
       return preJoinState ? this.#evaluator.followed(change, preJoinState) : change;
@@ -300,5 +299,7 @@ export class Judge {
     return this.#awaitedMembers.splice(0);
   }
 }
+
+const coverageOf = ({ ahead, covered }: Arrival): DotSet => either(ahead, covered);
 
 export const either = (a: DotSet, b: DotSet): DotSet => ({ has: (actor, n) => a.has(actor, n) || b.has(actor, n) });

@@ -5,8 +5,10 @@
 import { type Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import { type Entry, ofKind, type SentRecord } from '../../../../crdts/record.ts';
+import { ID_SUFFIX } from '../../../../crdts/row-layout.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
+import { unitOf } from './delete-notes.ts';
 import type { PreJoinState } from './values.ts';
 
 export class PreJoinStates {
@@ -33,8 +35,26 @@ export class PreJoinStates {
     this.#start = null;
   }
 
-  /** Call before the join. Returns null if the record brings nothing that could affect a correction. */
-  of({ path, entries, isPartial }: SentRecord, theirCoverage: DotSet): PreJoinState | null {
+  /**
+   * Call before joining any of the records that have arrived together. Returns a function to call before each one's join.
+   * That returns null if the record brings nothing that could affect a correction.
+   */
+  among<Each extends { readonly record: SentRecord }>(
+    all: readonly Each[],
+    coverageOf: (each: Each) => DotSet,
+  ): (each: Each) => PreJoinState | null {
+    const stateOf = (each: Each): PreJoinState | null => this.#of(each.record, coverageOf(each));
+    const ids = new Map(
+      all.filter(({ record }) => mayDeleteRow(record)).map((each) => [each.record.path, stateOf(each)]),
+    );
+    return (each) => {
+      const state = stateOf(each);
+      if (state === null || ids.size === 0 || ids.has(state.path)) return state;
+      return { ...state, rowId: ids.get(unitOf(state.path) + ID_SUFFIX) ?? undefined };
+    };
+  }
+
+  #of({ path, entries, isPartial }: SentRecord, theirCoverage: DotSet): PreJoinState | null {
     const { engine } = this.#core;
     const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
     if (added.length === 0 || isPartial) return null;
@@ -54,6 +74,7 @@ export class PreJoinStates {
       theirCoverage,
       writerOf: ({ actor }) => this.#core.identity.nodeOf(actor),
       mayHaveSeen: (event, original) => this.#mayHaveSeen(event, original),
+      isFromMember: this.#link.rights === null,
     };
   }
 
@@ -67,3 +88,6 @@ export class PreJoinStates {
     return start === null || !start.ahead.has(actor, n) || !start.behind.has(original.actor, original.n);
   }
 }
+
+const mayDeleteRow = ({ path, entries }: SentRecord): boolean =>
+  path.endsWith(ID_SUFFIX) && path === unitOf(path) + ID_SUFFIX && entries.some(({ kind }) => kind === 'ghost');

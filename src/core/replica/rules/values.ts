@@ -7,6 +7,10 @@
  * ⚑ refusal-time: a reissue keeps the timestamp of its original, so that it wins and loses against the same writes.
  * ⚑ refusal-follows: a write or delete that replaced the original has not seen the reissue. A member that finds the two
  * together removes the reissue.
+ *
+ * A delete names its values by timestamp. That does not identify a default or a restored value, because each restore of
+ * one has its timestamp. But an undo restores a row whole, so a delete that has missed a restored id has missed the
+ * row's other restored values too. test/full/core/replica/reissue-model.test.ts checks this, and lists what it leaves open.
  */
 import { clockOf, type DotSet } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
@@ -14,6 +18,7 @@ import type { Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { type Entry, namesOf, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
 import type { TimedValue } from '../../../../crdts/records.ts';
+import { isEntered } from '../../../../crdts/timestamp.ts';
 import { type Reissue, isSameDot, type Notes, type Write } from './notes.ts';
 
 /** The timestamp of a tombstone that is a correction. It tells such a tombstone from a delete. */
@@ -33,6 +38,9 @@ export interface PreJoinState {
   readonly writerOf: (event: Dot) => string | null;
   /** Whether the sender wrote `event` itself, and had seen `original` by then as far as is known. */
   readonly mayHaveSeen: (event: Entry, original: Dot) => boolean;
+  readonly isFromMember: boolean;
+  /** For a field of a row: the state of the row's id, if that has arrived with it. */
+  readonly rowId?: PreJoinState | undefined;
 }
 
 /** Writes each value as an event of this member, with the value's timestamp. The events replace `replaced`. */
@@ -53,6 +61,8 @@ export class ValueCorrections {
   readonly #notes: Notes;
   readonly #write: Write;
   readonly #addAll: AddAll;
+  /** The answers of `#deletesThatMiss`, which each field of a row asks for. */
+  readonly #missing = new WeakMap<PreJoinState, ReadonlySet<string>>();
 
   constructor(engine: Engine, notes: Notes, write: Write, addAll: AddAll) {
     this.#engine = engine;
@@ -114,7 +124,8 @@ export class ValueCorrections {
   }
 
   /** Returns the test for a reissue that was held here: the sender brings a later event, and has lost the original to it. */
-  #replacedThere({ sent, added, theirCoverage, writerOf, mayHaveSeen }: PreJoinState): IsOutdated {
+  #replacedThere(preJoinState: PreJoinState): IsOutdated {
+    const { sent, added, theirCoverage, writerOf, mayHaveSeen, isFromMember, rowId } = preJoinState;
     const [names, originals] = [namesOf(sent), this.#originalsOf(sent)];
     const latest = latestOf(added);
     const hasRefused = except(sent, added).some(
@@ -131,13 +142,31 @@ export class ValueCorrections {
       const later = latest.filter((each) => isLater(each, entry, reissue));
       if (later.length === 0 || !theirCoverage.has(original.actor, original.n)) return false;
       if (names.has(nameOf(original))) return false;
+      // A member that keeps the reissue beside a delete has decided with the leaf's clock and whole batch.
+      const isKept = isFromMember && names.has(nameOf(entry));
+      const isMissedBy = (event: Entry): boolean =>
+        !isEntered(entry) && (isKept || (rowId !== undefined && this.#deletesThatMiss(rowId).has(batchOf(event))));
       // The sender may have lost the original to a reissue or to the refused write, which says nothing about the event.
       const isUnclear = hasRefused || originals.has(nameOf(original));
       // A delete then counts only if it names the value (writing.ts). In doubt, the value stays.
       const hadSeen = (event: Entry, dot: Dot): boolean =>
-        event.kind === 'ghost' ? event.expires === entry.time : mayHaveSeen(event, dot);
+        event.kind === 'ghost' ? event.expires === entry.time && !isMissedBy(event) : mayHaveSeen(event, dot);
       return !isUnclear || later.some((each) => hadSeen(each, original));
     };
+  }
+
+  /** Returns the batches that delete a row's id, if a restored id survives them. */
+  #deletesThatMiss(id: PreJoinState): ReadonlySet<string> {
+    const known = this.#missing.get(id);
+    if (known !== undefined) return known;
+    const sent = namesOf(id.sent);
+    const restored = ofKind(id.held, 'live').filter(
+      (entry) => !isEntered(entry) && (sent.has(nameOf(entry)) || !id.theirCoverage.has(entry.actor, entry.n)),
+    );
+    const survives = this.outdatedAmong(restored, id).length < restored.length;
+    const batches = new Set(survives ? ofKind(id.added, 'ghost').map(batchOf) : []);
+    this.#missing.set(id, batches);
+    return batches;
   }
 
   /** Returns the names of the dots that these entries are, or are reissues of. */
@@ -177,6 +206,8 @@ export class ValueCorrections {
 }
 
 const nameOf = ({ actor, n }: Dot): string => actor + n;
+
+const batchOf = ({ actor, time }: Entry): string => actor + time;
 
 const latestOf = (entries: readonly Entry[]): Entry[] =>
   entries.toSorted((a, b) => b.time - a.time).slice(0, COMPARED_EVENTS_MAX);
