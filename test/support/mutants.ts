@@ -1161,7 +1161,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: "a leaf's tombstone names what it deleted",
     failure: 'OtherUndone',
     ruled: 'a delete that a copy has overtaken removes it only if it had seen the original',
-    patches: [patch('src/core/replica/writing.ts', 'expires: times[0] ?? 0', 'expires: 0')],
+    patches: [patch('src/core/replica/writing.ts', 'expires: names[0] ?? 0', 'expires: 0')],
   },
   {
     rule: 'refusal-follows',

@@ -10,7 +10,7 @@
 import type { DotSet } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
-import { isCounterPath } from '../../../crdts/large-counters.ts';
+import { deletedNames } from '../../../crdts/deleted-names.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { NO_BYTES, ofKind, pushed, without } from '../../../crdts/record.ts';
 import type { TimedValue } from '../../../crdts/records.ts';
@@ -30,9 +30,6 @@ export interface WritingParts {
   /** Called for each event written here. */
   readonly written: (path: Path, dot: Dot) => void;
 }
-
-/** A delete names this many values of a conflict, the newest ones. A member compares a copy with 32 events. */
-const NAMED_VALUES_MAX = 16;
 
 export class Writing {
   /** The edits of batches that had nothing to do. */
@@ -89,24 +86,20 @@ export class Writing {
     return dots;
   }
 
-  /**
-   * ⚑ refusal-follows: a leaf's tombstone has in `expires` the timestamp of a value that the delete saw. It tells a member
-   * whether the delete applies to a copy of that value (rules/values.ts). So a conflict gets one for each value, oldest first.
-   */
+  /** ⚑ refusal-follows: a leaf's delete writes one tombstone for each name of the values that it has seen. */
   #applyNaming(edit: Edit, time: number | undefined): Dot[] {
     const { path } = edit;
-    let times: number[] = [];
+    let names: number[] = [];
     const decide: Edit['decide'] = (seen, dot) => {
       const decision = edit.decide(seen, dot);
       if (decision?.kind !== 'ghost') return decision;
-      const deleted = new Set(ofKind(without(seen, decision.keep), 'live').map((entry) => entry.time));
-      times = [...deleted].sort((a, b) => a - b).slice(isCounterPath(path) ? -1 : -NAMED_VALUES_MAX);
-      return { ...decision, expires: times[0] ?? 0 };
+      names = deletedNames(path, ofKind(without(seen, decision.keep), 'live'));
+      return { ...decision, expires: names[0] ?? 0 };
     };
     const first = this.apply({ ...edit, decide }, time);
     if (first === null) return [];
     const dots = [first];
-    for (const expires of times.slice(1))
+    for (const expires of names.slice(1))
       dots.push(
         this.apply({ path, decide: (keep) => ({ keep, kind: 'ghost', body: NO_BYTES, expires }) }, time) as Dot,
       );

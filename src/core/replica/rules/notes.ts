@@ -40,6 +40,8 @@ export interface Reissue {
   readonly refused: Dot | null;
   /** For a value: the refused events that caused this reissue and those before it. Absent in the notes of earlier releases. */
   readonly causes?: readonly Dot[];
+  /** For a restored value: the reissues before this one. Absent in the notes of earlier releases. */
+  readonly copies?: readonly Dot[];
   /** For a counter: the part of the original chain that the reissue stands for. */
   readonly stretch: ChainSegment | null;
 }

@@ -8,17 +8,18 @@
  * ⚑ refusal-follows: a write or delete that replaced the original has not seen the reissue. A member that finds the two
  * together removes the reissue.
  *
- * A delete names its values by timestamp. That does not identify a default or a restored value, because each restore of
- * one has its timestamp. But an undo restores a row whole, so a delete that has missed a restored id has missed the
- * row's other restored values too. test/full/core/replica/reissue-model.test.ts checks this, and lists what it leaves open.
+ * A delete names the values that it has seen (crdts/deleted-names.ts). That does not tell a default from a restore of it.
+ * But an undo restores a row whole, so a delete that has missed a restored id has missed the row's other restored values
+ * too. test/full/core/replica/reissue-model.test.ts checks this.
  */
 import { clockOf, type DotSet } from '../../../../crdts/clock.ts';
+import { dotNameOf, isDotName } from '../../../../crdts/deleted-names.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { type Entry, namesOf, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
 import type { TimedValue } from '../../../../crdts/records.ts';
-import { isEntered } from '../../../../crdts/timestamp.ts';
+import { isEntered, rankOf, RESTORED } from '../../../../crdts/timestamp.ts';
 import { type Reissue, isSameDot, type Notes, type Write } from './notes.ts';
 
 /** The timestamp of a tombstone that is a correction. It tells such a tombstone from a delete. */
@@ -53,6 +54,8 @@ const COMPARED_EVENTS_MAX = 32;
 
 /** A note names the latest refused event of this many writers. */
 const CAUSES_MAX = 16;
+/** A note names this many earlier reissues. A delete that saw only an older one leaves the value. */
+const COPIES_MAX = 16;
 
 export const byDot = (a: Dot, b: Dot): number => (a.actor === b.actor ? a.n - b.n : a.actor < b.actor ? -1 : 1);
 
@@ -82,7 +85,9 @@ export class ValueCorrections {
       const generation = (earlier?.generation ?? 0) + 1;
       const others = earlier?.causes?.filter((each) => each.actor !== cause?.actor) ?? [];
       const causes = others.concat(cause ?? []).slice(-CAUSES_MAX);
-      return { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, stretch: null };
+      const note = { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, stretch: null };
+      if (earlier === undefined || rankOf(entry.time) !== RESTORED) return note;
+      return { ...note, copies: [...(earlier.copies ?? []), { actor, n }].slice(-COPIES_MAX) };
     });
     this.#notes.announce(reissues);
     // A write for each of many values would store the record as many times.
@@ -145,7 +150,8 @@ export class ValueCorrections {
       // A member that keeps the reissue beside a delete has decided with the leaf's clock and whole batch.
       const isKept = isFromMember && names.has(nameOf(entry));
       const isMissedBy = (event: Entry): boolean =>
-        !isEntered(entry) && (isKept || (rowId !== undefined && this.#deletesThatMiss(rowId).has(batchOf(event))));
+        (rankOf(entry.time) === RESTORED && namesOtherDots(event, latest, reissue)) ||
+        (!isEntered(entry) && (isKept || (rowId !== undefined && this.#deletesThatMiss(rowId).has(batchOf(event)))));
       // The sender may have lost the original to a reissue or to the refused write, which says nothing about the event.
       const isUnclear = hasRefused || originals.has(nameOf(original));
       // A delete then counts only if it names the value (writing.ts). In doubt, the value stays.
@@ -208,6 +214,15 @@ export class ValueCorrections {
 const nameOf = ({ actor, n }: Dot): string => actor + n;
 
 const batchOf = ({ actor, time }: Entry): string => actor + time;
+
+/** Whether the delete that `tombstone` is part of has dot names among `events`, and none for the reissue's value. */
+function namesOtherDots(tombstone: Entry, events: readonly Entry[], { original, copies = [] }: Reissue): boolean {
+  const named = ofKind(events, 'ghost').filter(
+    (each) => isDotName(each.expires) && batchOf(each) === batchOf(tombstone),
+  );
+  const own = [original, ...copies].map(dotNameOf);
+  return named.length > 0 && !named.some(({ expires }) => own.includes(expires));
+}
 
 const latestOf = (entries: readonly Entry[]): Entry[] =>
   entries.toSorted((a, b) => b.time - a.time).slice(0, COMPARED_EVENTS_MAX);

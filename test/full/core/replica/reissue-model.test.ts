@@ -2,8 +2,7 @@
  * A model of ⚑ refusal-follows for one row: a refused write has no effect, so a late delete removes exactly the values
  * that it had seen. The model names each value by the step that wrote it, and skips the refused steps.
  *
- * Every short story runs in the simulator, on a row of its own. `mistakenIn` has the one known deviation. A row
- * that survives has all its fields in any case.
+ * Every short story runs in the simulator, on a row of its own.
  */
 import { expect, test } from 'vitest';
 import { keyPrefix, type Path, typed } from '../../../../crdts/path.ts';
@@ -35,7 +34,9 @@ const isRefused = (step: Step): boolean => step.startsWith('refused');
 const sequences = (lengthMax: number): Step[][] =>
   lengthMax === 0 ? [[]] : [[], ...sequences(lengthMax - 1).flatMap((rest) => STEPS.map((step) => [step, ...rest]))];
 
-const STORIES = sequences(1).flatMap((seen) =>
+const SEEN: Step[][] = [...sequences(1), ['undone delete', 'refused delete']];
+
+const STORIES = SEEN.flatMap((seen) =>
   sequences(isThorough ? 3 : 2)
     .filter((unseen) => unseen.slice(-1).some(isRefused))
     .map((unseen): Story => ({ seen, unseen })),
@@ -44,19 +45,11 @@ const STORIES = sequences(1).flatMap((seen) =>
 const modelOf = ({ unseen }: Story): string[] =>
   FIELDS.filter((field) => unseen.some((step) => !isRefused(step) && fieldsOf(step).includes(field)));
 
-/**
- * A known fault: returns the fields whose reissue an overtaken delete takes for the value that it saw. They have its
- * timestamp, and no surviving id tells them apart.
- */
-function mistakenIn(story: Story): string[] {
-  const alike = FIELDS.filter((field) => {
-    const touches = (step: Step): boolean => fieldsOf(step).includes(field);
-    const last = story.seen.findLast((step) => touches(step) && !isRefused(step)) ?? 'insert';
-    const wasEntered = last === 'edit' || (last === 'insert' && !DEFAULTS.includes(field));
-    const since = story.unseen.filter(touches);
-    return !wasEntered && !since.includes('insert') && !since.includes('edit') && since.slice(-1).some(isRefused);
-  });
-  return modelOf(story).includes('id') && !alike.includes('id') ? [] : alike;
+/** A deleted row shows nothing, and hands back only what somebody has entered. So its defaults mean nothing. */
+function meaningOf(fields: readonly string[], { seen, unseen }: Story): string[] {
+  const isEdited = [...seen, ...unseen].findLast((step) => step === 'edit' || step === 'insert') === 'edit';
+  const isDefault = (field: string): boolean => DEFAULTS.includes(field) && !(isEdited && EDITED.includes(field));
+  return fields.filter((field) => fields.includes('id') || !isDefault(field));
 }
 
 const pathOf = (row: number, field: string): Path =>
@@ -143,14 +136,13 @@ test.each(SETTINGS)('a restored row keeps its defaults after a refused and a lat
 /** Stories that share a cluster. Their reissues reach the leaf without an acknowledgement. */
 const GROUP_SIZE = 50;
 
-test.each(SETTINGS)('a late delete removes what it had seen: %o', { timeout: 120_000 }, (setting) => {
+test.each(SETTINGS)('a late delete removes what it had seen: %o', (setting) => {
   const differences: string[] = [];
   for (let from = 0; from < STORIES.length; from += GROUP_SIZE) {
     const stories = STORIES.slice(from, from + GROUP_SIZE);
     const results = play(stories, setting);
     for (const [row, story] of stories.entries()) {
-      const lost = setting.isInterrupted ? mistakenIn(story) : [];
-      const [is, should] = [results[row] ?? [], modelOf(story).filter((field) => !lost.includes(field))];
+      const [is, should] = [meaningOf(results[row] ?? [], story), meaningOf(modelOf(story), story)];
       const text = `${story.seen.join()} | ${story.unseen.join()}: ${is.join()}`;
       if (is.join() !== should.join()) differences.push(`${text}, but the model has ${should.join()}`);
       if (is.includes('id') && is.length < FIELDS.length) differences.push(`${text} is a partial row`);
