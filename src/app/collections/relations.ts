@@ -51,7 +51,10 @@ export const CYCLIC = 'a row cannot be below itself';
 export const mapOf = ({ name }: Definition, id: string): Path => typed(keyPrefix(`${name}/${id}`), 'map');
 
 /** Returns the paths under which a row has its documents and files. */
-export function belongingsOf({ name, documents, files }: Definition, id: string): Path[] {
+export function belongingsOf(
+  { name, documents, files }: Pick<Definition, 'name' | 'documents' | 'files'>,
+  id: string,
+): Path[] {
   const fits = (key: string): boolean => keysPrefix(key).length < PATH_BYTES_MAX;
   const keysOf = (names: readonly string[], end: string): string[] =>
     names.map((each) => `${name}/${id}/${each}${end}`).filter(fits);

@@ -196,7 +196,7 @@ export class RemoteRelations {
     for (const { definition, ids } of levels) {
       for (const id of ids) {
         deletes.push({ id, key: `${definition.name}/${id}`, type: 'row', op: 'delete' });
-        for await (const key of this.#belongingsOf(definition, id))
+        for await (const key of this.#belongingsOf(definition, id, exists))
           if (deletes.push({ key, op: 'delete' }) > OPERATIONS_MAX) operations();
       }
       for (const reference of exists ? definition.referrers : []) {
@@ -222,9 +222,10 @@ export class RemoteRelations {
     return operations();
   }
 
-  async *#belongingsOf({ name, documents, files }: Definition, id: string): AsyncGenerator<string> {
+  /** The files of a row that is gone already are left to the leaf that hands them back. */
+  async *#belongingsOf({ name, documents, files }: Definition, id: string, exists: boolean): AsyncGenerator<string> {
     for (const document of documents) yield `${name}/${id}/${document}`;
-    for (const folder of files) yield* this.#rows.keys(`${name}/${id}/${folder}/`, this.#options);
+    for (const folder of exists ? files : []) yield* this.#rows.keys(`${name}/${id}/${folder}/`, this.#options);
   }
 }
 

@@ -28,8 +28,12 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
     // A clearing does not mark its row as edited. It leaves nothing behind if it meets the delete of that row.
     void host.write(cleared.map(removeRecord));
     for (const [map, row] of deleted) {
+      const { table } = row.parts;
+      const { name, documents } = table.definition;
+      // The files of a row that is gone already are handed back, and stay until they are dismissed (orphan-files.ts).
+      const declared = table.exists(row.id) ? table.definition : { name, documents, files: [] };
       void deleteMap(host, map, hub.source.isLeaf);
-      for (const prefix of belongingsOf(row.parts.table.definition, row.id)) void host.removeUnder(prefix);
+      for (const prefix of belongingsOf(declared, row.id)) void host.removeUnder(prefix);
     }
   });
 }

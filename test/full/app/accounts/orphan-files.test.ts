@@ -193,6 +193,15 @@ test('a file is not listed if its row may not be read', async () => {
   expect([...again.keys()]).toEqual([FILE, 'tasks/b/files/f']);
 });
 
+test('deleting the row again leaves a file that is handed back', async () => {
+  const { hub, ann, bob, deleteDuring } = await setUp();
+  await deleteDuring(() => attach(ann));
+  await lists(ann, [FILE]);
+  await collection(bob, tasks).delete('a');
+  await bob.synced();
+  expect([...hub.keys()]).toEqual([FILE]);
+});
+
 test('a file that somebody deletes leaves the list', async () => {
   const { ann, bob, deleteDuring } = await setUp();
   await deleteDuring(() => attach(ann));
