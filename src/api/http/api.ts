@@ -382,9 +382,12 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
 const spacesOfMember = ({ spaces }: ApiStore): ApiSpaces | undefined =>
   spaces !== undefined && 'route' in spaces ? (spaces as ApiSpaces) : undefined;
 
+/** Every response closes, and a stack trace for each would take 4 % of a small request. */
+const RESPONSE_CLOSED = closing();
+
 /** Returns the signal that cancels waits for other members when the client disconnects or the node shuts down. */
 function signalOf(slot: Slot, response: ServerResponse): AbortSignal {
-  response.once('close', () => slot.abort(closing()));
+  response.once('close', () => slot.abort(RESPONSE_CLOSED));
   return slot.controller.signal;
 }
 

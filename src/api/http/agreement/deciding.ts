@@ -4,7 +4,7 @@
  * Invariant: once a try may have been executed, the request ends in its outcome or in `OutcomeUnknown`, whatever else
  * goes wrong. The facts of that error are the idempotency key and `since` with which the caller can repeat the request.
  */
-import { createHash, randomUUID } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode, HearsayError } from '../../../../crdts/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
@@ -65,10 +65,10 @@ export async function gatewayOf({ store, space, caller }: Pick<Call, 'store'> & 
 
 /** Returns a request id that no other token can produce. */
 export const requestIdOf = (caller: Caller, ...parts: readonly string[]): string =>
-  createHash('sha256')
-    .update(`${caller.token === null ? 'local' : 'token'} ${operationOf(caller, JSON.stringify(parts))}`)
-    .digest('hex')
-    .slice(0, 32);
+  hash('sha256', `${caller.token === null ? 'local' : 'token'} ${operationOf(caller, JSON.stringify(parts))}`).slice(
+    0,
+    32,
+  );
 
 /**
  * `operationWith` gets an id that is the same in every repeat of the request. Throws `NoMajority`, `OutcomeUnknown`, or
