@@ -2,7 +2,7 @@
  * A checkpoint copies entries from the write-ahead log into LMDB. It works in slices and uses several transactions, so
  * that it does not block the event loop.
  *
- * Each slice is a range of keys, so neighbouring keys, which share an LMDB page, are written together. Slicing in
+ * The slices follow the order of the keys, so neighbours, which share an LMDB page, are written together. Slicing in
  * arrival order would rewrite ten times as many pages.
  *
  * ⚑ half-moved: readers must be able to tell that LMDB holds only part of a checkpoint. A position that says the checkpoint has
@@ -19,6 +19,11 @@ import type { Tree } from './tree.ts';
 export const SLICE_ENTRIES = 125;
 /** The maximum number of slices in flight. Waiting slices share LMDB's next transaction. */
 const SLICES_AHEAD = 512;
+
+/** The entries of two passes. Fewer fill the pages less. With more, the passes rarely share a transaction and its pages. */
+const WINDOW_ENTRIES = 1_000;
+/** With fewer than a dozen entries in a page, a second pass splits more pages than it fills. */
+const SMALL_ENTRY_BYTES_MAX = 300;
 
 /** Time used per turn of the event loop. Other work may have to wait for more than one such step. */
 export const CHECKPOINT_STEP_MS = 1.5;
@@ -58,7 +63,7 @@ export async function moveInto(
 ): Promise<void> {
   const turns = new Turns(turnMs);
   const writes: Promise<void>[] = [];
-  const entries = inOrder(layers)[Symbol.iterator]();
+  const entries = inTwoPasses(inOrder(layers));
   let slice = sliceOf(entries, sliceEntries);
   for (; slice.length === sliceEntries; slice = sliceOf(entries, sliceEntries)) {
     const written = tree.write(slice, writes.length === 0 ? begun : undefined);
@@ -75,6 +80,23 @@ export async function moveInto(
 /** Returns the newest entry for each key, in key order. */
 function inOrder([oldest, ...newer]: readonly Pending[]): Iterable<Entry> {
   return newer.reduce((older, layer) => overlaid(layer.entryViews(), older, false), oldest?.entryViews() ?? []);
+}
+
+/**
+ * Fills LMDB's pages. LMDB splits a full page in the middle, so ascending inserts would leave each page half empty. Here
+ * three of five entries make those pages, and the other two then fill them to about five sixths. A larger second pass
+ * would split many of them again.
+ */
+function* inTwoPasses(entries: Iterable<Entry>): Generator<Entry, void> {
+  const later: Entry[] = [];
+  let count = 0;
+  for (const entry of entries) {
+    const isSmall = entry[0].length + entry[1].length <= SMALL_ENTRY_BYTES_MAX;
+    if (isSmall && (count % 5 === 1 || count % 5 === 3)) later.push(entry);
+    else yield entry;
+    if (++count % WINDOW_ENTRIES === 0) yield* later.splice(0);
+  }
+  yield* later;
 }
 
 function sliceOf(entries: Iterator<Entry>, count: number): Entry[] {
