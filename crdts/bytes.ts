@@ -279,6 +279,21 @@ export class Reader {
     return this.byteString(this.varint());
   }
 
+  /** Reads short ASCII text without escapes, and the zero that ends it. For other input, returns undefined and reads nothing. */
+  plainText(): string | undefined {
+    const bytes = this.#bytes;
+    const from = this.at;
+    const end = Math.min(bytes.length, from + codesByCount.length);
+    for (let at = from; at < end; at++) {
+      const byte = bytes[at] as number;
+      if (byte === ESCAPE || byte > 0x7f) break;
+      if (byte !== 0) continue;
+      this.at = at + 1;
+      return byteStringAt(bytes, from, at);
+    }
+    return undefined;
+  }
+
   /** Returns the offset of the first `byte` at or after `from`. Throws `Malformed` if there is none. */
   find(byte: number, from: number): number {
     const at = this.#bytes.indexOf(byte, from);
@@ -334,6 +349,9 @@ export function byteStringAt(bytes: Uint8Array, from: number, to: number): strin
   // `apply` is nine times as fast as `...`, and every path that is read passes through here.
   return String.fromCharCode.apply(null, codes ?? (bytes.subarray(from, to) as unknown as number[]));
 }
+
+/** Like `startsWith`, which V8 compiles to a loop that is several times slower for a long common prefix. */
+export const hasPrefix = (text: string, prefix: string): boolean => text.lastIndexOf(prefix, 0) === 0;
 
 /** Converts a string of char codes 0–255 to bytes. */
 export function fromByteString(text: string): Uint8Array {

@@ -19,6 +19,8 @@ const AHEAD_BYTES_MAX = 2 ** 24;
 interface Ahead<V> {
   readonly whole: Key;
   readonly value: V | undefined;
+  /** Deleting the key instead would make the Map shrink again and again. */
+  isTaken: boolean;
 }
 
 export class StoredMap<V> implements OrderedStore<V> {
@@ -52,11 +54,11 @@ export class StoredMap<V> implements OrderedStore<V> {
 
   get(key: Key): V | undefined {
     const ahead = this.#ahead.size === 0 ? undefined : this.#ahead.get(key);
-    if (ahead === undefined) {
+    if (ahead === undefined || ahead.isTaken) {
       const bytes = this.#store.get(this.#whole(key));
       return bytes === undefined ? undefined : this.#codec.decode(bytes, key);
     }
-    this.#ahead.delete(key);
+    ahead.isTaken = true;
     this.#last = key;
     this.#lastWhole = ahead.whole;
     return ahead.value;
@@ -74,14 +76,14 @@ export class StoredMap<V> implements OrderedStore<V> {
       const whole = this.#whole(key);
       if (known !== undefined) {
         check(key, known);
-        this.#ahead.set(key, { whole, value: known });
+        this.#ahead.set(key, { whole, value: known, isTaken: false });
         continue;
       }
       const bytes = this.#store.get(whole);
       byteCount += bytes?.length ?? 0;
       const value = bytes === undefined ? undefined : this.#codec.decode(bytes, key);
       if (value !== undefined) check(key, value);
-      if (byteCount <= AHEAD_BYTES_MAX) this.#ahead.set(key, { whole, value });
+      if (byteCount <= AHEAD_BYTES_MAX) this.#ahead.set(key, { whole, value, isTaken: false });
     }
   }
 

@@ -22,6 +22,8 @@ export interface Keys {
 
 /** Deeper than any valid LMDB tree. Pages of a corrupt file may form a cycle. */
 const LEVELS_MAX = 32;
+/** A scan asks for each leaf three times: as the next, the current and the previous one. */
+const RECENT_LEAVES = 3;
 /** Sorts after every key. */
 const KEYS_END: Key = '\u0100';
 
@@ -31,6 +33,8 @@ export class PageLookahead {
   readonly #root: Step | undefined;
   /** The checked pages. */
   readonly #below = new Map<number, Branch | 'leaf'>();
+  /** The ranges of the last leaves found, the latest first. */
+  readonly #recent: Keys[] = [];
   /** True if the file is too corrupt for LMDB to open. */
   readonly isDamaged: boolean;
 
@@ -63,15 +67,24 @@ export class PageLookahead {
   /** Like `around`, but for a single lookup, so it does not check the neighbouring leaves. */
   leaf(key: Key, isBefore = false): Keys | null {
     if (this.#root === undefined) return { start: '', end: KEYS_END };
+    const isInside = ({ start, end }: Keys): boolean =>
+      isBefore ? start < key && key <= end : start <= key && key < end;
+    const known = this.#recent.find(isInside);
+    if (known !== undefined) return known;
     let step: Step = this.#root;
     for (let level = 0; level < LEVELS_MAX; level++) {
       const below = this.#inspect(step);
       if (below === null) return null;
-      if (below === 'leaf') return { start: step.low, end: step.high === '' ? KEYS_END : step.high };
+      if (below === 'leaf') return this.#remember({ start: step.low, end: step.high === '' ? KEYS_END : step.high });
       const next = firstIndex(below.length, (i) => (isBefore ? below.low(i) >= key : below.low(i) > key));
       step = below.child(Math.max(0, next - 1));
     }
     return null;
+  }
+
+  #remember(leaf: Keys): Keys {
+    if (this.#recent.unshift(leaf) > RECENT_LEAVES) this.#recent.pop();
+    return leaf;
   }
 
   #inspect(step: Step): Branch | 'leaf' | null {

@@ -13,7 +13,6 @@
 import { storageClosed, storageReadOnly } from '../refusals.ts';
 import { statSync } from 'node:fs';
 import type { Database, PutOptions, RootDatabase, Transaction } from 'lmdb';
-import { copyOf } from '../../../../crdts/bytes.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../../crdts/store.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
@@ -130,12 +129,7 @@ export class LmdbTree implements Tree {
     if (this.#ahead?.leaf(key) === null) this.#giveUp(corruptPageError(this.#settings.dir));
     if (this.#corrupt !== undefined) return this.#corrupt.get(key);
     try {
-      // `getBinary` allocates a buffer per value, which takes as long as the lookup.
-      const borrowed = this.#records.getBinaryFast(key);
-      // Only `length` reflects the value's size. The buffer's methods ignore it.
-      return borrowed === undefined
-        ? undefined
-        : copyOf(new Uint8Array(borrowed.buffer, borrowed.byteOffset, borrowed.length));
+      return this.#records.get(key);
     } catch (error) {
       throw this.#failed(error);
     }

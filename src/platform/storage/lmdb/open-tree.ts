@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path';
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
+import { copyOf } from '../../../../crdts/bytes.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { PageLookahead } from '../integrity/checked-reads.ts';
 import { isAsLeft } from '../integrity/clean-shutdown.ts';
@@ -160,5 +161,11 @@ export function lmdbOptions(options: TreeOptions, platform: LmdbPlatform): RootO
 /** Returns undefined if the database does not exist and `root` is read-only. */
 export function openRecords(root: Root): Records | undefined {
   const options = { encoding: 'binary' as const, keyEncoder };
-  return root.openDB<Uint8Array, string>(RECORDS, options);
+  const records: Records | undefined = root.openDB<Uint8Array, string>(RECORDS, options);
+  // lmdb would allocate a Buffer for each value, which takes as long as the lookup.
+  return records && Object.assign(records, { decoder: { decode: copyOfBorrowed }, decoderCopies: true });
 }
+
+/** Only `length` reflects the size of a value in lmdb's shared buffer. The buffer's methods ignore it. */
+const copyOfBorrowed = ({ buffer, byteOffset, length }: Uint8Array): Uint8Array =>
+  copyOf(new Uint8Array(buffer, byteOffset, length));

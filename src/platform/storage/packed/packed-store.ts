@@ -12,13 +12,14 @@
  * Invariant: a map has a pack if it has any record. One lookup therefore shows that a row does not exist.
  *
  * The pack used last stays decoded, and is written when another one is needed or at `closeBatch`. Work on a row mostly
- * touches its fields one after the other.
+ * touches its fields one after the other. A batch visits a new row several times: to check it, to write it and to index
+ * it. So the packs that it has written, or found absent, stay decoded until it closes.
  *
  * A pack that cannot be decoded is never taken for an empty one. Each of its keys reads as an undecodable record, and a
  * range yields such a record under the key of the map. Deleting that key drops the pack, which is how the engine
  * recovers (`Engine.shrinkToHeld`).
  */
-import { copyOf } from '../../../../crdts/bytes.ts';
+import { copyOf, hasPrefix } from '../../../../crdts/bytes.ts';
 import { corruptRecordError } from '../../../../crdts/corruption.ts';
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import { checkKey, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
@@ -36,6 +37,8 @@ const PACK_BYTES_MAX = 1_600;
 const PACKED_RECORD_BYTES_MAX = 512;
 
 const SURVIVORS_MAX = 1_000;
+/** The rows of a full batch, if each has one field beside its id. */
+const RECENT_MAX = 5_000;
 
 /** Not a valid record. */
 const UNREADABLE = Uint8Array.of(0xff);
@@ -60,6 +63,8 @@ export class PackedStore implements OrderedStore {
   readonly #mayBeOlder: boolean;
   #held: Held | undefined;
   #isChanged = false;
+  /** Packs that equal those of the store below, except for `#held`. None was only read, so they hide no corruption. */
+  #recent = new Map<Key, Held>();
   /** Maps for which `closeBatch` must find out whether they have loose records, each with a key to search from. */
   #unsettled = new Map<Key, Key>();
   /**
@@ -122,6 +127,7 @@ export class PackedStore implements OrderedStore {
       this.#unsettled = new Map();
     }
     this.#save();
+    if (this.#recent.size > 0) this.#recent = new Map();
   }
 
   #settle(held: Held, from: Key): void {
@@ -141,6 +147,7 @@ export class PackedStore implements OrderedStore {
   /** Drops what is held in memory. Call it when the store below has dropped writes. */
   forget(): void {
     this.#held = undefined;
+    this.#recent = new Map();
     this.#isChanged = false;
     this.#unsettled = new Map();
     this.#survivors.clear();
@@ -154,15 +161,22 @@ export class PackedStore implements OrderedStore {
 
   /** Returns undefined if the key is in no map. */
   #heldFor(key: Key): Held | undefined {
-    if (this.#held !== undefined && key.startsWith(this.#held.key)) return this.#held;
+    if (this.#held !== undefined && hasPrefix(key, this.#held.key)) return this.#held;
     const map = mapKeyOf(key);
     return map === undefined ? undefined : this.#hold(map);
   }
 
   #hold(key: Key): Held {
     if (this.#held?.key === key) return this.#held;
+    const last = this.#held;
+    if (last !== undefined && (this.#isChanged || (last.values.length === 0 && !last.hasLoose))) this.#remember(last);
     this.#save();
-    return (this.#held = this.#read(key));
+    return (this.#held = this.#recent.get(key) ?? this.#read(key));
+  }
+
+  #remember(held: Held): void {
+    if (this.#recent.size >= RECENT_MAX) this.#recent = new Map();
+    this.#recent.set(held.key, held);
   }
 
   #save(): void {
@@ -234,7 +248,7 @@ export class PackedStore implements OrderedStore {
     if (start >= end || limit <= 0) return [];
     const map = mapKeyOf(start);
     const entries =
-      map !== undefined && end.startsWith(map)
+      map !== undefined && hasPrefix(end, map)
         ? this.#within(this.#hold(map), start, end, reverse, limit)
         : this.#across(start, end, reverse, limit);
     return limit === Infinity || (Array.isArray(entries) && entries.length <= limit)
@@ -284,7 +298,7 @@ export class PackedStore implements OrderedStore {
         }
         const held = key === map ? this.#decode(map, value) : this.#withLoose(map, key);
         if (held.hasLoose) break;
-        yield* entriesOf(held, start, end, reverse);
+        for (const record of entriesOf(held, start, end, reverse)) yield record;
         [whole, map] = [map, undefined];
       }
       if (map === undefined) break;
@@ -315,9 +329,10 @@ function bytesOf({ suffixes, values }: Pack): number {
 
 function entriesOf({ key, suffixes, values }: Held, start: Key, end: Key, reverse: boolean): Entry[] {
   const entries: Entry[] = [];
+  const isInside = key >= start && key < end && !hasPrefix(end, key);
   for (let i = 0; i < values.length; i++) {
     const whole = key + (suffixes[i] as string);
-    if (whole >= start && whole < end) entries.push([whole, values[i] as Uint8Array]);
+    if (isInside || (whole >= start && whole < end)) entries.push([whole, values[i] as Uint8Array]);
   }
   return reverse ? entries.reverse() : entries;
 }

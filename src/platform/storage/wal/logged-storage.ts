@@ -271,7 +271,6 @@ export class LoggedStorage implements Storage {
   put(key: Key, value: Uint8Array): void {
     this.#refuse();
     checkKey(key);
-    if (this.#tree.raisesFormat?.(key) === true) this.#isFormatDue = true;
     this.#seen.put(key, value);
   }
 
@@ -281,6 +280,7 @@ export class LoggedStorage implements Storage {
   }
 
   #put(key: Key, value: Uint8Array): void {
+    if (value !== TOMBSTONE && this.#tree.raisesFormat?.(key) === true) this.#isFormatDue = true;
     this.#open.put(key, value);
     this.#openBytes += key.length + value.length;
   }

@@ -1,8 +1,8 @@
 /** The packed layout behaves like a plain ordered store, and never takes a corrupt pack for an empty one. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
 import { corruptRecordError } from '../../../../crdts/corruption.ts';
 import { Engine } from '../../../../crdts/engine.ts';
@@ -143,6 +143,29 @@ describe('the packed layout', () => {
     expect(listed(file, mapKey('tasks/').slice(0, -2), 's')).toHaveLength(1_000);
     expect(listed(file).flat().join('').length).toBeLessThan(200 * 1_000);
     await file.close();
+  });
+
+  test('looks up a new row once in a batch that visits it several times', () => {
+    const below = new MemoryStore();
+    const get = vi.spyOn(below, 'get');
+    const packed = new PackedStore(below);
+    const keys = MAPS.map((map) => `${map}0x\0r`);
+    for (const key of keys) expect(packed.get(key)).toBeUndefined();
+    for (const key of keys) packed.put(key, Uint8Array.of(1));
+    for (const key of keys) expect(packed.get(key)).toEqual(Uint8Array.of(1));
+    expect(get).toHaveBeenCalledTimes(MAPS.length);
+  });
+
+  test('a checkpoint of ascending rows fills most of each page', async () => {
+    const dir = await withKnownPages(temporaryDir());
+    const storage = await openLmdb({ dir }, { logPace: { directCommits: 0 } });
+    // LMDB itself fills only the pages at the end of the file's keys.
+    storage.put('z', Uint8Array.of(1));
+    await storage.commit();
+    for (let i = 10_000; i < 30_000; i++) storage.put(`${mapKey(`${i}`)}0x\0r`, new Uint8Array(70));
+    await storage.close();
+    // An entry takes 100 bytes of its page. Half-empty pages would take 200.
+    expect(statSync(join(dir, 'data.mdb')).size / 20_000).toBeLessThan(165);
   });
 
   test('shows only durable records once a commit has failed', async () => {
