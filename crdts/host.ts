@@ -7,7 +7,7 @@ import { HearsayError } from './error.ts';
 import type { Lists } from './list-counts.ts';
 import { endOfPrefix, type Path, typeOf } from './path.ts';
 import type { Positions } from './positions.ts';
-import { type Entry, liveEntries } from './record.ts';
+import { type Entry, hasLiveEntry } from './record.ts';
 import type { Edit } from './records.ts';
 import type { Ledger } from './stock-ledger.ts';
 import { isLedgerPath } from './stock-path.ts';
@@ -114,7 +114,7 @@ export const readRecord = <Result>(
 export function isPresent(path: Path, entries: readonly Entry[], nowMs: number): boolean {
   const type = readStored(path, () => typeOf(path));
   if (type === 'counter' && isLedgerPath(path)) return false;
-  return type === 'register' || type === 'counter' ? liveEntries(entries, nowMs).length > 0 : isOn(entries, nowMs);
+  return type === 'register' || type === 'counter' ? hasLiveEntry(entries, nowMs) : isOn(entries, nowMs);
 }
 
 /**

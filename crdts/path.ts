@@ -32,7 +32,8 @@ export const TYPE_BYTES = {
 
 export type TypeName = keyof typeof TYPE_BYTES;
 
-const TYPES = Object.keys(TYPE_BYTES) as TypeName[];
+/** By type byte. */
+const TYPES = new Map(Object.entries(TYPE_BYTES).map(([name, letter]) => [letter.charCodeAt(0), name as TypeName]));
 
 /**
  * Writes to longer paths are rejected. With our key prefixes added, they would exceed the key limit of some storage
@@ -42,7 +43,7 @@ export const PATH_BYTES_MAX = 1024;
 
 /** Returns the type for a type byte. Throws `Malformed` if there is none. */
 export function typeNameOf(byte: number): TypeName {
-  const type = TYPES.find((name) => TYPE_BYTES[name].charCodeAt(0) === byte);
+  const type = TYPES.get(byte);
   refuseUnless(type !== undefined, PATH);
   return type;
 }

@@ -43,8 +43,8 @@ export interface Entry {
   /** For a live dot, the type's payload. For a tombstone, empty or the data of a counter reset. */
   readonly body: Uint8Array;
   /**
-   * For a live dot, the wall clock time in ms at which it expires, or 0 for never. For a tombstone, the timestamp of the
-   * newest value that it deleted, or 0 if it does not say (src/core/replica/writing.ts).
+   * For a live dot, the wall clock time in ms at which it expires, or 0 for never. For a tombstone, the name of a
+   * value that it deleted, or 0 if it does not say (deleted-names.ts).
    */
   readonly expires: number;
 }
@@ -156,6 +156,10 @@ export const isExpired = (entries: readonly Entry[], nowMs: number): boolean => 
 
 export const ofKind = (entries: readonly Entry[], kind: EntryKind): Entry[] =>
   entries.filter((entry) => entry.kind === kind);
+
+/** True if `liveEntries` returns any. */
+export const hasLiveEntry = (entries: readonly Entry[], nowMs: number): boolean =>
+  entries.some(({ kind, expires }) => kind === 'live' && (expires === 0 || expires > nowMs));
 
 /** Returns all live dots, or none if the record has expired at `nowMs`. */
 export const liveEntries = (entries: readonly Entry[], nowMs: number): Entry[] =>

@@ -172,10 +172,13 @@ function writeNumber(writer: Writer, value: number): void {
     writer.byte(DOUBLE);
     return writeDouble(writer, value);
   }
-  const digits = digitsOf(value);
-  const count = digits.length / 2;
+  const magnitude = Math.abs(value);
+  let count = 0;
+  let scale = 1;
+  for (; scale <= magnitude; scale *= 256) count++;
   writer.byte(value < 0 ? INTEGER - count : INTEGER + count);
-  writeDigits(writer, digits, value < 0);
+  // `^` truncates to the low 32 bits, and the writer keeps 8 of them.
+  for (scale /= 256; scale >= 1; scale /= 256) writer.byte((magnitude / scale) ^ (value < 0 ? 0xff : 0));
 }
 
 function writeBigint(writer: Writer, value: bigint): void {
@@ -185,7 +188,7 @@ function writeBigint(writer: Writer, value: bigint): void {
 }
 
 /** Returns the magnitude as two hexadecimal digits per byte, or '' for 0. */
-function digitsOf(value: number | bigint): string {
+function digitsOf(value: bigint): string {
   const digits = value.toString(16).replace(/^-|^0$/, '');
   return digits.length % 2 === 0 ? digits : `0${digits}`;
 }
@@ -242,20 +245,28 @@ export function readValue(reader: Reader, depth = 0): Value {
       return date;
     }
     case TEXT:
-      return decodeUtf8(readEscaped(reader));
+      return readUntaggedText(reader);
     case BYTES:
       return new Uint8Array(readEscaped(reader));
     case ARRAY:
     case OBJECT:
       refuseUnless(depth < DEPTH_MAX, VALUE);
       return tag === ARRAY ? readArray(reader, depth + 1) : readObject(reader, depth + 1);
-    default: {
-      const size = tag - INTEGER;
-      refuseUnless(Math.abs(size) <= 7, VALUE);
-      const magnitude = safeInteger(Number(readCanonicalDigits(reader, Math.abs(size), size < 0)));
-      return size < 0 ? -magnitude : magnitude;
-    }
+    default:
+      return readInteger(reader, tag - INTEGER);
   }
+}
+
+/** `size` is the number of bytes, with the sign of the integer. */
+function readInteger(reader: Reader, size: number): number {
+  refuseUnless(Math.abs(size) <= 7, VALUE);
+  let magnitude = 0;
+  for (let left = Math.abs(size); left > 0; left--) {
+    magnitude = 256 * magnitude + (reader.byte() ^ (size < 0 ? 0xff : 0));
+    // A leading zero is not canonical.
+    refuseUnless(magnitude > 0, VALUE);
+  }
+  return safeInteger(size < 0 ? -magnitude : magnitude);
 }
 
 function readArray(reader: Reader, depth: number): Value[] {
@@ -281,8 +292,10 @@ function readObject(reader: Reader, depth: number): Value {
 /** Reads a value that must be text. */
 export function readText(reader: Reader): string {
   refuseUnless(reader.byte() === TEXT, 'text');
-  return decodeUtf8(readEscaped(reader));
+  return readUntaggedText(reader);
 }
+
+const readUntaggedText = (reader: Reader): string => reader.plainText() ?? decodeUtf8(readEscaped(reader));
 
 /** Reads and unescapes the bytes up to the terminator. Returns a view if nothing was escaped. */
 function readEscaped(reader: Reader): Uint8Array {

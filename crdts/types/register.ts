@@ -15,7 +15,7 @@
 import { Reader, refuseUnless, toByteString, Writer } from '../bytes.ts';
 import type { Edit } from '../records.ts';
 import type { Path } from '../path.ts';
-import { type Entry, liveEntries, NO_BYTES, ofKind } from '../record.ts';
+import { type Entry, isExpired, liveEntries, NO_BYTES, ofKind } from '../record.ts';
 import { checkSize, readValue, type Value, writeValue } from '../value.ts';
 import { isEntered, rankOf, RESTORED } from '../timestamp.ts';
 
@@ -62,8 +62,9 @@ export const registerConflicts = (entries: readonly Entry[], nowMs: number, limi
 
 export function registerValue(entries: readonly Entry[], nowMs: number): Value | undefined {
   let winner: Entry | undefined;
-  for (const entry of liveEntries(entries, nowMs))
-    if (winner === undefined || byPrecedence(entry, winner) < 0) winner = entry;
+  if (isExpired(entries, nowMs)) return undefined;
+  for (const entry of entries)
+    if (entry.kind === 'live' && (winner === undefined || byPrecedence(entry, winner) < 0)) winner = entry;
   return winner && decodeValue(winner.body);
 }
 

@@ -8,7 +8,8 @@ import { share } from '../live/sharing.ts';
 import type { Shape } from './column.ts';
 import { isPlain, own } from './equality.ts';
 import type { Fields, Row } from './fields.ts';
-import { fieldValues, type Problem, RowReader } from './rows.ts';
+import { fieldValues } from './field-values.ts';
+import { type Problem, RowReader } from './rows.ts';
 
 /** `position` sorts the rows of a manual order, by code unit. It is '' for a row that has none. */
 export type DecodedRow<F extends Fields = Fields> =

@@ -10,6 +10,7 @@ import type { ReadOptions } from '../../api/client/places.ts';
 import type { ListedRow, RemoteRows, RowPageOptions } from '../../api/client/rows.ts';
 import { share } from '../live/sharing.ts';
 import type { Definition, Reference } from './definition.ts';
+import { type FieldValues, fieldValues } from './field-values.ts';
 import { type Target, withCleared } from './edits.ts';
 import { type Found, RemoteFinder } from './indexes/remote-finder.ts';
 import { lastPlan, type Placed } from './order.ts';
@@ -20,8 +21,6 @@ import { canHave, hasId, missingParents, storedParent } from './remote-parents.t
 import { rowOfValues, type ValidRow } from './row-list.ts';
 import {
   type AnyRow,
-  type FieldValues,
-  fieldValues,
   type IsMissing,
   ORPHANED,
   type Problem,

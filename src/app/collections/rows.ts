@@ -1,18 +1,14 @@
 /** Decodes the records under one key into a row. */
 import { readStored } from '../../../crdts/corruption.ts';
-import { isPresent } from '../../../crdts/host.ts';
-import { parsePath, type Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
-import type { Entry } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, ID, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
-import { ledgerIn } from '../../../crdts/stock-records.ts';
-import { counterValue } from '../../../crdts/types/counter.ts';
-import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
-import { fieldsOf, NO_BRANCHES, patch, type Records } from '../live/tree.ts';
+import type { Records } from '../live/tree.ts';
 import type { Column, Shape } from './column.ts';
 import { keyOf } from './equality.ts';
+import { fieldsIn, type FieldValues } from './field-values.ts';
 import type { Readings } from './readings.ts';
 import { describe, isValid, type Issue, validate } from './validation.ts';
 
@@ -41,28 +37,6 @@ export interface StoredRow {
   /** The position in the manual order, or '' if the row has none. */
   readonly position: string;
 }
-
-/** The fields of a map that is not empty, by the result of `suffixOf`. */
-export interface FieldValues {
-  /** For anything but a set. */
-  has(suffix: Path): boolean;
-  register(suffix: Path): Value | undefined;
-  counter(suffix: Path): number;
-  stock(suffix: Path): number;
-  elements(suffix: Path): readonly Value[];
-  all(): Problem['stored'];
-}
-
-/** For values that are decoded already. A set is an array. */
-export const fieldValues = (values: ReadonlyMap<Path, Value | undefined>, all: FieldValues['all']): FieldValues => ({
-  has: (suffix) => values.get(suffix) !== undefined,
-  register: (suffix) => values.get(suffix),
-  counter: (suffix) => Number(values.get(suffix) ?? 0),
-  // An ordinary map may have the name of a stock.
-  stock: (suffix) => Number(values.get(suffix) ?? 0) || 0,
-  elements: (suffix) => (values.get(suffix) ?? []) as readonly Value[],
-  all,
-});
 
 /** The issue of a counter or set field that a writer without the schema has filled. */
 export const STORED_AS_REGISTER = 'the value is stored as a register, which a counter or set does not read';
@@ -108,7 +82,7 @@ export class RowReader {
         const fields = fieldsIn(map, records, Date.now());
         return fields && this.decode(id, fields);
       });
-      return typeof next === 'object' ? share(previous, next) : next;
+      return typeof next === 'object' ? shared(previous, next) : next;
     } catch (error) {
       const problem = { id, issues: [{ field: '', message: (error as Error).message }], stored: {} };
       return share(previous, { id, row: undefined, problem, position: '' });
@@ -172,6 +146,15 @@ export class RowReader {
   }
 }
 
+/** Like `share`. Nobody else refers to a row that was just decoded, so a first version needs no copy. */
+function shared(previous: StoredRow | undefined, next: StoredRow): StoredRow {
+  if (previous !== undefined || next.problem !== undefined) return share(previous, next);
+  const row = next.row as Record<string, unknown>;
+  for (const name of Object.keys(row)) if (typeof row[name] === 'object') row[name] = share(undefined, row[name]);
+  Object.freeze(row);
+  return next;
+}
+
 /** Returns the valid elements of a set. Inputs with the same output are one element. */
 export function outputsOf(column: Column, inputs: readonly Value[], issues: Issue[]): unknown[] {
   const elements = new Map<string, unknown>();
@@ -181,24 +164,4 @@ export function outputsOf(column: Column, inputs: readonly Value[], issues: Issu
     if (issues.length === length) elements.set(keyOf(element), element);
   }
   return [...elements.values()];
-}
-
-/** Returns undefined if no record is present. */
-function fieldsIn(map: Path, records: Records, nowMs: number): FieldValues | undefined {
-  const present = records.filter(([path, entries]) => readStored(path, () => isPresent(path, entries, nowMs)));
-  if (present.length === 0) return undefined;
-  const bySuffix = new Map<Path, readonly Entry[]>();
-  for (const [path, entries] of present) bySuffix.set(path.slice(map.length), entries);
-  // The error must name the record, so that a member can have it repaired.
-  const valueAt = <Result>(suffix: Path, read: (entries: readonly Entry[], nowMs: number) => Result): Result =>
-    readStored(map + suffix, () => read(bySuffix.get(suffix) ?? [], nowMs));
-  return {
-    has: (suffix) => (suffix.endsWith('m') ? ledgerIn(present, map + suffix).exists : bySuffix.has(suffix)),
-    register: (suffix) => valueAt(suffix, registerValue),
-    counter: (suffix) => Number(valueAt(suffix, counterValue)),
-    stock: (suffix) => Number(ledgerIn(records, map + suffix).amount),
-    elements: (suffix) =>
-      present.filter(([path]) => path.startsWith(suffix, map.length)).map(([path]) => parsePath(path).element as Value),
-    all: () => Object.fromEntries(fieldsOf(patch(NO_BRANCHES, map.length, { records, isWhole: true, nowMs }))),
-  };
 }

@@ -5,6 +5,7 @@
  * The table keeps the rows that were asked for by id, and all rows once `all` was called. A row that an indexed query
  * has read is only *lent*: it stays for as long as a query or the app refers to it.
  */
+import { hasPrefix } from '../../../crdts/bytes.ts';
 import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../crdts/path.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
 import { ID_SUFFIX, isId } from '../../../crdts/row-layout.ts';
@@ -211,7 +212,7 @@ export class Table {
     };
     for (const record of this.hub.source.scan(this.prefix, endOfPrefix(this.prefix))) {
       const [path] = record;
-      if (map === '' || !path.startsWith(map)) {
+      if (map === '' || !hasPrefix(path, map)) {
         finish();
         map = path.slice(0, endOfName(path, 0) + 1);
       }

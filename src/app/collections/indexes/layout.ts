@@ -101,7 +101,9 @@ export class Layout {
       const entries = this.indexes.map((index) => entriesIn(index, (field) => values.get(field)));
       const words = this.#wordEntries(values);
       if (words === undefined || !entries.every((each) => each !== undefined)) return null;
-      return [...entries.map(([first]) => first!), ...entries.flatMap((each) => each.slice(1)), ...words];
+      const all = entries.map((each) => each[0]!);
+      for (const each of entries) for (let at = 1; at < each.length; at++) all.push(each[at]!);
+      return words.length === 0 ? all : all.concat(words);
     } catch (error) {
       if (['RecordDamaged', 'Malformed'].includes((error as HearsayError).code)) return null;
       throw error;

@@ -130,7 +130,8 @@ export class StoredSet {
 /** See `unpackEntries`. */
 function packed(entries: readonly IndexEntry[]): string {
   let bytes = '';
-  for (const [at, { index, parts, kinds }] of entries.entries()) {
+  for (let at = 0; at < entries.length; at++) {
+    const { index, parts, kinds } = entries[at]!;
     const length = String.fromCharCode(parts.length >> 8, parts.length & 0xff);
     bytes += `${length}${parts}${kinds}${at === index ? '' : `@${index}`}\0`;
   }

@@ -18,7 +18,7 @@
  * Invariant: while a set has its head, each row is indexed, marked, changed in the open batch, or ahead of the build.
  * Deleting the head drops the set. A keeper deletes the other keys later.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
+import { hasPrefix, toByteString } from '../../../../crdts/bytes.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import { hashBytes } from '../../../../crdts/hashed-clock.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
@@ -62,6 +62,8 @@ export class IndexSets {
   readonly #engine: Engine;
   /** Heads that the next batch deletes. */
   readonly #dropped: Key[] = [];
+  /** The path of a row that is in `open`. The fields of a row mostly change one after the other. */
+  #lastRow: Path | undefined;
 
   /** Writes nothing. */
   constructor(engine: Engine) {
@@ -91,10 +93,11 @@ export class IndexSets {
 
   /** Call after every change to a record. */
   changed(path: Path): void {
-    if (this.sets.size === 0) return;
+    if (this.sets.size === 0 || (this.#lastRow !== undefined && hasPrefix(path, this.#lastRow))) return;
     const end = path.indexOf('\0');
     const start = path.lastIndexOf('/', end) + 1;
-    this.open.get(path.slice(0, start))?.add(path.slice(start, end));
+    const isNoted = this.open.get(path.slice(0, start))?.add(path.slice(start, end)) !== undefined;
+    this.#lastRow = isNoted && end > 0 ? path.slice(0, end + 1) : undefined;
   }
 
   /** Call when a batch closes, after the fingerprint is stored. */
@@ -114,6 +117,7 @@ export class IndexSets {
       else this.#mark(head, set, names);
     }
     for (const names of this.open.values()) if (names.size > 0) names.clear();
+    this.#lastRow = undefined;
   }
 
   #mark(head: Key, set: IndexSet, names: ReadonlySet<string>): void {

@@ -75,7 +75,7 @@ export class LostEdits {
     for (const map of this.#touched) {
       this.#touched.delete(map);
       const flag = this.#early && clockOf(this.#core.engine.storedRecord(map + EDITED_SUFFIX)?.entries ?? []);
-      if (flag && this.#outcomes.of(flag) === 'pending') unlessCorrupt(() => this.#holdEarly(flag));
+      if (flag?.isEmpty === false && this.#outcomes.of(flag) === 'pending') unlessCorrupt(() => this.#holdEarly(flag));
       if (store.get(LOST_ROWS + map) === undefined) {
         if (unlessCorrupt(() => this.#ownEditsAt(map).length === 0)) continue;
         this.#store(map, []);
