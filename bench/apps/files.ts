@@ -3,8 +3,9 @@
  * to a file and syncs it. The leaf and the member share one process, so the time includes the work of both.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { appendFileSync, openAsBlob, writeFileSync } from 'node:fs';
 import type * as Files from '../../src/app/files/index.ts';
+import type { Store } from '../../src/index.ts';
 import {
   type Effort,
   type Figures,
@@ -37,11 +38,35 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   }
 }
 
-/** In a child. */
-export async function transfer(dir: string, size: number): Promise<Record<'uploadMs' | 'downloadMs', number>> {
+async function openPair(dir: string): Promise<[member: Store, leaf: Store]> {
   const member = await open({ dir: `${dir}/member`, listen: { port: 0 } });
   const leaf = await open({ dir: `${dir}/leaf`, role: 'leaf', join: [member.address as string] });
   await leaf.synced();
+  return [member, leaf];
+}
+
+/** In a child. Uploads a file from disk and downloads it as a stream, so that the caller holds no copy of it. */
+export async function stream(dir: string, mib: number): Promise<Figures> {
+  const [member, leaf] = await openPair(dir);
+  const [sent, received] = [createHash('sha256'), createHash('sha256')];
+  for (let left = mib; left > 0; left--) {
+    const bytes = randomBytes(MIB);
+    sent.update(bytes);
+    appendFileSync(`${dir}/large`, bytes);
+  }
+  const beginMs = performance.now();
+  await filesOf(leaf).put('large', await openAsBlob(`${dir}/large`));
+  for await (const block of (await filesOf(leaf).stream('large')) ?? []) received.update(block);
+  const ms = performance.now() - beginMs;
+  if (!sent.digest().equals(received.digest())) throw new Error('The streamed file differs from the uploaded one.');
+  await leaf.close();
+  await member.close();
+  return { ms };
+}
+
+/** In a child. */
+export async function transfer(dir: string, size: number): Promise<Record<'uploadMs' | 'downloadMs', number>> {
+  const [member, leaf] = await openPair(dir);
   const bytes = randomBytes(size);
   const beginMs = performance.now();
   await filesOf(leaf).put('large', bytes);

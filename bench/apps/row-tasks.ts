@@ -32,19 +32,28 @@ const rowAt = (i: number, count: number) => ({
 
 type Inserted = Record<'insertMs' | 'closedMs', number>;
 type Reopened = Record<'reopenMs' | 'againMs', number>;
+type Read = Record<'readMs', number>;
 
 interface Ranked {
   readonly rank: number;
 }
 
-/** Throws unless `page` has the first open tasks by rank. */
-function checkPage(page: readonly Ranked[], count: number): void {
+/** Throws unless `page` has the first open tasks by rank. Edits have added `shift` to each rank. */
+function checkPage(page: readonly Ranked[], count: number, shift = 0): void {
   const ranks = new Float64Array(count).map((_, i) => (rowAt(i, count).done ? Number.NaN : rowAt(i, count).rank));
   const first = [...ranks.sort().subarray(0, PAGE)].filter((rank) => !Number.isNaN(rank));
   deepStrictEqual(
-    page.map(({ rank }) => rank),
+    page.map(({ rank }) => rank - shift),
     first,
   );
+}
+
+function timeReading(count: number, read: () => readonly Ranked[]): Read {
+  const beginMs = performance.now();
+  const rows = read();
+  const readMs = performance.now() - beginMs;
+  deepStrictEqual(new Set(rows.map(({ rank }) => rank)).size, count);
+  return { readMs };
 }
 
 /** Times opening and reading the first page, twice: the second time, the code is loaded and compiled. */
@@ -92,6 +101,31 @@ export async function reopen(dir: string, count: number): Promise<Reopened> {
   });
 }
 
+/** Adds `count` to every rank, in scattered order. */
+export async function editAll(dir: string, count: number): Promise<Record<'editMs', number>> {
+  const store = await open({ dir });
+  const tasks = collection(store, TASKS);
+  const beginMs = performance.now();
+  for (let from = 0; from < count; from += BATCH) {
+    await store.batch(() => {
+      for (let i = from; i < Math.min(from + BATCH, count); i++) {
+        const { id, rank } = rowAt((i * 7_919) % count, count);
+        tasks.update(id, { rank: rank + count });
+      }
+    });
+  }
+  const editMs = performance.now() - beginMs;
+  await store.close();
+  return { editMs };
+}
+
+export async function readAll(dir: string, count: number): Promise<Read> {
+  const store = await open({ dir });
+  const read = timeReading(count, () => collection(store, TASKS).query().get());
+  await store.close();
+  return read;
+}
+
 /** Returns the member's address. */
 export const serve = async (dir: string): Promise<string> =>
   (await open({ dir, listen: { port: 0 } })).address as string;
@@ -102,6 +136,7 @@ export async function syncDevice(
   address: string,
   count: number,
   isIndexed: boolean,
+  shift: number,
 ): Promise<Record<'syncMs' | 'syncMb', number>> {
   await load();
   const beginMs = performance.now();
@@ -111,9 +146,9 @@ export async function syncDevice(
   const page = isIndexed ? firstPage(store) : undefined;
   const syncMs = performance.now() - beginMs;
   const { sent, received } = used();
-  if (page !== undefined) checkPage(page, count);
+  if (page !== undefined) checkPage(page, count, shift);
   const last = rowAt(count - 1, count);
-  deepStrictEqual({ ...collection(store, TASKS).row(last.id).get() }, last);
+  deepStrictEqual({ ...collection(store, TASKS).row(last.id).get() }, { ...last, rank: last.rank + shift });
   return { syncMs, syncMb: (sent + received) / 1e6 };
 }
 
@@ -154,6 +189,11 @@ export function insertSqlite(library: string, dir: string, count: number): Inser
   const insertMs = performance.now() - beginMs;
   database.close();
   return { insertMs, closedMs: performance.now() - beginMs };
+}
+
+export function readAllSqlite(library: string, dir: string, count: number): Read {
+  const database = loadSqlite(library)(dir);
+  return timeReading(count, () => database.prepare('select * from tasks').all());
 }
 
 export function reopenSqlite(library: string, dir: string, count: number): Promise<Reopened> {

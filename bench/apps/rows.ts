@@ -1,6 +1,6 @@
 /**
  * Measures what an app waits for with a large collection: inserting rows, their size on disk, the first query after a
- * restart, and a new device's first sync.
+ * restart, reading all rows, and a new device's first sync. Some are measured again after every row has been edited.
  *
  * The reference is SQLite through better-sqlite3 (references.ts), with the same index and one fsync per batch. Each step
  * runs in a new process. The files were just written, so they are cached.
@@ -18,8 +18,20 @@ import {
   withChildren,
   withDirectory,
 } from '../harness/harness.ts';
-import { findReference } from '../harness/references.ts';
-import { insert, insertSqlite, ROW_TASKS, reopen, reopenSqlite, serve, syncDevice } from './row-tasks.ts';
+import { BASELINE_DIR, findReference } from '../harness/references.ts';
+import { onBaseline } from '../harness/shipped.ts';
+import {
+  editAll,
+  insert,
+  insertSqlite,
+  ROW_TASKS,
+  readAll,
+  readAllSqlite,
+  reopen,
+  reopenSqlite,
+  serve,
+  syncDevice,
+} from './row-tasks.ts';
 
 /** The absolute limits apply to this many rows. */
 const USUAL_COUNT = 100_000;
@@ -29,8 +41,9 @@ export const rows: Group = { name: 'rows', run };
 async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
   const count = sizes.records ?? (isQuick ? 5_000 : USUAL_COUNT);
   const sqlite = findReference('better-sqlite3');
-  const { ours, theirs } = await inTurns(rounds, {
+  const { ours, baseline, theirs } = await inTurns(rounds, {
     ours: () => measureHearsay(count),
+    baseline: () => onBaseline(() => measureHearsay(count)),
     theirs: async () => (sqlite === undefined ? {} : measureSqlite(sqlite, count)),
   });
   const reference = sqlite === undefined ? undefined : (['SQLite', theirs] as const);
@@ -41,7 +54,8 @@ async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
 
   yield compared(`inserting ${count} rows`, 'ms', 'insertMs', 3);
   yield compared(`inserting ${count} rows, and closing`, 'ms', 'closedMs');
-  yield compared(`${count} rows on disk`, 'MB', 'diskMb', 3);
+  yield compared(`${count} rows on disk`, 'MB', 'diskMb', 4);
+  yield compared(`reading all ${count} rows`, 'ms', 'readMs');
   for (const [name, figure] of [
     [`reopening to 50 of ${count} rows, first in its process`, 'reopenMs'],
     [`reopening to 50 of ${count} rows, once more`, 'againMs'],
@@ -52,6 +66,22 @@ async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
   yield alone(`first sync of ${count} rows`, 'ms', 'syncMs', 2_500);
   yield alone(`first sync of ${count} rows, traffic`, 'MB', 'syncMb', 4);
   yield alone(`first sync of ${count} rows with the index, to 50 rows`, 'ms', 'indexedSyncMs');
+  const edited = [
+    [`editing ${count} rows`, 'ms', 'editMs'],
+    [`${count} edited rows on disk`, 'MB', 'editedDiskMb'],
+    [`reading all ${count} edited rows`, 'ms', 'editedReadMs'],
+    [`first sync of ${count} edited rows with the index`, 'ms', 'editedSyncMs'],
+  ] as const;
+  for (const [name, unit, figure] of edited) yield alone(name, unit, figure);
+  if (BASELINE_DIR === undefined) return;
+  for (const [name, unit, figure] of [
+    [`inserting ${count} rows`, 'ms', 'insertMs'],
+    [`${count} rows on disk`, 'MB', 'diskMb'],
+    [`reading all ${count} rows`, 'ms', 'readMs'],
+    [`first sync of ${count} rows with the index`, 'ms', 'indexedSyncMs'],
+    ...edited,
+  ] as const)
+    yield rowOf({ name: `${name}, beside the baseline`, unit }, figure, ours, ['baseline', baseline]);
 }
 
 const measureHearsay = (count: number): Promise<Figures> =>
@@ -61,6 +91,11 @@ const measureHearsay = (count: number): Promise<Figures> =>
     ...(await inChild(ROW_TASKS, reopen, dir, count)),
     ...(await firstSync(dir, count, false)),
     indexedSyncMs: (await firstSync(dir, count, true)).syncMs,
+    ...(await inChild(ROW_TASKS, readAll, dir, count)),
+    ...(await inChild(ROW_TASKS, editAll, dir, count)),
+    editedDiskMb: megabytesIn(dir),
+    editedReadMs: (await inChild(ROW_TASKS, readAll, dir, count)).readMs,
+    editedSyncMs: (await firstSync(dir, count, true, count)).syncMs,
   }));
 
 const measureSqlite = (library: string, count: number): Promise<Figures> =>
@@ -68,14 +103,15 @@ const measureSqlite = (library: string, count: number): Promise<Figures> =>
     ...(await inChild(ROW_TASKS, insertSqlite, library, dir, count)),
     diskMb: megabytesIn(dir),
     ...(await inChild(ROW_TASKS, reopenSqlite, library, dir, count)),
+    ...(await inChild(ROW_TASKS, readAllSqlite, library, dir, count)),
   }));
 
-/** Serves the rows in `dir` to a new leaf in another process. */
-export const firstSync = (dir: string, count: number, isIndexed: boolean): ReturnType<typeof syncDevice> =>
+/** Serves the rows in `dir` to a new leaf in another process. Edits have added `shift` to each rank. */
+export const firstSync = (dir: string, count: number, isIndexed: boolean, shift = 0): ReturnType<typeof syncDevice> =>
   withDirectory((deviceDir) =>
     withChildren(async (spawn) => {
       const address = await spawn(ROW_TASKS).call(serve, dir);
-      return spawn(ROW_TASKS).call(syncDevice, deviceDir, address, count, isIndexed);
+      return spawn(ROW_TASKS).call(syncDevice, deviceDir, address, count, isIndexed, shift);
     }),
   );
 

@@ -10,6 +10,11 @@ import { join, resolve } from 'node:path';
 
 export const REFERENCES_DIR = process.env['HEARSAY_REFERENCES'] || '.hearsay-references';
 
+/** A built checkout of another commit, which some groups measure in turns with this one. */
+export const BASELINE_DIR: string | undefined = process.env['HEARSAY_BASELINE']
+  ? resolve(process.env['HEARSAY_BASELINE'])
+  : undefined;
+
 const VERSIONS = { 'better-sqlite3': 12, dexie: 4, minisearch: 7 } as const;
 
 /** Returns the directory of the package. If it is not installed, says how to install it and returns undefined. */

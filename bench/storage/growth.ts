@@ -6,7 +6,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { LARGE, outstanding, randomKeys, USUAL } from '../harness/data.ts';
-import { FILES, MIB, transfer } from '../apps/files.ts';
+import { FILES, MIB, stream, transfer } from '../apps/files.ts';
 import {
   childIds,
   type Effort,
@@ -111,13 +111,16 @@ async function measureLargeValues(dir: string, count: number): Promise<Steps> {
   return { writing: await watched(() => inChild(GROWTH, writeLarge, dir, count)) };
 }
 
-/** The memory includes the file, its downloaded copy, and both nodes. */
+/** The memory includes both nodes. Without streaming, it also includes the file and its copies. */
 async function measureFile(dir: string, mib: number): Promise<Steps> {
   const measure = async (): Promise<Figures> => {
     const { uploadMs, downloadMs } = await inChild(FILES, transfer, dir, mib * MIB);
     return { ms: uploadMs + downloadMs };
   };
-  return { 'uploading and downloading': await watched(measure) };
+  return {
+    'uploading and downloading': await watched(measure),
+    streaming: await watched(() => withDirectory((other) => inChild(FILES, stream, other, mib))),
+  };
 }
 
 /** In a child. Unlike writes.ts it repeats one value, so that its input takes no memory. */
