@@ -186,6 +186,17 @@ export class Following implements WritingHost, Successor {
     this.#source = source;
     this.#loadedResults = this.#rename = undefined;
     this.#uncover();
+    // Reads leave out an order from now on if the mirror has its result. The answer may take until the next leader.
+    for (const pending of this.#pending.values()) {
+      const { number } = pending.order;
+      if (number > this.#mark) break;
+      this.#withdraw(pending, this.#results?.of(number)?.error !== undefined);
+    }
+  }
+
+  /** Tells live values of an order that may have changed nothing. An operation id may turn out to be a repeat. */
+  #withdraw({ order, edits }: Pending, isRejected: boolean): void {
+    if (isRejected || order.operationId) this.#context.observer?.withdrawn?.(edits);
   }
 
   /** Discards the overlay, so that the next read rebuilds it. */
@@ -480,8 +491,7 @@ export class Following implements WritingHost, Successor {
     this.#uncover();
     if ('dots' in done && done.isNoted === true) pending.noted?.();
     pending.done(done);
-    // An operation id may turn out to be a repeat, which changes nothing.
-    if ('error' in done || pending.order.operationId) this.#context.observer?.withdrawn?.(pending.edits);
+    this.#withdraw(pending, 'error' in done);
     this.#wakeFlushed();
   }
 

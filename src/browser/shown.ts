@@ -161,6 +161,9 @@ export class ShownValues {
       if (plus === chain.plus && minus === chain.minus) keep.delete(entry);
       return plus + minus === 0 ? [] : { ...chain, plus, minus };
     });
+    // A member may have reissued a chain that the tab had shown. It cancels the reissue if a reset names the original.
+    const held = new Set(ofKind(entries, 'live').map((entry) => entry.actor + chainOf(entry).begin));
+    for (const chain of this.#chains.get(path) ?? []) if (!held.has(chain.actor + chain.begin)) chains.push(chain);
     return chains.length === 0 ? null : { keep: [...keep], kind: 'ghost', body: markOf(chains), expires: 0 };
   }
 

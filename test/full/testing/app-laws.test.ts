@@ -101,6 +101,18 @@ test('a restored row keeps its defaults after a refused delete and a late one', 
   expect(counts['batches refused']).toBeGreaterThan(0);
 });
 
+test("a follower's reset covers a counter that a member has put back meanwhile", { timeout }, async () => {
+  const options: BoardOptions = { isOnlyEditing: true, tabs: 2, hasRedo: true };
+  const { counts } = await boardWith().testBoard(options, { seed: 216, replay: [3, 4] });
+  expect(counts).toMatchObject({ 'action remove': 3, 'batches refused': 1, 'leaders died': 1 });
+});
+
+test('live values drop a rejected write although its leader dies before it answers', { timeout }, async () => {
+  const options: BoardOptions = { relations: 'orphans', tabs: 2, hasRedo: true };
+  const { counts } = await boardWith().testBoard(options, { seed: 203, replay: [25, 30, 31, 32] });
+  expect(counts).toMatchObject({ 'action deleteTask': 1, 'leaders died': 1 });
+});
+
 test('an orphan that is deleted and then restored with its parent leaves the list', { timeout }, async () => {
   const replay = [18, 19, 20, 21, 24, 25, 27, 30, 31, 34, 38];
   const { counts } = await boardWith().testBoard({ relations: 'orphans', hasRules: false }, { seed: 111, replay });
