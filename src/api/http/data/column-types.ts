@@ -12,6 +12,7 @@ import { type FieldType, holds, kindAt, mismatch, typeAt } from './assignment.ts
 const FIELDS_MAX = 2_000;
 
 type ColumnType = FieldType | 'list';
+type TakenType = 'counter' | 'stock' | 'set' | 'list';
 
 interface Search {
   readonly types: Map<string, ColumnType>;
@@ -41,9 +42,19 @@ export class ColumnTypes {
   }
 
   /** Returns the type of the field in the rows beside `key`, if a new field takes it over. */
-  columnOf(key: string, field: string): 'counter' | 'stock' | 'set' | 'list' | undefined {
+  columnOf(key: string, field: string): TakenType | undefined {
+    return this.#takenType(collectionIn(key), field);
+  }
+
+  /** Whether `columnOf` is undefined for all these fields. */
+  arePlain(key: string, fields: readonly string[]): boolean {
+    const prefix = collectionIn(key);
+    return fields.every((field) => this.#takenType(prefix, field) === undefined);
+  }
+
+  #takenType(prefix: string, field: string): TakenType | undefined {
     if (field === ID) return undefined;
-    const type = this.#find(key.slice(0, key.lastIndexOf('/') + 1), field);
+    const type = this.#find(prefix, field);
     return type === 'counter' || type === 'stock' || type === 'set' || type === 'list' ? type : undefined;
   }
 
@@ -67,6 +78,8 @@ export class ColumnTypes {
     return search.types.get(field);
   }
 }
+
+const collectionIn = (key: string): string => key.slice(0, key.lastIndexOf('/') + 1);
 
 const outerOf = (path: Path): Path => path.slice(0, endOfName(path, 0) + 1);
 

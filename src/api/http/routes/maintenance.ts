@@ -3,10 +3,12 @@ import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { endsLoser, type ExportedItem } from '../../../core/replica/data/exported-item.ts';
+import { decodeItems, IMPORT_ITEMS } from '../data/import-body.ts';
+import { cellsOf, importPlainRows } from '../data/row-import.ts';
 import { creatingStocksOnce, importKeepingExpiry, importKeepingTypes, withStockTypes } from '../data/table-import.ts';
 import { storedFilesOf } from '../data/transfer.ts';
 import { downloadsOf } from '../downloads.ts';
-import { fromJson, type Json, toJson } from '../json.ts';
+import { toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import { type Answer, type Call, json, type Route, type ServerEvent } from '../route.ts';
 import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
@@ -60,19 +62,8 @@ const BACKUP = {
 } as const;
 const BACKUP_CODES = ['BackupAhead', 'RecordDamaged', 'StorageMissing'];
 
-/** The most items per import request. They form one batch. */
-const ITEMS_MAX = 1_000;
 /** Buffered lines are sent once they reach this many characters. */
 const CHUNK_CHARS = 32 * 1024;
-
-const ITEM = object({
-  key: TEXT,
-  'fields?': list(TEXT),
-  type: oneOf(...ITEM_TYPES, 'stock', 'file-hashes', 'file-chunk'),
-  'element?': VALUE,
-  'value?': VALUE,
-  'expiresMs?': NUMBER,
-});
 
 export const MAINTENANCE_ROUTES: readonly Route[] = [
   {
@@ -118,11 +109,14 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
      * It takes up to 1,000 items. Files are written after that batch. With `keep: "types"`, stored fields
      * [keep their types](docs/backend/HTTP-API.md#whole-maps). With `keep: "expiry"`, unchanged values keep their
      * expiry. A stock that exists keeps its amount, and counts in `keptStocks` if that differs. Stocks need a quorum.
+     *
+     * An item of type `row` has only `key`, `names` and `values`. It stands for one register item per name, with that
+     * name as its only field. Each value counts as an item, in the limit and in the response. Release 0.2.0 refuses it.
      */
     summary: 'Import exported items in one batch, skipping those that already match',
     needs: 'admin',
     body: object({
-      items: list(ITEM, { maxItems: ITEMS_MAX }),
+      items: IMPORT_ITEMS,
       'keep?': {
         ...oneOf('types', 'expiry'),
         description: 'What the source of the items cannot express. The stored data keeps it.',
@@ -315,16 +309,12 @@ async function* lines(version: number, items: AsyncIterable<ExportedItem>): Asyn
 }
 
 async function importItems({ store, body, signal }: Call): Promise<Answer> {
-  const given = (body['items'] as readonly Record<string, Json>[]).map(
-    ({ element, value, ...rest }) =>
-      ({
-        ...rest,
-        ...(element !== undefined && { element: fromJson(element) }),
-        ...(value !== undefined && { value: fromJson(value) }),
-      }) as unknown as ExportedItem,
-  );
+  const sent = decodeItems(body['items']);
   // Let other requests run between parsing the items and writing them.
   await setImmediate();
+  const result = body['keep'] === 'types' ? await importPlainRows(store, sent) : undefined;
+  if (result !== undefined) return { json: result };
+  const given = sent.flatMap(cellsOf);
   const items = body['keep'] === 'types' ? withStockTypes(store, given) : given;
   const write = (): Promise<object> => {
     if (body['keep'] === 'types') return importKeepingTypes(store, items);

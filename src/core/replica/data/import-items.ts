@@ -84,12 +84,12 @@ function importItem(
     case 'register': {
       if (value === undefined) throw invalid(item, 'a register needs a value');
       const body = encodeValue(value);
-      // Compare bytes, because a corrupt value may not be decodable.
-      const isValue = (entry: Entry): boolean => toByteString(entry.body) === toByteString(body);
-      const live = liveEntries(entries, nowMs).toSorted(byPrecedence);
       // A document gains the imported chunk and keeps its existing ones.
       const isDocument = documentsAt(path) !== null;
-      if (isDocument ? live.some(isValue) : isSame && isValue(live[0] as Entry)) return 'unchanged';
+      const matches = isDocument
+        ? liveEntries(entries, nowMs).some((entry) => hasBody(entry, body))
+        : registerMatches(entries, body, expiresMs, nowMs);
+      if (matches) return 'unchanged';
       if (!hasContents && isFileItem(item)) return undefined;
       host.write([isDocument ? replaceChunks(path, new Set(), body) : overwrite(path, body, expiresMs)]);
       return 'written';
@@ -115,6 +115,20 @@ function importItem(
       return 'written';
   }
 }
+
+/** Whether the register's winning value has this encoding and this expiry time. */
+export function registerMatches(
+  entries: readonly Entry[],
+  body: Uint8Array,
+  expiresMs: number,
+  nowMs: number,
+): boolean {
+  const [winner] = liveEntries(entries, nowMs).toSorted(byPrecedence);
+  return winner !== undefined && expiryOf(entries) === expiresMs && hasBody(winner, body);
+}
+
+/** Compares bytes, because a corrupt value may not be decodable. */
+const hasBody = (entry: Entry, body: Uint8Array): boolean => toByteString(entry.body) === toByteString(body);
 
 /**
  * The maximum number of additions per imported counter. Each addition rewrites the record, so this many take a few

@@ -1,0 +1,91 @@
+/**
+ * Imports whole rows. A *row item* stands for one register item per field, in the order of its names:
+ *
+ *     { key: 'tasks/a', type: 'row', names: ['title', 'id'], values: ['Tea', 'a'] }
+ *
+ * Most tables have only registers. One scan per row then shows both that no field has another type to keep, and which
+ * values differ. Any other request is split into cells and takes the general path (table-import.ts).
+ *
+ * Invariant: both paths make the same edits in the same order.
+ */
+import { documentsAt } from '../../../../crdts/chunk-path.ts';
+import type { Edit } from '../../../../crdts/engine.ts';
+import type { Host } from '../../../../crdts/host.ts';
+import {
+  endOfName,
+  endOfPrefix,
+  fieldPrefix,
+  keyPrefix,
+  type Path,
+  TYPE_BYTES,
+  typed,
+} from '../../../../crdts/path.ts';
+import type { Entry } from '../../../../crdts/record.ts';
+import { isStockField } from '../../../../crdts/stock-path.ts';
+import { encodeValue, overwrite } from '../../../../crdts/types/register.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
+import type { ExportedItem } from '../../../core/replica/data/exported-item.ts';
+import { type ImportResult, registerMatches } from '../../../core/replica/data/import-items.ts';
+import type { ApiStore, BatchingHost } from '../../types/api-store.ts';
+import { ColumnTypes } from './column-types.ts';
+
+export interface RowItem {
+  readonly key: string;
+  readonly type: 'row';
+  /** All different, and as many as `values`. */
+  readonly names: readonly string[];
+  readonly values: readonly Value[];
+}
+
+export type ImportItem = ExportedItem | RowItem;
+
+const isRow = (item: ImportItem): item is RowItem => item.type === 'row';
+
+export const cellsOf = (item: ImportItem): ExportedItem[] =>
+  isRow(item)
+    ? item.names.map((name, at) => ({ key: item.key, fields: [name], type: 'register', value: item.values[at] }))
+    : [item];
+
+/**
+ * Writes the values that differ, in one batch. Returns undefined and writes nothing if the items need the general path.
+ * Throws any error of a write.
+ */
+export async function importPlainRows(
+  store: ApiStore,
+  items: readonly ImportItem[],
+): Promise<ImportResult | undefined> {
+  // A repeated key must see the earlier item's writes.
+  if (!items.every(isRow) || new Set(items.map(({ key }) => key)).size < items.length) return undefined;
+  const host = store.with({}).key('')['host'] as BatchingHost;
+  const columns = new ColumnTypes(host);
+  const nowMs = host.nowMs();
+  const edits: Edit[] = [];
+  let unchanged = 0;
+  for (const { key, names, values } of items) {
+    const map = typed(keyPrefix(key), 'map');
+    const stored = registersOf(host, map);
+    if (stored === undefined || !columns.arePlain(key, names)) return undefined;
+    for (const [at, name] of names.entries()) {
+      const path = typed(fieldPrefix(map, name), 'register');
+      if (isStockField(name) || documentsAt(path) !== null) return undefined;
+      const body = encodeValue(values[at] as Value);
+      const entries = stored.get(path);
+      if (entries !== undefined && registerMatches(entries, body, 0, nowMs)) unchanged++;
+      else edits.push(overwrite(path, body, 0));
+    }
+  }
+  await host.batch(() => void host.write(edits));
+  return { written: edits.length, unchanged, expired: 0 };
+}
+
+/** Returns the records of a key's map, or undefined if the key has any record that is not a register in that map. */
+function registersOf(host: Host<unknown>, map: Path): Map<Path, readonly Entry[]> | undefined {
+  const key = map.slice(0, -1);
+  const registers = new Map<Path, readonly Entry[]>();
+  for (const [path, entries] of host.scan(key, endOfPrefix(key))) {
+    const isRegister = path[key.length] === TYPE_BYTES.map && path[endOfName(path, map.length)] === TYPE_BYTES.register;
+    if (!isRegister || registers.set(path, entries).size > ITEMS_MAX) return undefined;
+  }
+  return registers;
+}
