@@ -15,14 +15,8 @@ import { jsonText } from '../controls.ts';
 import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
 import { bytesText } from '../format.ts';
 import { linesOf, openInput, readAll } from '../import/input.ts';
-import {
-  CHARS_A_REQUEST,
-  importTable,
-  ITEMS_A_REQUEST,
-  type LoadOptions,
-  ROWS_SHOWN,
-  SHOWN_COLUMNS,
-} from '../import/load.ts';
+import { importTable, type LoadOptions, ROWS_SHOWN, SHOWN_COLUMNS } from '../import/load.ts';
+import { CHARS_A_REQUEST, ITEMS_A_REQUEST } from '../import/requests.ts';
 import { type Item, Ledgers, mayBeOfStock } from '../import/ledgers.ts';
 import { Skipped } from '../import/skipped.ts';
 import { count } from '../import/table.ts';

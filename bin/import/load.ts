@@ -1,25 +1,20 @@
 /** Imports a CSV or JSON file: checks all of it, then writes its rows or, with `--dry-run`, shows them. */
 import { type Json, toJson } from '../../src/api/client/index.ts';
-import type { ImportResult, Value } from '../../src/index.ts';
+import type { Value } from '../../src/index.ts';
 import { harmless, jsonText } from '../controls.ts';
-import { failureOf, usageFailure } from '../failure.ts';
+import { usageFailure } from '../failure.ts';
 import { cutLine, note, oneLine, print, printJson } from '../output.ts';
-import { Progress } from '../progress.ts';
-import { type NodeOptions, type Source, sourceOf } from '../source.ts';
+import { type NodeOptions, sourceOf } from '../source.ts';
 import { withAmounts } from './amounts.ts';
 import { csvTable } from './csv.ts';
 import { decodeFile } from './decode.ts';
 import { jsonTable } from './json.ts';
-import { Skipped } from './skipped.ts';
 import { checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
+import { Upload } from './upload.ts';
 
 export interface LoadOptions extends NodeOptions, TableOptions {
   readonly dryRun?: boolean;
 }
-
-/** Limits for one request, which the node writes as one batch. */
-export const ITEMS_A_REQUEST = 500;
-export const CHARS_A_REQUEST = 512 * 1024;
 
 export const ROWS_SHOWN = 5;
 export const SHOWN_COLUMNS = 200;
@@ -67,68 +62,13 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
     return json ? await printJson({ ...summary, first }) : await printPreview(table, first);
   }
   await using source = await sourceOf(options);
-  const skipped = new Skipped();
-  const { written, unchanged } = await write(source, table, prefix, skipped);
+  const upload = new Upload(source, table, prefix);
+  await upload.run(rowCount);
+  const { written, unchanged, skipped } = upload;
   skipped.report();
   if (json) return await printJson({ ...summary, written, unchanged, ...skipped.json() });
   const rows = `${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`;
   note(`${rows}: ${count(written)} values written, ${count(unchanged)} unchanged`);
-}
-
-/** Returns the items that `POST /v1/import` takes. */
-export const itemsOf = ({ key, cells }: Row, prefix: string): Json[] =>
-  cells.map((cell) => toJson({ key: prefix + key, ...cell } as unknown as Value));
-
-async function write(
-  source: Source,
-  table: CheckedTable,
-  prefix: string,
-  skipped: Skipped,
-): Promise<Omit<ImportResult, 'expired'>> {
-  const all = { written: 0, unchanged: 0 };
-  let items: Json[] = [];
-  let chars = 0;
-  let rowCount = 0;
-  let doneCount = 0;
-  using progress = new Progress('import', 'rows');
-  let keep: string | undefined = table.detected.format === 'csv export' ? 'expiry' : 'types';
-  const post = (): Promise<ImportResult> =>
-    source.ask<ImportResult>('POST', '/v1/import', {}, { items, keep }).catch((error: unknown) => {
-      const { code, message } = failureOf(error);
-      if (keep === undefined || code !== 'InvalidRequest' || !/\bkeep\b/.test(message)) throw error;
-      note(`The node is of an earlier release, so existing fields do not keep their ${keep}.`);
-      keep = undefined;
-      return post();
-    });
-  const send = async (): Promise<void> => {
-    const result = await post();
-    skipped.add(result);
-    all.written += result.written;
-    all.unchanged += result.unchanged;
-    [items, chars, doneCount] = [[], 0, rowCount];
-    progress.show(doneCount, table.rowCount);
-  };
-  try {
-    for (const row of table.rows()) {
-      const sized = itemsOf(row, prefix).map((item) => ({ item, length: JSON.stringify(item).length }));
-      const rowChars = sized.reduce((sum, { length }) => sum + length, 0);
-      // A row is split only if it is larger than a request, so apps see whole rows.
-      if (items.length > 0 && (items.length + sized.length > ITEMS_A_REQUEST || chars + rowChars > CHARS_A_REQUEST))
-        await send();
-      for (const { item, length } of sized) {
-        if (items.length >= ITEMS_A_REQUEST || chars >= CHARS_A_REQUEST) await send();
-        items.push(item);
-        chars += length;
-      }
-      rowCount++;
-    }
-    if (items.length > 0) await send();
-  } catch (error) {
-    progress.end();
-    if (doneCount > 0) note(`The first ${count(doneCount)} rows were imported. It is safe to repeat the import.`);
-    throw error;
-  }
-  return all;
 }
 
 /** Returns a row as one value. */

@@ -77,3 +77,20 @@ test(
   },
   LONG_MS,
 );
+
+test(
+  'rows whose sets exceed one batch are sent in smaller requests',
+  async () => {
+    const { store, hearsay } = await node();
+    await store.import([
+      { key: 'posts/0', fields: ['id'], type: 'register', value: '0' },
+      { key: 'posts/0', fields: ['tags'], type: 'set', element: 0 },
+    ]);
+    const tags = Array.from({ length: 25 }, (_, i) => i);
+    const lines = Array.from({ length: 500 }, (_, i) => `p${i},"[${tags.join()}]"\n`);
+    const { out } = await hearsay(['import', '-', '--prefix', 'posts/', '--json'], `id,tags\n${lines.join('')}`);
+    expect(JSON.parse(out)).toMatchObject({ rows: 500, written: 1_000, unchanged: 0 });
+    expect(store.map('posts/p499').toObject()).toEqual({ id: 'p499', tags });
+  },
+  LONG_MS,
+);

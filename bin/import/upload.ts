@@ -1,0 +1,80 @@
+/**
+ * Sends the rows of a table to a node, one request at a time, so that a failure leaves the first rows and no others.
+ * A node of an earlier release refuses what it does not know before it writes anything, and then gets the older form.
+ */
+import { setImmediate } from 'node:timers/promises';
+import type { ImportResult } from '../../src/index.ts';
+import { failureOf } from '../failure.ts';
+import { note } from '../output.ts';
+import { Progress } from '../progress.ts';
+import type { Source } from '../source.ts';
+import { itemsOf, type Part, requestsOf } from './requests.ts';
+import { Skipped } from './skipped.ts';
+import { count, type Table } from './table.ts';
+
+export class Upload {
+  written = 0;
+  unchanged = 0;
+  readonly skipped = new Skipped();
+  readonly #source: Source;
+  readonly #table: Table;
+  readonly #prefix: string;
+  #keep: 'types' | 'expiry' | undefined;
+  #takesRows = true;
+  #doneCount = 0;
+
+  constructor(source: Source, table: Table, prefix: string) {
+    this.#source = source;
+    this.#table = table;
+    this.#prefix = prefix;
+    this.#keep = table.detected.format === 'csv export' ? 'expiry' : 'types';
+  }
+
+  async run(rowCount: number): Promise<void> {
+    using progress = new Progress('import', 'rows');
+    const requests = requestsOf(this.#table.rows(), this.#prefix);
+    try {
+      for (let next = requests.next(); next.done !== true; ) {
+        // The next request is built while the node works. This one needs a turn to reach the socket first.
+        [, next] = await Promise.all([this.#send(next.value), setImmediate().then(() => requests.next())]);
+        progress.show(this.#doneCount, rowCount);
+      }
+    } catch (error) {
+      progress.end();
+      if (this.#doneCount > 0)
+        note(`The first ${count(this.#doneCount)} rows were imported. It is safe to repeat the import.`);
+      throw error;
+    }
+  }
+
+  async #send(parts: readonly Part[]): Promise<void> {
+    try {
+      const result = await this.#post(parts);
+      this.skipped.add(result);
+      this.written += result.written;
+      this.unchanged += result.unchanged;
+      this.#doneCount += parts.filter(({ endsRow }) => endsRow).length;
+    } catch (error) {
+      // Only the node knows that a cell fills a set or list, which takes an operation per element.
+      if (parts.length === 1 || failureOf(error).code !== 'BatchTooLarge') throw error;
+      await this.#send(parts.slice(0, parts.length >> 1));
+      await this.#send(parts.slice(parts.length >> 1));
+    }
+  }
+
+  async #post(parts: readonly Part[]): Promise<ImportResult> {
+    const items = parts.flatMap((part) => (this.#takesRows ? part.items : itemsOf(part.row, this.#prefix)));
+    try {
+      return await this.#source.ask<ImportResult>('POST', '/v1/import', {}, { items, keep: this.#keep });
+    } catch (error) {
+      const { code, message } = failureOf(error);
+      if (code !== 'InvalidRequest') throw error;
+      if (this.#takesRows && message.includes("not 'row'")) this.#takesRows = false;
+      else if (this.#keep !== undefined && /\bkeep\b/.test(message)) {
+        note(`The node is of an earlier release, so existing fields do not keep their ${this.#keep}.`);
+        this.#keep = undefined;
+      } else throw error;
+      return this.#post(parts);
+    }
+  }
+}

@@ -1,0 +1,34 @@
+/** `hearsay import` between this build and release 0.2.0, which knows no row items. */
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { open } from '../../../../src/index.ts';
+import { run } from '../../../support/cli-process.ts';
+import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const commit = 'fb126d83';
+const ROWS = Array.from({ length: 700 }, (_, i) => ({ id: `p${i}`, name: `Zoë ${i}`, age: i }));
+const input = `id,name,age\n${ROWS.map((row) => Object.values(row).join()).join('\n')}`;
+
+test.skipIf(!hasCommit(commit))(
+  'each command imports into each node, and the other finds nothing to change',
+  async () => {
+    const dir = temporaryDir();
+    const released = (await import(/* @vite-ignore */ buildRelease({ commit }, dir))) as { open: typeof open };
+    const programs = [undefined, join(dir, 'dist/bin/hearsay.js')];
+    for (const openNode of [open, released.open]) {
+      for (const [first, second] of [programs, programs.toReversed()]) {
+        await using store = await openNode({ storage: 'memory', listen: { port: 0, console: false } });
+        const env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
+        const counts = async (program: string | undefined): Promise<unknown> =>
+          JSON.parse((await run(['import', '-', '--prefix', 'people/', '--json'], { env, input, program })).out);
+        expect(await counts(first)).toMatchObject({ rows: 700, written: 2_100, unchanged: 0 });
+        expect(await counts(second)).toMatchObject({ written: 0, unchanged: 2_100 });
+        expect(ROWS.map(({ id }) => store.map(`people/${id}`).toObject())).toEqual(ROWS);
+      }
+    }
+  },
+  180_000,
+);
