@@ -5,7 +5,7 @@
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
- *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`, `mirror`, `rows`, `relations`, `growth` and `reload`) and --spaces
+ *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`, `import`, `mirror`, `rows`, `relations`, `growth` and `reload`) and --spaces
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
@@ -25,6 +25,7 @@ import { fetch } from './sync/fetch.ts';
 import { files } from './apps/files.ts';
 import type { Effort, Group } from './harness/harness.ts';
 import { growth } from './storage/growth.ts';
+import { importing } from './tools/import.ts';
 import { inspect } from './tools/inspect.ts';
 import { latency } from './sync/latency.ts';
 import { leaves } from './sync/leaves.ts';
@@ -72,6 +73,7 @@ const GROUPS: readonly Group[] = [
   leaves,
   copies,
   inspect,
+  importing,
   turns,
   seal,
   quorum,
