@@ -44,14 +44,23 @@ const pathOfActor = (actor: Actor): Path => ACTOR_NOTES + formatActor(actor);
 const pathOfRequest = (path: Path): Path =>
   REQUEST_NOTES + crc32(fromByteString(path.slice(0, endOfName(path, 0)))).toString(16);
 
-/** Returns the user who wrote `dot` at `path`, or null if that is not known. `owner` is the node of its actor. */
-export function authorOf(engine: Engine, path: Path, { actor, n }: Dot, owner: string | null): string | null {
-  const requests = entriesAt(engine, pathOfRequest(path)).filter((entry) => entry.actor === actor);
-  const spans = spansIn([...entriesAt(engine, pathOfActor(actor)), ...requests]);
-  const covering = spans.filter(([from, to]) => from <= n && n <= to);
-  const user = covering[0]?.[2] ?? null;
-  // ⚑ author-sole
-  return covering.every(([, , other, node]) => other === user && node === owner) ? user : null;
+/**
+ * Returns a function that gives the user who wrote `dot` at `path`, or null if that is not known. `owner` is the node of
+ * its actor. It caches what it reads, so use it only until the engine changes.
+ */
+export function authorsIn(engine: Engine): (path: Path, dot: Dot, owner: string | null) => string | null {
+  const hasRequests = engine.hasRecords(REQUEST_NOTES, endOfPrefix(REQUEST_NOTES));
+  const notes = new Map<Actor, readonly Entry[]>();
+  return (path, { actor, n }, owner) => {
+    const note = notes.get(actor) ?? entriesAt(engine, pathOfActor(actor));
+    notes.set(actor, note);
+    const requests = hasRequests ? entriesAt(engine, pathOfRequest(path)) : [];
+    const spans = spansIn([...note, ...requests.filter((entry) => entry.actor === actor)]);
+    const covering = spans.filter(([from, to]) => from <= n && n <= to);
+    const user = covering[0]?.[2] ?? null;
+    // ⚑ author-sole
+    return covering.every(([, , other, node]) => other === user && node === owner) ? user : null;
+  };
 }
 
 /** The peer that sent records. */

@@ -3,20 +3,24 @@ import type { Engine } from '../../../crdts/engine.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { wallMsOf } from '../../../crdts/timestamp.ts';
-import { authorOf } from '../cluster/authors.ts';
+import { authorsIn } from '../cluster/authors.ts';
 import { NodeTable } from '../cluster/node-table.ts';
-import { reissueAt } from '../replica/rules/notes.ts';
+import { hasReissues, reissueAt } from '../replica/rules/notes.ts';
 import type { FeedWriter } from './change.ts';
 
 /** The result caches what it reads, so use it only until the engine changes. */
 export function writersIn(engine: Engine): (path: Path, entry: Entry) => FeedWriter {
   let nodes: NodeTable | undefined;
+  let authorOf: ReturnType<typeof authorsIn> | undefined;
+  let mayBeReissue: boolean | undefined;
   return (path, entry) => {
     nodes ??= new NodeTable(engine);
+    authorOf ??= authorsIn(engine);
+    mayBeReissue ??= hasReissues(engine);
     // A value that a member has restored after a refused write still belongs to its first writer.
-    const dot = reissueAt(engine, entry)?.original ?? entry;
+    const dot = mayBeReissue ? (reissueAt(engine, entry)?.original ?? entry) : entry;
     const node = nodes.nodeOf(dot.actor);
     const name = node === null ? null : (nodes.get(node)?.entry.name ?? null);
-    return { user: authorOf(engine, path, dot, node), node, name, timeMs: wallMsOf(entry.time) };
+    return { user: authorOf(path, dot, node), node, name, timeMs: wallMsOf(entry.time) };
   };
 }

@@ -17,8 +17,10 @@ import {
   fieldPrefix,
   keysPrefix,
   nameAt,
+  type ParsedPath,
   type Path,
   parsePath,
+  TYPE_BYTES,
   type TypeName,
   typed,
   typeNameOf,
@@ -177,6 +179,10 @@ function* thingsAt(cursor: Cursor, place: Path, nowMs: number, roomFor: (() => R
 function* wholeAt(cursor: Cursor, thing: Path, type: TypeName, nowMs: number, room: Room): Turns<Value | undefined> {
   if (type === 'map') return yield* mapAt(cursor, thing, nowMs, room);
   if (type === 'set' || type === 'set-remove-wins') return yield* setAt(cursor, thing, nowMs, room);
+  return recordAt(cursor, type, nowMs, room);
+}
+
+function recordAt(cursor: Cursor, type: ParsedPath['type'], nowMs: number, room: Room): Value | undefined {
   room.spend(cursor.bytes);
   return valueOf(type, cursor.row.entries, nowMs);
 }
@@ -208,12 +214,19 @@ function* mapAt(cursor: Cursor, map: Path, nowMs: number, room: Room): Turns<Val
       cursor.next();
       continue;
     }
-    const place = cursor.path.slice(0, endOfName(cursor.path, map.length));
-    const things = yield* thingsAt(cursor, place, nowMs, () => room);
-    const name = things.length === 0 ? '' : nameAt(place, map.length);
-    for (const { type, value } of things) {
-      if (value !== undefined) fields.set(fields.has(name) ? `${name} (${type})` : name, value);
+    const { path, row } = cursor;
+    if (!isPresent(path, row.entries, nowMs)) {
+      if (cursor.next()) yield;
+      continue;
     }
+    const thing = path.slice(0, endOfName(path, map.length) + 1);
+    const type = typeNameOf(path.charCodeAt(thing.length - 1));
+    // Most fields are one record, which is read without the cost of a generator.
+    const isRecord = type === 'register' || type === 'counter';
+    const value = isRecord ? recordAt(cursor, type, nowMs, room) : yield* wholeAt(cursor, thing, type, nowMs, room);
+    const name = nameAt(path, map.length);
+    if (value !== undefined && !room.isSpent) fields.set(fields.has(name) ? `${name} (${type})` : name, value);
+    if (isRecord ? cursor.next() : cursor.leave(thing)) yield;
   }
   const ledger = stock.length === 0 ? undefined : new Ledger({ scan: () => stock }, map);
   if (ledger?.exists !== true) return valueOfFields(fields);
@@ -402,14 +415,18 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
   }
 }
 
+/** All paths belong to the key of `map`. */
 function fieldTypesIn(map: Path, present: readonly Path[]): WholeKey['fieldTypes'] {
   let fields: Map<string, TypeName[]> | undefined;
   let field = '';
   let types: TypeName[] = [];
   for (const path of present) {
-    if (!path.startsWith(map) || stockRecordAt(path)?.map === map) continue;
-    if (field === '' || !path.startsWith(field)) [field, types] = [path.slice(0, endOfName(path, map.length)), []];
-    const type = typeNameOf(path.charCodeAt(field.length));
+    if (path[map.length - 1] !== TYPE_BYTES.map) continue;
+    const end = endOfName(path, map.length);
+    const type = typeNameOf(path.charCodeAt(end));
+    if (type !== 'register' && stockRecordAt(path)?.map === map) continue;
+    const name = path.slice(map.length, end);
+    if (name !== field) [field, types] = [name, []];
     if (types.at(-1) === type) continue;
     types.push(type);
     if (type !== 'register') (fields ??= new Map()).set(nameAt(path, map.length), types);

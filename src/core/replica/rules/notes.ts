@@ -56,6 +56,8 @@ const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.
 export const reissueAt = (engine: Engine, { actor, n }: Dot): Reissue | undefined =>
   registerValue(engine.read(REISSUES + nameOf(actor, n)).entries, 0) as Reissue | undefined;
 
+export const hasReissues = (engine: Engine): boolean => engine.hasRecords(REISSUES, endOfPrefix(REISSUES));
+
 export class Notes {
   readonly #engine: Engine;
   readonly #write: Write;
