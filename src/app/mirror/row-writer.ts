@@ -14,6 +14,8 @@ import { GENERATION, PARKED, PROBLEMS, qualified, quoted } from './names.ts';
 import { type Plan, type Problem, type Put, spaceCell } from './plan.ts';
 
 const REASON_CHARS_MAX = 1_000;
+/** Sending this many keys costs more than asking whether the table has any row. */
+const MANY_DELETES = 200;
 
 export class RowWriter {
   readonly #database: Database;
@@ -126,12 +128,18 @@ export class RowWriter {
 
   async #delete({ name, keys }: Table, rows: readonly (readonly string[])[]): Promise<void> {
     if (rows.length === 0) return;
+    // Each key is deleted from `other_keys` and `mirror_problems`, which are often empty.
+    if (rows.length >= MANY_DELETES && (await this.#isEmpty(name))) return;
     const columns = keys.map(quoted).join(', ');
     await this.#database.query(
       `DELETE FROM ${this.#path(name)} AS t USING unnest(${keys.map((_, i) => `$${i + 1}::text[]`).join(', ')}) AS d (${columns})
         WHERE ${keys.map((key) => `t.${quoted(key)} = d.${quoted(key)}`).join(' AND ')}`,
       keys.map((_, i) => rows.map((keyCells) => keyCells[i])),
     );
+  }
+
+  async #isEmpty(table: string): Promise<boolean> {
+    return (await this.#database.query(`SELECT FROM ${this.#path(table)} LIMIT 1`)).length === 0;
   }
 
   async #sweep({ name }: Table, { sweeps, sweepAll }: Plan): Promise<void> {
