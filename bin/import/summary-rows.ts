@@ -15,11 +15,14 @@ const AVERAGE = new RegExp(`^average${SUFFIX}`, 'i');
 const LONGER_LABEL = new RegExp(`^${WORD}[\\s:]|\\s${WORD}:?$`, 'i');
 /** The label of the margins of a pandas pivot table. It is a common word, so it needs the sum. */
 const PANDAS_LABEL = 'All';
+const ANY_LABEL = new RegExp([LABEL.source, AVERAGE.source, LONGER_LABEL.source, `^${PANDAS_LABEL}$`].join('|'), 'i');
 const LABEL_LENGTH_MAX = 80;
 
 /** Returns the totals rows. `columnCount` is the number of named columns, and the column `keyAt` is never summed. */
 export function totalsRows(records: readonly CsvRecord[], columnCount: number, keyAt: number): CsvRecord[] {
   const isLabel = (cell: string, label = LABEL): boolean => cell.length <= LABEL_LENGTH_MAX && label.test(cell);
+  // Most files have no label at all, and so need no sums.
+  if (!records.some(({ cells }) => cells.some((cell) => isLabel(cell, ANY_LABEL)))) return [];
   const found: CsvRecord[] = [];
   const all = new Sums();
   let group = new Sums();
