@@ -6,7 +6,7 @@ import { deepStrictEqual } from 'node:assert';
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type * as Hearsay from '../../src/index.ts';
@@ -20,8 +20,8 @@ import {
   rowOf,
   withDirectory,
 } from '../harness/harness.ts';
+import { BASELINE_DIR } from '../harness/references.ts';
 
-const BASELINE_DIR: string | undefined = process.env['HEARSAY_BASELINE'] || undefined;
 const OWN_DIR = fileURLToPath(new URL('../../..', import.meta.url));
 
 export const importing: Group = { name: 'import', run };
@@ -40,7 +40,7 @@ const COLUMNS: readonly string[] = Object.keys(taskOf(0));
 async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
   const count = sizes.records ?? (isQuick ? 2_000 : 100_000);
   const measure = (checkout: string): Promise<Figures> =>
-    withDirectory((dir) => inChild(import.meta.url, importTwice, resolve(checkout), dir, count));
+    withDirectory((dir) => inChild(import.meta.url, importTwice, checkout, dir, count));
   const { ours, theirs } = await inTurns(rounds, {
     ours: () => measure(OWN_DIR),
     theirs: async () => (BASELINE_DIR === undefined ? {} : measure(BASELINE_DIR)),
