@@ -12,6 +12,7 @@
  * (indexeddb-frames.ts): the tab that took it last. The other tab finds out at its next commit and becomes a follower.
  */
 import { soon } from '../platform/system/timers.ts';
+import { declareBlocks, leaderLockOf } from './older-tabs.ts';
 
 /**
  * Time without an answer after which the leader is considered gone. It is longer with locks, where only a hung leader
@@ -60,7 +61,7 @@ export class Election {
   }
 
   get #lock(): string {
-    return `hearsay: ${this.#parts.name}`;
+    return leaderLockOf(this.#parts.name);
   }
 
   /** Resolves once this tab's role is known and `lead`, `follow` or `denied` has been called. */
@@ -138,6 +139,7 @@ export class Election {
     this.#isWaiting = true;
     if (this.#locks === undefined || this.#isOver) return;
     this.#queue = new AbortController();
+    declareBlocks(this.#locks, this.#parts.name, this.#queue.signal);
     void this.#request({ signal: this.#queue.signal }, () => {
       this.#lead();
       return this.#held();

@@ -21,6 +21,7 @@ import type { StoreHost } from '../api/store/space/store-host.ts';
 import type { ConnectionOptions } from './connection-options.ts';
 import type { Following } from './following.ts';
 import { Leading, type LedStore, memoryIn } from './leading.ts';
+import { hasOlderTabs } from './older-tabs.ts';
 import { OwnWrites } from './own-writes.ts';
 import { rescued } from './rescue.ts';
 import type * as Seal from './seal.ts';
@@ -107,6 +108,8 @@ export async function openTerm(parts: TermParts): Promise<Term> {
   const { config, tab, leader, options, signIn, following } = parts;
   const { name, parent, durability, interests } = config;
   const made: { own?: OwnWrites; leading?: Leading } = {};
+  // Hidden followers of an earlier leader stay silent. A tab that has never followed has met no such leader.
+  const mayHaveFollowers = (): boolean => parts.storeId !== undefined || made.leading?.hasFollowers === true;
   let lose = (_: HearsayError): void => {};
   const taken = new Promise<never>((_, reject) => (lose = reject));
   taken.catch(() => {});
@@ -130,6 +133,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
         if (parts.isOver() || parts.failure()) throw storeClosed();
         opening.send({ type: 'comes', leader, stall: failureStatusOf(undefined, error) });
       },
+      mayConvert: async () => !((await hasOlderTabs(parent?.name ?? name)) ?? mayHaveFollowers()),
       written: (frames) => {
         made.own?.durable(frames.at(-1)?.number ?? 0);
         made.leading?.written(frames);

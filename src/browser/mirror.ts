@@ -7,6 +7,7 @@
  */
 import type { Clock } from '../../crdts/clock.ts';
 import { decodeStoredRecord, Engine } from '../../crdts/engine.ts';
+import { KEYS_END } from '../../crdts/key-layout.ts';
 import { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
@@ -21,6 +22,7 @@ import {
 } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import { LoadedStore } from '../platform/storage/indexeddb/loaded-store.ts';
 import { type Frame, type Marks, RollingLog } from '../platform/storage/indexeddb/rolling-log.ts';
+import { soon } from '../platform/system/timers.ts';
 import { IndexSets } from '../core/replica/data/index-sets.ts';
 import { PendingRemovals } from '../core/replica/data/pending-removals.ts';
 import { ClockBases } from '../core/sync/clock-bases.ts';
@@ -32,6 +34,8 @@ import { pathsOf } from '../core/replica/leaves/holding.ts';
 
 /** Beyond this many, changed paths are not tracked individually, and watches recheck everything. */
 const CHANGED_MAX = 10_000;
+/** Beyond this many, changed keys are folded into the blocks in memory. Deleted keys would otherwise add up forever. */
+const UNFOLDED_MAX = 20_000;
 
 export class Mirror {
   readonly isMirror = true;
@@ -47,6 +51,7 @@ export class Mirror {
   #notes: PendingRemovals | undefined;
   #reading: Promise<void> | undefined;
   #isBehind = false;
+  #isFolding = false;
 
   /** `changed` is called after each update with the changed paths, or with null if there are too many to list. */
   constructor(options: DatabaseOptions, changed: (paths: readonly Path[] | null) => void) {
@@ -146,11 +151,9 @@ export class Mirror {
     } catch (error) {
       if (isCleared(error)) throw error;
       // The log has rolled past the next frame that the mirror needs, so reload everything.
-      const before = this.#memory;
       try {
         await this.#database.again(() => this.#reload());
       } catch (error) {
-        this.#memory = before;
         throw this.#database.failureOf(error);
       }
     }
@@ -158,10 +161,19 @@ export class Mirror {
   }
 
   async #reload(): Promise<void> {
-    this.#memory = new TrackingStore(this.lists);
-    this.#log = new RollingLog();
-    await this.#log.loadAll((take) => this.#database.read(0, take), this.#memory);
-    this.#memory.changed = null;
+    const [memory, log] = [new TrackingStore(this.lists), new RollingLog()];
+    await log.loadAll((take) => this.#database.read(0, take, memory.loadSegments), memory);
+    memory.changed = null;
+    [this.#memory, this.#log] = [memory, log];
+  }
+
+  async #fold(): Promise<void> {
+    this.#isFolding = true;
+    for (let next = ''; next !== KEYS_END; ) {
+      await new Promise<void>(soon);
+      ({ next } = this.#memory.fold(next, { frame: this.last, undo: [] }));
+    }
+    this.#isFolding = false;
   }
 
   async #readNew(): Promise<void> {
@@ -170,6 +182,7 @@ export class Mirror {
   }
 
   #notify(): void {
+    if (!this.#isFolding && this.#log.usesBlocks && this.#memory.changeCount > UNFOLDED_MAX) void this.#fold();
     this.#engine = undefined;
     this.#bases = undefined;
     this.#notes = undefined;

@@ -86,12 +86,16 @@ function unsentAtLeader(name: string): Promise<number | undefined> {
   });
 }
 
-/** Returns the size of the log and of the files' contents, in bytes. */
+/** Returns the size of the log, the blocks and the files' contents, in bytes. */
 export async function bytesOf(name: string): Promise<number> {
   const database = new Database({ name, mustExist: true });
   let bytes = 0;
   try {
-    await database.read(0, (_, frame) => (bytes += frame.length));
+    await database.read(
+      0,
+      (_, frame) => (bytes += frame.length),
+      (segments) => (bytes = segments.reduce((sum, each) => sum + each.bytes.length, 0)),
+    );
   } catch (error) {
     if (!isCleared(error)) throw database.failureOf(error);
   } finally {

@@ -203,7 +203,7 @@ export async function serveSite(
 export const NEXT = '?next';
 
 const withNextFormat = (text: string): string =>
-  text.replace(/(?<=indexedDB\.open\(`hearsay: \$\{[^}]*\}`,)\d+/, (version) => String(Number(version) + 1));
+  text.replace(/(?<=indexedDB\.open\(`hearsay: \$\{[^}]*\}`,)[^)]+/, '99');
 
 /** A tab with `hearsay` in it. */
 export async function openTab(browser: { newTab(): Promise<Tab> }, { origin }: Pick<Site, 'origin'>): Promise<Tab> {

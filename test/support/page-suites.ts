@@ -14,6 +14,7 @@ fc.configureGlobal({ seed: SEED });
 
 const suites: Readonly<Record<string, () => Promise<unknown>>> = {
   storage: () => import('../full/platform/storage/indexeddb.test.ts'),
+  blocks: () => import('../full/platform/storage/indexeddb-blocks.test.ts'),
   transport: async () => transportContract('a page', overSocket),
   record: () => import('../quick/crdts/record.test.ts'),
   types: () => import('../quick/crdts/types.test.ts'),

@@ -3,7 +3,8 @@
  * and database connections, which may close at any time.
  *
  * A frame's IndexedDB key is its number. A large frame is split into pieces with fractional keys, and its last piece
- * has the frame's number. For example, frame 7 in three pieces is at 6⅓, 6⅔ and 7.
+ * has the frame's number. For example, frame 7 in three pieces is at 6⅓, 6⅔ and 7. The segments of a large store
+ * (segment.ts) are kept in the same way, in an object store of their own.
  *
  * Browsers freeze background pages. A frozen page never finishes its transactions, which would block the other tabs. So
  * transactions are aborted before a freeze and retried when the page resumes.
@@ -13,13 +14,14 @@
  *
  * Invariant: a store has one writer at a time. Opening a store takes ownership of it, and every write transaction
  * checks the ownership, so two tabs never write the same log. Over the quota even the owner cannot be written. The first
- * successful append then takes ownership, provided that the log has not grown since it was read.
+ * successful append then takes ownership, provided that nothing was written since the store was read.
  */
 import { concat } from '../../../../crdts/bytes.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Durability } from '../contract.ts';
 import { messageOf } from '../refusals.ts';
 import type { Frame } from './rolling-log.ts';
+import { Segment } from './segment.ts';
 
 export interface DatabaseOptions {
   /** The name of the store. The database is named `hearsay: NAME`. */
@@ -47,11 +49,13 @@ export type ParentStore = Pick<DatabaseOptions, 'name' | 'storeId'>;
 export type StoreId = string | null;
 
 /**
- * Raise it when older code could misread what newer code writes. Version 2 has grouped dot-index entries
- * (crdts/dot-index.ts).
+ * Add a version when older code could misread what newer code writes. Version 2 has grouped dot-index entries
+ * (crdts/dot-index.ts). A database gets version 3 only when it needs segments.
  */
-const DATABASE_VERSION = 2;
+const LOG_VERSION = 2;
+const SEGMENTS_VERSION = 3;
 const FRAMES = 'frames';
+const SEGMENTS = 'segments';
 /** The key of the current writer, and the name of the object store that holds it and the store id. */
 const OWNER = 'owner';
 const STORE_ID_KEY = 'birth';
@@ -61,6 +65,11 @@ const PIECE_BYTES_MAX = 60_000;
 
 /** Values per read, at most 15 MB. */
 const PIECES_A_READ = 256;
+/** Frames are replayed in the task that reads them. So a read takes fewer values unless the last ones were small. */
+const LARGE_PIECES_A_READ = 32;
+
+type Take = (number: number, bytes: Uint8Array) => void;
+type TakeSegments = (segments: readonly Segment[]) => void;
 
 /** The pause between retries doubles between these. The maximum is how late a page notices that its storage is back. */
 const RETRY_MS = { min: 50, max: 2_000 } as const;
@@ -79,6 +88,10 @@ export class Database {
   #storeId: StoreId | undefined;
   #connection: IDBDatabase | null = null;
   #hasConnected = false;
+  /** The version of the last connection. */
+  #version = LOG_VERSION;
+  /** The highest number among the segments that were read. */
+  #lastSegment = 0;
   #isClosed = false;
   readonly #transactions = new Set<IDBTransaction>();
   #freezeCount = 0;
@@ -148,56 +161,89 @@ export class Database {
     if (this.#storeId !== storeId) throw cleared(this.#options.name);
   }
 
-  /** Calls `take` with each frame after number `last`, oldest first. A retry continues after the last one taken. */
-  async read(last: number, take: (number: number, bytes: Uint8Array) => void): Promise<void> {
+  /**
+   * Calls `take` with each frame after number `last`, oldest first. A retry continues after the last one taken.
+   * `takeSegments` gets all segments, from the same transaction as the first frame. So a retry may call it again.
+   */
+  async read(last: number, take: Take, takeSegments?: TakeSegments): Promise<void> {
     let taken = last;
-    await this.retried(() => this.#read(taken, (number, bytes) => take((taken = number), bytes)));
+    await this.retried(() =>
+      this.#read(taken, (number, bytes) => take((taken = number), bytes), taken === last ? takeSegments : undefined),
+    );
     this.#hasWorked = true;
   }
 
-  async #read(last: number, take: (number: number, bytes: Uint8Array) => void): Promise<void> {
-    const transaction = this.#begin(await this.#connected(), [FRAMES, OWNER], 'readonly');
+  async #read(last: number, take: Take, takeSegments?: TakeSegments): Promise<void> {
+    const transaction = this.#begin(await this.#connected(), this.#stores, 'readonly');
     await this.#checkStoreId(transaction);
-    const store = transaction.objectStore(FRAMES);
-    let frame: ArrayBuffer[] = [];
-    for (let from = last; ; ) {
-      const range = IDBKeyRange.lowerBound(from, true);
-      const [keys, pieces] = await Promise.all([
-        answered(store.getAllKeys(range, PIECES_A_READ)),
-        answered(store.getAll(range, PIECES_A_READ) as IDBRequest<ArrayBuffer[]>),
-      ]);
-      for (const [i, piece] of pieces.entries()) {
-        frame.push(piece);
-        from = Number(keys[i]);
-        if (!Number.isInteger(from)) continue;
-        take(from, concat(frame.map((piece) => new Uint8Array(piece))));
-        frame = [];
-      }
-      if (pieces.length < PIECES_A_READ) return;
+    if (takeSegments && this.#hasSegments) {
+      const segments: Segment[] = [];
+      await readPieces(transaction.objectStore(SEGMENTS), 0, PIECES_A_READ, (number, bytes) =>
+        segments.push(new Segment(number, bytes)),
+      );
+      this.#lastSegment = segments.at(-1)?.number ?? 0;
+      takeSegments(segments);
     }
+    await readPieces(transaction.objectStore(FRAMES), last, LARGE_PIECES_A_READ, take);
+  }
+
+  get #hasSegments(): boolean {
+    return this.#version === SEGMENTS_VERSION;
+  }
+
+  get #stores(): string[] {
+    return this.#hasSegments ? [FRAMES, OWNER, SEGMENTS] : [FRAMES, OWNER];
+  }
+
+  /** Upgrades the database. Releases that cannot read segments refuse it from then on. */
+  async allowSegments(): Promise<void> {
+    // This throws if another tab, perhaps an older one, has taken the store.
+    await this.append([]);
+    if (this.#hasSegments) return;
+    this.#disconnect();
+    await this.#connect(SEGMENTS_VERSION);
+  }
+
+  /** Atomic, and safe to repeat. `lastFrame` is the number of the last durable frame. */
+  replaceSegments(removed: readonly Segment[], added: readonly Segment[], lastFrame: number): Promise<void> {
+    return this.#write(lastFrame + 1, (transaction) => {
+      const store = transaction.objectStore(SEGMENTS);
+      for (const { number } of removed) store.delete(IDBKeyRange.bound(number - 1, number, true));
+      for (const { number, bytes } of added) putPieces(store, number, bytes);
+    });
   }
 
   /** Resolves once the frames are durable. */
-  async append(frames: readonly Frame[]): Promise<void> {
+  append(frames: readonly Frame[]): Promise<void> {
+    return this.#write(frames[0]?.number ?? 0, (transaction) => {
+      const store = transaction.objectStore(FRAMES);
+      for (const { number, bytes } of frames) putPieces(store, number, bytes);
+      const from = frames.at(-1)?.from ?? 0;
+      if (from > 1) store.delete(IDBKeyRange.upperBound(from - 1));
+    });
+  }
+
+  /** Makes a change as the owner. `next` is the number of the first frame that is not stored yet. */
+  async #write(next: number, change: (transaction: IDBTransaction) => void): Promise<void> {
     try {
-      await this.again(() => this.#append(frames));
+      await this.again(() => this.#writeOnce(next, change));
     } catch (error) {
       // Browsers close connections without warning, in background pages or when their storage process exits.
       if (error instanceof HearsayError || isFull(error) || this.#isClosed) throw error;
       this.#disconnect();
-      await this.again(() => this.#append(frames));
+      await this.again(() => this.#writeOnce(next, change));
     }
   }
 
-  async #append(frames: readonly Frame[]): Promise<void> {
+  async #writeOnce(next: number, change: (transaction: IDBTransaction) => void): Promise<void> {
     const { durability = 'strict' } = this.#options;
-    const transaction = this.#begin(await this.#connected(), [FRAMES, OWNER], 'readwrite', { durability });
+    const transaction = this.#begin(await this.#connected(), this.#stores, 'readwrite', { durability });
     const done = completed(transaction);
-    const checked = this.#checkOwner(transaction, frames[0]?.number ?? 0);
+    const checked = this.#checkOwner(transaction, next);
     const put = async (): Promise<void> => {
-      // The check of a new owner must see the log without these frames.
+      // The check of a new owner must see the store without this change.
       if (!this.#isOwner) await checked;
-      putFrames(transaction.objectStore(FRAMES), frames);
+      change(transaction);
     };
     try {
       await Promise.all([checked, put(), done]);
@@ -219,8 +265,10 @@ export class Database {
     if (owner === this.#owner) return;
     if (this.#isOwner) throw owner === undefined ? cleared(name) : takenOver(name);
     await this.#checkStoreId(transaction);
-    const unread = await answered(transaction.objectStore(FRAMES).count(IDBKeyRange.lowerBound(next)));
-    if (unread > 0) throw takenOver(name);
+    const hasFrom = async (store: string, number: number): Promise<boolean> =>
+      (await answered(transaction.objectStore(store).count(IDBKeyRange.lowerBound(number)))) > 0;
+    if (await hasFrom(FRAMES, next)) throw takenOver(name);
+    if (this.#hasSegments && (await hasFrom(SEGMENTS, this.#lastSegment + 1))) throw takenOver(name);
     owners.put(this.#owner, OWNER);
   }
 
@@ -275,14 +323,21 @@ export class Database {
   async #connected(): Promise<IDBDatabase> {
     // Promise callbacks still run between the freeze event and the actual freeze.
     while (this.#resumed !== undefined) await this.#resumed;
-    return this.#connection ?? this.#connect();
+    return (
+      this.#connection ??
+      this.#connect(this.#version).catch((error: unknown) => {
+        if (isNamed(error, 'VersionError')) return this.#connect(SEGMENTS_VERSION);
+        throw error;
+      })
+    );
   }
 
-  async #connect(): Promise<IDBDatabase> {
-    const request = indexedDB.open(`hearsay: ${this.#options.name}`, DATABASE_VERSION);
+  async #connect(version: number): Promise<IDBDatabase> {
+    const request = indexedDB.open(`hearsay: ${this.#options.name}`, version);
     let isGone = false;
     let isNew = false;
     request.onupgradeneeded = ({ oldVersion }) => {
+      if (version === SEGMENTS_VERSION) request.result.createObjectStore(SEGMENTS);
       if (oldVersion > 0) return;
       // The store was deleted. Do not leave an empty one in its place.
       if ((isGone = this.#options.mustExist ?? this.#storeId !== undefined)) return request.transaction?.abort();
@@ -307,7 +362,10 @@ export class Database {
       forget();
       if (newVersion === null) void this.#checkExists();
     };
+    // A commit and a pass may have connected at the same time.
+    this.#disconnect();
     this.#connection = connection;
+    this.#version = version;
     // A check before the creation could be outdated by now. After it, `destroy` finds this store if its parent still exists.
     if (isNew && this.#options.parent && (await this.#isGone(this.#options.parent))) {
       this.close();
@@ -368,17 +426,34 @@ export class Database {
   }
 }
 
-function putFrames(store: IDBObjectStore, frames: readonly Frame[]): void {
-  for (const { number, bytes } of frames) {
-    const count = Math.ceil(bytes.length / PIECE_BYTES_MAX);
-    for (let i = 0; i < count; i++) {
-      // Store an exact copy. Storing a view would copy its whole underlying buffer.
-      const { buffer } = bytes.slice(i * PIECE_BYTES_MAX, (i + 1) * PIECE_BYTES_MAX);
-      store.put(buffer, number - 1 + (i + 1) / count);
-    }
+function putPieces(store: IDBObjectStore, number: number, bytes: Uint8Array): void {
+  const count = Math.ceil(bytes.length / PIECE_BYTES_MAX);
+  for (let i = 0; i < count; i++) {
+    // Store an exact copy. Storing a view would copy its whole underlying buffer.
+    const { buffer } = bytes.slice(i * PIECE_BYTES_MAX, (i + 1) * PIECE_BYTES_MAX);
+    store.put(buffer, number - 1 + (i + 1) / count);
   }
-  const from = frames.at(-1)?.from ?? 0;
-  if (from > 1) store.delete(IDBKeyRange.upperBound(from - 1));
+}
+
+/** Reads what `putPieces` stored after number `last`. Large pieces are read `largeCount` at a time. */
+async function readPieces(store: IDBObjectStore, last: number, largeCount: number, take: Take): Promise<void> {
+  let parts: Uint8Array[] = [];
+  for (let from = last, count = largeCount; ; ) {
+    const range = IDBKeyRange.lowerBound(from, true);
+    const [keys, pieces] = await Promise.all([
+      answered(store.getAllKeys(range, count)),
+      answered(store.getAll(range, count) as IDBRequest<ArrayBuffer[]>),
+    ]);
+    for (const [i, piece] of pieces.entries()) {
+      parts.push(new Uint8Array(piece));
+      from = Number(keys[i]);
+      if (!Number.isInteger(from)) continue;
+      take(from, parts.length === 1 ? parts[0]! : concat(parts));
+      parts = [];
+    }
+    if (pieces.length < count) return;
+    count = pieces.some(({ byteLength }) => byteLength === PIECE_BYTES_MAX) ? largeCount : PIECES_A_READ;
+  }
 }
 
 function abort(transaction: IDBTransaction): void {

@@ -1,7 +1,8 @@
 /**
  * Browser storage on IndexedDB. Reads must be synchronous and IndexedDB's are not, so all data is held in memory
  * (loaded-store.ts). Each commit is written as one *frame* of a log (rolling-log.ts), which is read when the store opens.
- * A log is used because writing each record as its own IndexedDB row would cost ten times as much.
+ * A log is used because writing each record as its own IndexedDB row would cost ten times as much. A large store keeps
+ * its log short, by moving the changes into compressed blocks in the background (block-pass.ts).
  *
  *     put, delete ──▶ memory, with the previous values kept for rollback
  *     commit ──▶ a frame ──▶ queue ──▶ one transaction for all queued frames ──complete──▶ durable
@@ -15,6 +16,7 @@
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Key, RangeOptions } from '../../../../crdts/store.ts';
 import type { Snapshot, Storage } from '../contract.ts';
+import { BlockPass } from './block-pass.ts';
 import { type StoreId, Database, type DatabaseOptions } from './indexeddb-frames.ts';
 import { LoadedStore } from './loaded-store.ts';
 import { MemorySnapshot } from '../memory.ts';
@@ -24,6 +26,8 @@ import { Stall } from '../stall.ts';
 export interface IndexedDbOptions extends Omit<DatabaseOptions, 'lost'> {
   /** Called with frames once they are durable, before their commits resolve. */
   readonly written?: ((frames: readonly Frame[]) => void) | undefined;
+  /** Asked before the store first gets blocks, which earlier releases refuse. Must not reject. The default is yes. */
+  readonly mayConvert?: (() => Promise<boolean>) | undefined;
 }
 
 /** Writes that are not durable yet. */
@@ -31,6 +35,8 @@ interface Batch {
   /** The previous value of each key. */
   readonly before: Map<Key, Uint8Array | undefined>;
   bytes: number;
+  /** True for the empty batch that ends a pass. No caller waits for it. */
+  readonly isBackground?: boolean;
 }
 
 interface Closed extends Batch {
@@ -51,8 +57,8 @@ export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedD
     await database.takeOver();
     return await database.again(async () => {
       const [memory, log] = [new LoadedStore(), new RollingLog()];
-      await log.loadAll((take) => database.read(0, take), memory);
-      return new IndexedDbStorage(database, memory, log, corruption, options.written);
+      await log.loadAll((take) => database.read(0, take, memory.loadSegments), memory);
+      return new IndexedDbStorage(database, memory, log, corruption, options);
     });
   } catch (error) {
     database.close();
@@ -69,6 +75,7 @@ export class IndexedDbStorage implements Storage {
   readonly #database: Database;
   readonly #memory: LoadedStore;
   readonly #log: RollingLog;
+  readonly #pass: BlockPass;
   readonly #written: IndexedDbOptions['written'];
   #open: Batch = newBatch();
   /** Closed batches that are being written or are queued, oldest first. */
@@ -84,7 +91,7 @@ export class IndexedDbStorage implements Storage {
     memory: LoadedStore,
     log: RollingLog,
     corruption: Promise<HearsayError>,
-    written?: IndexedDbOptions['written'],
+    { written, mayConvert = async () => true }: IndexedDbOptions,
   ) {
     this.#database = database;
     this.#memory = memory;
@@ -92,6 +99,30 @@ export class IndexedDbStorage implements Storage {
     this.damage = corruption;
     this.stall = new Stall(database.giveUp);
     this.#written = written;
+    this.#pass = new BlockPass({
+      database,
+      memory,
+      log,
+      mayConvert,
+      durable: () => ({
+        frame: this.last - this.#closed.length,
+        undo: [...this.#closed, this.#open].map(({ before }) => before),
+      }),
+      isOver: () => this.#failure !== undefined || this.#closing !== undefined,
+      ended: () => {
+        // Changed marks must wait for the commit that they describe.
+        if (!log.needsFrame) void this.#enqueue({ ...newBatch(), isBackground: true });
+      },
+    });
+  }
+
+  /** Runs the pass of a large store if it is due, as every commit does. Resolves when it has ended or cannot proceed. */
+  async compact(): Promise<void> {
+    try {
+      await this.#pass.run();
+    } catch (error) {
+      this.abandon(this.#database.failureOf(error));
+    }
   }
 
   get pendingBytes(): number {
@@ -153,12 +184,16 @@ export class IndexedDbStorage implements Storage {
     this.committing(this.marks);
     const batch = this.#open;
     this.#open = newBatch();
+    return (this.#last = this.#enqueue(batch));
+  }
+
+  #enqueue(batch: Batch): Promise<void> {
     const frame = this.#log.append(batch.before, this.#memory);
-    this.#last = new Promise<void>((resolve, reject) => this.#closed.push({ ...batch, frame, resolve, reject }));
+    const durable = new Promise<void>((resolve, reject) => this.#closed.push({ ...batch, frame, resolve, reject }));
     // The caller of `commit` sees a failure through this promise, and later callers through `#refuseWrites`.
-    this.#last.catch(() => {});
+    durable.catch(() => {});
     void this.#write();
-    return this.#last;
+    return durable;
   }
 
   /** Drains the queue. Each transaction writes all frames that are queued when it starts. */
@@ -175,6 +210,8 @@ export class IndexedDbStorage implements Storage {
           (error) => this.stall.set(error),
         );
       } catch (error) {
+        // A tab learns of a takeover from a failed commit, and then hands its writes on. So leave this to the next one.
+        if (this.#closed.every(({ isBackground }) => isBackground)) break;
         this.#fail(this.#database.failureOf(error));
         break;
       }
@@ -182,6 +219,7 @@ export class IndexedDbStorage implements Storage {
       this.#written?.(batches.map(({ frame }) => frame));
       for (const { resolve } of batches) resolve();
       this.stall.set(undefined);
+      void this.compact();
     }
     this.#isWriting = false;
   }

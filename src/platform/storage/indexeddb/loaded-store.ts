@@ -1,163 +1,132 @@
 /**
- * The contents of a browser's store in memory. The entries that were in the log (rolling-log.ts) when it was opened
- * stay in their stored form, in one buffer with a sorted table of offsets. Making a string, an array and a Map entry of
- * each would take most of the time of a reload, and more memory than the data. Later writes go to a `MemoryStore`.
+ * The contents of a browser's store in memory. Most of a large store stays in compressed blocks (block-table.ts). Making
+ * a string, an array and a Map entry of each entry would take most of the time of a reload, and more memory than the data.
+ * Recent changes lie on top, until they are *folded* into the blocks. A small store has only those.
  *
- *     loaded     a  b  c  d        b was overwritten and c was deleted, so both are marked as replaced
- *     written       b        e     a range merges the two
+ *     changes       b  ×     e     b was overwritten and c was deleted
+ *     blocks     a  b  c  d        a range merges the two
  *
- * Invariant: a key is either written or live among the loaded entries, never both.
- * Known limits: the bytes of a replaced entry stay in memory until the store is opened again. Finding a loaded key takes a
- * binary search, which is slower than a Map.
+ * Invariant: the blocks hold only durable values.
+ * Known limit: a range passes over deleted entries one by one until they are folded.
  */
-import { byteStringAt, concat, copyOf, Reader, refuseUnless } from '../../../../crdts/bytes.ts';
+import { copyOf } from '../../../../crdts/bytes.ts';
+import { KEYS_END } from '../../../../crdts/key-layout.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
-import { firstIndex } from '../../../../crdts/search.ts';
-import { KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
-import { sortedKeys } from './key-sort.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
+import { type Entry, overlaid, TOMBSTONE, visible } from '../wal/overlay.ts';
+import { sizeOfEntry } from './block.ts';
+import { BlockTable } from './block-table.ts';
+import type { Segment } from './segment.ts';
 
-/** If less than this share of the log is live, the live entries are copied and the rest is freed. */
-const LIVE_SHARE_MIN = 0.75;
+/** The changes that one fold takes. With the segment that they go into, that is some milliseconds of work. */
+const FOLD_BYTES_MAX = 256 * 1024;
 
-type Entry = readonly [Key, Uint8Array];
+/** Which part of the contents is durable. */
+export interface Durable {
+  /** The number of the last durable frame. */
+  readonly frame: number;
+  /** For each later batch, oldest first: the previous values of the keys that it wrote. */
+  readonly undo: readonly ReadonlyMap<Key, Uint8Array | undefined>[];
+}
 
-/** The entries of consecutive frames, oldest first. */
-export class LogEntries {
-  readonly parts: Uint8Array[] = [];
-  /** Where each key starts and ends in the concatenated parts, and where its value ends. */
-  readonly starts: number[] = [];
-  readonly ends: number[] = [];
-  readonly stops: number[] = [];
-  /** Of each key with its value. 0 for a deletion. */
-  readonly sizes: number[] = [];
-  #length = 0;
-
-  /** Adds the entries of one frame. Throws `Malformed`. */
-  add(part: Uint8Array): void {
-    for (const reader = new Reader(part); !reader.done; ) {
-      const keyLength = reader.varint();
-      this.starts.push(this.#length + reader.at);
-      this.ends.push(this.#length + (reader.at += keyLength));
-      const length = reader.varint();
-      if (length > 0) reader.at += length - 1;
-      this.stops.push(this.#length + reader.at);
-      this.sizes.push(length && keyLength + length - 1);
-      refuseUnless(reader.left >= 0 && keyLength > 0 && keyLength <= KEY_BYTES_MAX, 'an entry of the log');
-    }
-    this.parts.push(part);
-    this.#length += part.length;
-  }
+export interface Folded {
+  /** Where the next fold continues. `KEYS_END` after the last. */
+  readonly next: Key;
+  readonly workBytes: number;
 }
 
 export class LoadedStore implements OrderedStore {
-  readonly #written = new MemoryStore();
-  #bytes: Uint8Array = new Uint8Array(0);
-  /** Where each loaded key starts and ends in `#bytes`, in key order. */
-  #starts = new Int32Array(0);
-  #ends = this.#starts;
-  /** 1 for each loaded entry that has not been replaced. */
-  #isLive = new Uint8Array(0);
-  /** The result of the last search. */
-  #found = 0;
+  /** It has tombstones only if there is a table. */
+  readonly #changes = new MemoryStore();
+  #table: BlockTable | undefined;
+  #replayedBytes = 0;
 
-  /** Sets the contents of an empty store, and consumes the entries. Returns the total size of its keys and values. */
-  fill({ parts, starts, ends, stops, sizes }: LogEntries): number {
-    const bytes = (this.#bytes = concat(parts));
-    const order = sortedKeys(bytes, starts, ends).filter((i) => sizes[i]! > 0);
-    const size = order.reduce((sum, i) => sum + sizes[i]!, 0);
-    const liveBytes = order.reduce((sum, i) => sum + stops[i]! - starts[i]!, 0);
-    if (liveBytes < LIVE_SHARE_MIN * bytes.length) {
-      this.#bytes = new Uint8Array(liveBytes);
-      let at = 0;
-      for (const i of order) {
-        const entry = bytes.subarray(starts[i], stops[i]);
-        this.#bytes.set(entry, at);
-        ends[i]! += at - starts[i]!;
-        starts[i] = at;
-        at += entry.length;
-      }
-    }
-    this.#starts = order.map((i) => starts[i]!);
-    this.#ends = order.map((i) => ends[i]!);
-    this.#isLive = new Uint8Array(order.length).fill(1);
-    return size;
+  /** The total size of the keys and values that `replay` has left in a store without blocks. */
+  get replayedBytes(): number {
+    return this.#replayedBytes;
+  }
+
+  /** Empty if the store does not use blocks. */
+  get segments(): readonly Segment[] {
+    return this.#table?.segments ?? [];
+  }
+
+  /** The number of keys that are not folded. */
+  get changeCount(): number {
+    return this.#changes.size;
+  }
+
+  /** Call it before `replay`. Throws `Malformed` if a segment is missing. */
+  readonly loadSegments = (segments: readonly Segment[]): void => {
+    if (segments.length > 0) this.#table = new BlockTable(segments);
+  };
+
+  /** Applies a change from the log, unless the blocks include it. Copies the value. Undefined deletes the key. */
+  replay(frame: number, key: Key, value: Uint8Array | undefined): void {
+    if (frame <= (this.#table?.segmentOf(key).frame ?? 0)) return;
+    const before = this.#changes.get(key);
+    this.#replayedBytes += (value ? key.length + value.length : 0) - (before ? key.length + before.length : 0);
+    if (value === undefined) this.#delete(key);
+    else this.#changes.put(key, copyOf(value));
   }
 
   get(key: Key): Uint8Array | undefined {
-    const written = this.#written.get(key);
-    if (written !== undefined) return written;
-    const i = this.#find(key);
-    return this.#isLive[i] === 1 ? this.#valueAt(i) : undefined;
+    const value = this.#changes.get(key) ?? this.#table?.get(key);
+    return value === TOMBSTONE ? undefined : value;
   }
 
   put(key: Key, value: Uint8Array): void {
-    const { size } = this.#written;
-    this.#written.put(key, value);
-    if (this.#written.size > size) this.#replace(key);
+    this.#changes.put(key, value);
   }
 
   delete(key: Key): void {
-    this.#written.delete(key);
-    this.#replace(key);
+    this.#delete(key);
   }
 
-  *range(start: Key, end: Key, { reverse = false, limit = Infinity }: RangeOptions = {}): Generator<Entry, void> {
-    const written = this.#written.range(start, end, { reverse });
-    const from = this.#indexOf(start);
-    const isLive = this.#isLive.subarray(from, this.#indexOf(end));
-    // A native search skips replaced entries, of which a queue or a large removal leaves long runs.
-    const after = (i: number): number =>
-      reverse ? (i > 0 ? isLive.lastIndexOf(1, i - 1) : -1) : isLive.indexOf(1, i + 1);
-    let i = after(reverse ? isLive.length : -1);
-    let next = written.next().value;
-    for (let left = limit; left > 0 && (i >= 0 || next); left--) {
-      if (next && (i < 0 || this.#compare(from + i, next[0]) > 0 !== reverse)) {
-        yield next;
-        next = written.next().value;
-      } else {
-        yield [byteStringAt(this.#bytes, this.#starts[from + i]!, this.#ends[from + i]!), this.#valueAt(from + i)];
-        i = after(i);
+  #delete(key: Key): void {
+    if (this.#table === undefined) this.#changes.delete(key);
+    else this.#changes.put(key, TOMBSTONE);
+  }
+
+  range(start: Key, end: Key, options: RangeOptions = {}): Generator<Entry, void> {
+    if (this.#table === undefined) return this.#changes.range(start, end, options);
+    const { reverse = false, limit = Infinity } = options;
+    const changes = this.#changes.range(start, end, { reverse });
+    return visible(overlaid(changes, this.#table.range(start, end, reverse), reverse), limit);
+  }
+
+  /** Moves the next few durable changes, from the key `from` on, into the blocks. Reads return the same afterwards. */
+  fold(from: Key, { frame, undo }: Durable): Folded {
+    const table = this.#table ?? this.#startTable(undo);
+    const [first] = this.#changes.range(from, KEYS_END);
+    if (first === undefined) return { next: KEYS_END, workBytes: 0 };
+    const old = table.around(first[0]);
+    const durable: Entry[] = [];
+    const settled: Key[] = [];
+    let next = old.at(-1)!.end;
+    let bytes = 0;
+    for (const entry of this.#changes.range(old[0]!.start, next)) {
+      const [key] = entry;
+      if (bytes >= FOLD_BYTES_MAX) {
+        next = key;
+        break;
       }
+      // Earlier keys do not count, or steady writes to them could keep a pass from advancing.
+      if (key >= from) bytes += sizeOfEntry(entry);
+      const before = undo.find((batch) => batch.has(key));
+      durable.push(before === undefined ? entry : [key, before.get(key) ?? TOMBSTONE]);
+      if (before === undefined) settled.push(key);
     }
+    const oldFrame = Math.min(...old.map((segment) => segment.frame));
+    const workBytes = table.rewrite(old, durable, (end) => (end <= next ? frame : oldFrame));
+    for (const key of settled) this.#changes.delete(key);
+    return { next, workBytes };
   }
 
-  #replace(key: Key): void {
-    const i = this.#find(key);
-    if (i >= 0) this.#isLive[i] = 0;
-  }
-
-  /** Returns -1 if no loaded entry has the key. */
-  #find(key: Key): number {
-    const i = this.#indexOf(key);
-    return i < this.#starts.length && this.#compare(i, key) === 0 ? i : -1;
-  }
-
-  /** Returns the index of the first loaded key that is >= `key`, or their number. */
-  #indexOf(key: Key): number {
-    const { length } = this.#starts;
-    const isReached = (i: number): boolean => i >= length || (i >= 0 && this.#compare(i, key) >= 0);
-    // A write reads its key first, and the keys of a row are neighbours. So most searches end where the last did, or one
-    // further.
-    const near = isReached(this.#found) ? this.#found : this.#found + 1;
-    const isNear = near === this.#found ? !isReached(near - 1) : isReached(near);
-    return (this.#found = isNear ? near : firstIndex(length, isReached));
-  }
-
-  /** Positive if the loaded key at `i` sorts after `key`, and 0 if they are equal. */
-  #compare(i: number, key: Key): number {
-    const bytes = this.#bytes;
-    const start = this.#starts[i]!;
-    const length = this.#ends[i]! - start;
-    for (let at = 0, end = Math.min(length, key.length); at < end; at++) {
-      const sign = bytes[start + at]! - key.charCodeAt(at);
-      if (sign !== 0) return sign;
-    }
-    return length - key.length;
-  }
-
-  /** Returns a copy. A view would retain the whole buffer, and sending it to another tab would copy all of that. */
-  #valueAt(i: number): Uint8Array {
-    const reader = new Reader(this.#bytes, this.#ends[i]);
-    return copyOf(reader.bytes(reader.varint() - 1));
+  #startTable(undo: Durable['undo']): BlockTable {
+    // A key whose deletion is not durable yet will be in the blocks, so it needs a tombstone.
+    for (const batch of undo)
+      for (const key of batch.keys()) if (this.#changes.get(key) === undefined) this.#changes.put(key, TOMBSTONE);
+    return (this.#table = new BlockTable());
   }
 }

@@ -12,11 +12,14 @@
  * Each frame records the oldest frame still needed (`from`) and the position of the pass, so a reopened log resumes
  * where it stopped.
  *
- * Invariant: replaying the oldest needed frame and all later ones gives the state of the store at the last commit.
+ * The pass of a large store writes blocks instead (block-pass.ts), and its frames hold only changes.
+ *
+ * Invariant: replaying the oldest needed frame and all later ones, over any blocks, gives the state of the store at the
+ * last commit.
  */
 import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
-import { type LoadedStore, LogEntries } from './loaded-store.ts';
+import { KEY_BYTES_MAX, type Key, type OrderedStore } from '../../../../crdts/store.ts';
+import type { LoadedStore } from './loaded-store.ts';
 
 export interface Frame {
   readonly number: number;
@@ -36,8 +39,8 @@ const LOG_RATIO = 2;
 /** Bytes that a pass copies per byte of changes. A lower ratio lets the log grow more before the pass ends. */
 const PASS_RATIO = 2;
 
-/** At most this much of a log is loaded as one buffer. Browsers may refuse a larger one. Later frames are replayed. */
-const BUFFER_BYTES_MAX = 256 * 2 ** 20;
+/** In the place of a pass's next key, once the log is incomplete without the blocks. Their loss is then detected. */
+const NEEDS_BLOCKS = 'b';
 
 /** Calls `take` with each frame of a log, oldest first. */
 export type FrameSource = (take: (number: number, bytes: Uint8Array) => void) => Promise<void>;
@@ -83,8 +86,10 @@ export class RollingLog {
   readonly #sizes: number[] = [];
   #from = 1;
   #logBytes = 0;
-  /** The total size of all keys and values. */
   #storeBytes = 0;
+  #changedBytes = 0;
+  #usesBlocks = false;
+  #needsBlocks = false;
   /** The current pass, if any: the number of its first frame and the next key to copy. */
   #pass: { readonly since: number; readonly next: Key } | null = null;
   /** The oldest frame needed, according to the last frame loaded. */
@@ -100,6 +105,32 @@ export class RollingLog {
     return this.#from + this.#sizes.length;
   }
 
+  /** The total size of all keys and values. Unknown once the store uses blocks. */
+  get storeBytes(): number {
+    return this.#storeBytes;
+  }
+
+  /** The size of all frames loaded or appended, plus the room that the appended ones have freed. It only grows. */
+  get changedBytes(): number {
+    return this.#changedBytes;
+  }
+
+  get usesBlocks(): boolean {
+    return this.#usesBlocks;
+  }
+
+  /** Leaves compaction to block-pass.ts from now on. */
+  useBlocks(): void {
+    this.#usesBlocks = true;
+    this.#pass = null;
+  }
+
+  /** Call it when the stored blocks include all frames before `number`. */
+  foldedBefore(number: number): void {
+    this.#needsBlocks = true;
+    this.#forgetBefore(number);
+  }
+
   /**
    * Builds the frame for a commit. `changes` maps each key written since the last commit to its previous value. `store`
    * holds the new values.
@@ -110,17 +141,19 @@ export class RollingLog {
     for (const [key, before] of changes) {
       const value = store.get(key);
       if (key[0] === 'n') this.#version = SPLIT_VERSION;
-      this.#storeBytes += sizeOf(key, value) - sizeOf(key, before);
+      const growth = sizeOf(key, value) - sizeOf(key, before);
+      this.#storeBytes += growth;
+      if (growth < 0) this.#changedBytes -= growth;
       write(entries, key, value);
     }
-    if (this.#pass === null && this.#logBytes > LOG_BYTES_MIN + LOG_RATIO * this.#storeBytes)
+    if (!this.#usesBlocks && this.#pass === null && this.#logBytes > LOG_BYTES_MIN + LOG_RATIO * this.#storeBytes)
       this.#pass = { since: number, next: '' };
     if (this.#pass !== null) this.#goOn(this.#pass, entries, store);
     const head = new Writer();
     head.varint(this.#version);
     head.varint(this.#from);
     head.varint(this.#pass?.since ?? 0);
-    head.byteStringBlob(this.#pass?.next ?? '');
+    head.byteStringBlob(this.#pass?.next ?? (this.#needsBlocks ? NEEDS_BLOCKS : ''));
     this.marks.write(head);
     const bytes = new Uint8Array(head.length + entries.length);
     bytes.set(head.view());
@@ -147,22 +180,26 @@ export class RollingLog {
   #note(bytes: number): void {
     this.#sizes.push(bytes);
     this.#logBytes += bytes;
+    this.#changedBytes += bytes;
   }
 
-  /** Loads a whole log into an empty store. Throws `Malformed` if a frame is missing or corrupt. */
-  async loadAll(read: FrameSource, store: LoadedStore, bufferBytesMax = BUFFER_BYTES_MAX): Promise<void> {
-    let entries: LogEntries | undefined = new LogEntries();
-    const fill = (): void => {
-      if (entries) this.#storeBytes = store.fill(entries);
-      entries = undefined;
-    };
-    await read((number, bytes) => {
-      if (this.#logBytes + bytes.length > bufferBytesMax) fill();
-      if (entries) entries.add(bytes.subarray(this.#begin(number, bytes).at));
-      else this.load(number, bytes, store);
-    });
-    fill();
+  /**
+   * Loads a whole log into an empty store. `read` must give the store its segments first. Throws `Malformed` if a frame is
+   * missing or corrupt.
+   */
+  async loadAll(read: FrameSource, store: LoadedStore): Promise<void> {
+    await read((number, bytes) =>
+      readEntries(this.#begin(number, bytes), (key, value) => store.replay(number, key, value)),
+    );
     this.loaded();
+    const { segments } = store;
+    refuseUnless(segments.length > 0 || !this.#needsBlocks, 'a segment is missing');
+    refuseUnless(
+      segments.every(({ frame }) => frame < this.next),
+      `frame ${this.next} of the log is missing`,
+    );
+    if (segments.length > 0) this.useBlocks();
+    else this.#storeBytes = store.replayedBytes;
   }
 
   /**
@@ -170,7 +207,10 @@ export class RollingLog {
    * corrupt.
    */
   load(number: number, bytes: Uint8Array, store: OrderedStore): void {
-    for (const reader = this.#begin(number, bytes); !reader.done; ) this.#read(reader, store);
+    // Copy the value, because a view would keep the whole frame in memory.
+    readEntries(this.#begin(number, bytes), (key, value) =>
+      value ? store.put(key, copyOf(value)) : store.delete(key),
+    );
   }
 
   /** Reads the head of a frame. Returns a reader at its first entry. */
@@ -183,19 +223,10 @@ export class RollingLog {
     this.#needed = reader.varint();
     const [since, next] = [reader.varint(), reader.byteStringBlob()];
     this.#pass = since === 0 ? null : { since, next };
+    this.#needsBlocks = since === 0 && next === NEEDS_BLOCKS;
     this.marks.read(reader);
     this.#note(bytes.length);
     return reader;
-  }
-
-  #read(reader: Reader, store: OrderedStore): void {
-    const key = reader.byteStringBlob();
-    const length = reader.varint();
-    // Copy the value, because a view would keep the whole frame in memory.
-    const value = length === 0 ? undefined : copyOf(reader.bytes(length - 1));
-    this.#storeBytes += sizeOf(key, value) - sizeOf(key, store.get(key));
-    if (value === undefined) store.delete(key);
-    else store.put(key, value);
   }
 
   /** Call after the last frame is loaded. New frames, from any writer, continue after it. */
@@ -222,4 +253,14 @@ function write(writer: Writer, key: Key, value: Uint8Array | undefined): void {
   writer.byteStringBlob(key);
   writer.varint(value === undefined ? 0 : value.length + 1);
   if (value !== undefined) writer.bytes(value);
+}
+
+/** Reads what `write` wrote, up to the end of the frame. The values are views. */
+function readEntries(reader: Reader, take: (key: Key, value: Uint8Array | undefined) => void): void {
+  while (!reader.done) {
+    const key = reader.byteStringBlob();
+    refuseUnless(key.length > 0 && key.length <= KEY_BYTES_MAX, 'an entry of the log');
+    const length = reader.varint();
+    take(key, length === 0 ? undefined : reader.bytes(length - 1));
+  }
 }

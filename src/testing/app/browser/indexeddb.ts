@@ -59,15 +59,24 @@ export class Databases {
     };
   }
 
-  #open(process: Process, request: Request, name: string, version = 1): void {
+  #open(process: Process, request: Request, name: string, wanted: number | undefined): void {
     const found = this.byName.get(name);
+    const version = wanted ?? found?.version ?? 1;
+    if (found !== undefined && version < found.version)
+      return request.fail(new DOMException('The database has a later version.', 'VersionError'));
+    if (found !== undefined && version > found.version && found.connections.size + found.queue.length > 0) {
+      for (const each of found.connections)
+        each.process.after(0, () => each.onversionchange?.({ newVersion: version }));
+      return void process.after(1, () => this.#open(process, request, name, wanted));
+    }
     const database: Database = found ?? { name, version, tables: new Map(), connections: new Set(), queue: [] };
     const connection = new Connection(this, database, process);
-    if (found === undefined) {
+    if (version !== found?.version) {
       let isAborted = false;
       Object.assign(request, { result: connection, transaction: { abort: () => (isAborted = true) } });
-      request.onupgradeneeded?.({ oldVersion: 0 });
+      request.onupgradeneeded?.({ oldVersion: found?.version ?? 0 });
       if (isAborted) return request.fail(aborted());
+      database.version = version;
       this.byName.set(name, database);
     }
     database.connections.add(connection);

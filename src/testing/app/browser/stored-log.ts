@@ -1,13 +1,14 @@
 /** Reads what is durable of one space in a simulated browser, without the help of any tab. */
 import { Engine } from '../../../../crdts/engine.ts';
 import { RollingLog } from '../../../platform/storage/indexeddb/rolling-log.ts';
-import { memoryStorage } from '../../../platform/storage/memory.ts';
+import { LoadedStore } from '../../../platform/storage/indexeddb/loaded-store.ts';
+import { Segment } from '../../../platform/storage/indexeddb/segment.ts';
 import type { Database } from './indexeddb.ts';
 
 export class StoredLog {
   readonly #database: Database;
   #log = new RollingLog();
-  #memory = memoryStorage();
+  #memory = new LoadedStore();
   #last = 0;
 
   constructor(database: Database) {
@@ -15,15 +16,23 @@ export class StoredLog {
   }
 
   read(): Engine {
-    const rows = (this.#database.tables.get('frames')?.rows ?? []) as readonly (readonly [number, ArrayBuffer])[];
-    const hasMissedFrames = (rows[0]?.[0] ?? 0) > this.#last + 1;
-    if (hasMissedFrames) [this.#log, this.#memory] = [new RollingLog(), memoryStorage()];
-    const pieces: Uint8Array[] = [];
-    for (const [key, piece] of rows.filter(([each]) => each > this.#last)) {
-      pieces.push(new Uint8Array(piece));
-      if (Number.isInteger(key))
-        this.#log.load((this.#last = key), new Uint8Array(Buffer.concat(pieces.splice(0))), this.#memory);
+    const frames = [...this.#joined('frames', this.#last)];
+    const hasMissedFrames = (frames[0]?.[0] ?? 0) > this.#last + 1;
+    if (hasMissedFrames) {
+      [this.#log, this.#memory] = [new RollingLog(), new LoadedStore()];
+      this.#memory.loadSegments(Array.from(this.#joined('segments', 0), (each) => new Segment(...each)));
     }
+    for (const [number, bytes] of frames) this.#log.load((this.#last = number), bytes, this.#memory);
     return new Engine(this.#memory);
+  }
+
+  /** Yields the frames or segments after number `last`. */
+  *#joined(table: string, last: number): Generator<[number, Uint8Array], void> {
+    const rows = (this.#database.tables.get(table)?.rows ?? []) as readonly (readonly [number, ArrayBuffer])[];
+    const pieces: Uint8Array[] = [];
+    for (const [key, piece] of rows.filter(([each]) => each > last)) {
+      pieces.push(new Uint8Array(piece));
+      if (Number.isInteger(key)) yield [key, new Uint8Array(Buffer.concat(pieces.splice(0)))];
+    }
   }
 }

@@ -1,0 +1,235 @@
+/**
+ * A large browser store, which keeps its data in blocks. test/full/e2e/browser/contracts.test.ts also runs this file in
+ * real browsers.
+ */
+import 'fake-indexeddb/auto';
+import { afterEach, expect, test, vi } from 'vitest';
+import { crc32 } from '../../../../crdts/crc32.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
+import type { OrderedStore } from '../../../../crdts/store.ts';
+import { Mirror } from '../../../../src/browser/mirror.ts';
+import { type IndexedDbStorage, openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexeddb.ts';
+import { answered, Database } from '../../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
+
+let count = 0;
+const newName = (): string => `blocks ${++count}`;
+afterEach(() => void vi.restoreAllMocks());
+
+const contentsOf = (store: OrderedStore): string[] =>
+  Array.from(store.range('', '\u0100'), ([key, value]) => `${key} ${crc32(value)}`);
+
+/** By default 1.3 MB, which do not compress. One value needs several pieces. */
+function fill(storage: IndexedDbStorage, seed: number, keyCount = 300): Promise<void> {
+  let state = seed;
+  const noise = (): number => (state = Math.imul(state, 1_664_525) + 1_013_904_223);
+  for (let i = 0; i < keyCount; i++)
+    storage.put(`z${i}`, new Uint8Array(new Int32Array(i === 7 ? 32_500 : 1_000).map(noise).buffer));
+  return storage.commit();
+}
+
+async function converted(name: string): Promise<IndexedDbStorage> {
+  const storage = await openIndexedDb({ name });
+  await fill(storage, 1);
+  await storage.compact();
+  await fill(storage, 2, 1);
+  return storage;
+}
+
+async function inTable<Result>(
+  name: string,
+  table: string,
+  act: (store: IDBObjectStore) => Promise<Result>,
+): Promise<Result> {
+  const database = await answered(indexedDB.open(`hearsay: ${name}`));
+  return act(database.transaction(table, 'readwrite').objectStore(table)).finally(() => database.close());
+}
+
+const versionOf = (name: string): Promise<number> =>
+  inTable(name, 'frames', async (store) => store.transaction.db.version);
+
+async function bytesIn(name: string, table: string): Promise<number> {
+  const values = await inTable(name, table, (store) => answered<ArrayBuffer[]>(store.getAll()));
+  return values.reduce((sum, { byteLength }) => sum + byteLength, 0);
+}
+
+async function reopened(name: string, before: IndexedDbStorage): Promise<IndexedDbStorage> {
+  const expected = contentsOf(before);
+  await before.close();
+  const storage = await openIndexedDb({ name });
+  expect(contentsOf(storage)).toEqual(expected);
+  return storage;
+}
+
+function refuse(): never {
+  throw new DOMException('no room', 'QuotaExceededError');
+}
+
+test('a store gets blocks only once it is large and may convert, and its log is then short', async () => {
+  const name = newName();
+  let isAllowed = true;
+  const storage = await openIndexedDb({ name, mayConvert: async () => isAllowed });
+  for (const [keyCount, allowed, version] of [
+    [100, true, 2],
+    [300, false, 2],
+    [100, true, 3],
+  ] as const) {
+    isAllowed = allowed;
+    await fill(storage, version, keyCount);
+    await storage.compact();
+    expect(await versionOf(name)).toBe(version);
+  }
+  expect(await bytesIn(name, 'frames')).toBeLessThan(100);
+  await (await reopened(name, storage)).close();
+});
+
+test('deleting the data frees the room of its blocks', async () => {
+  const name = newName();
+  const storage = await converted(name);
+  for (let i = 0; i < 300; i++) storage.delete(`z${i}`);
+  await storage.commit();
+  await storage.compact();
+  expect(await bytesIn(name, 'segments')).toBeLessThan(20);
+  await (await reopened(name, storage)).close();
+});
+
+test('writes that were never committed do not reach the blocks', async () => {
+  const name = newName();
+  const storage = await openIndexedDb({ name });
+  await fill(storage, 1);
+  const committed = contentsOf(storage);
+  storage.delete('z1');
+  for (const key of ['z2', 'new']) storage.put(key, Uint8Array.of(1));
+  const shown = contentsOf(storage);
+  await storage.compact();
+  expect(contentsOf(storage)).toEqual(shown);
+  const next = await openIndexedDb({ name });
+  expect(contentsOf(next)).toEqual(committed);
+  await Promise.allSettled([storage.close(), next.close()]);
+});
+
+for (const fault of ['is over the quota', 'commits, but reports a failure'])
+  test.each([0, 1, 2])(`a conversion loses nothing and resumes if its transaction %i ${fault}`, async (failing) => {
+    for (const isReopened of [false, true]) {
+      const name = newName();
+      let storage = await openIndexedDb({ name, mayConvert: async () => false });
+      await fill(storage, 1);
+      storage = await reopened(name, storage);
+      const replaceSegments = Reflect.get(Database.prototype, 'replaceSegments');
+      let calls = 0;
+      const spy = vi.spyOn(Database.prototype, 'replaceSegments').mockImplementation(async function (
+        this: Database,
+        ...values
+      ) {
+        if (calls < failing || fault !== 'is over the quota') await replaceSegments.apply(this, values);
+        if (calls++ >= failing) refuse();
+      });
+      await storage.compact();
+      expect(calls).toBe(failing + 1);
+      await fill(storage, 2, 20);
+      await storage.compact();
+      spy.mockRestore();
+      if (isReopened) storage = await reopened(name, storage);
+      await fill(storage, 3, 60);
+      await storage.compact();
+      expect(await bytesIn(name, 'frames')).toBeLessThan(100);
+      await (await reopened(name, storage)).close();
+    }
+  });
+
+test('a store whose upgrade is aborted keeps working as a log', async () => {
+  const name = newName();
+  const storage = await openIndexedDb({ name });
+  const createObjectStore = Reflect.get(IDBDatabase.prototype, 'createObjectStore');
+  vi.spyOn(IDBDatabase.prototype, 'createObjectStore').mockImplementation(function (this: IDBDatabase, table) {
+    const store = createObjectStore.call(this, table);
+    store.transaction.abort();
+    return store;
+  });
+  await fill(storage, 1);
+  await storage.compact();
+  await fill(storage, 2, 1);
+  expect(await versionOf(name)).toBe(2);
+  await (await reopened(name, storage)).close();
+});
+
+test('a conversion does not start without room for the blocks', async () => {
+  const name = newName();
+  const storage = await openIndexedDb({ name });
+  vi.stubGlobal('navigator', { storage: { estimate: async () => ({ quota: 2_000_000, usage: 1_400_000 }) } });
+  await fill(storage, 1);
+  await storage.compact().finally(() => vi.unstubAllGlobals());
+  expect(await versionOf(name)).toBe(2);
+  await storage.close();
+});
+
+test('a takeover at the end of a pass is reported by the next commit', async () => {
+  const name = newName();
+  const storage = await openIndexedDb({ name });
+  await fill(storage, 1);
+  const append = Reflect.get(Database.prototype, 'append');
+  vi.spyOn(Database.prototype, 'append').mockImplementation(async function (this: Database, frames) {
+    if (frames.length > 0) throw new HearsayError('StorageLocked', 'taken');
+    return append.call(this, frames);
+  });
+  await storage.compact();
+  expect(await versionOf(name)).toBe(3);
+  storage.put('late', Uint8Array.of(1));
+  await expect(storage.commit()).rejects.toMatchObject({ code: 'StorageLocked' });
+  await storage.close();
+});
+
+test('a tab that opened over the quota cannot write once the owner has replaced segments', async () => {
+  const name = newName();
+  const owner = await converted(name);
+  const put = vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(refuse);
+  const next = await openIndexedDb({ name });
+  put.mockRestore();
+  await inTable(name, 'segments', (store) => answered(store.put(new ArrayBuffer(1), 10_000)));
+  await expect(fill(next, 3, 1)).rejects.toMatchObject({ code: 'StorageLocked' });
+  await Promise.all([owner.close(), next.close()]);
+});
+
+test.each<[string, string, (store: IDBObjectStore, keys: IDBValidKey[]) => IDBRequest]>([
+  ['has lost its first segment', 'segments', (store, keys) => store.delete(keys[0]!)],
+  ['has lost a middle segment', 'segments', (store, keys) => store.delete(keys[5]!)],
+  ['has lost its last segment', 'segments', (store, keys) => store.delete(keys.at(-1)!)],
+  ['has lost a piece', 'segments', (store, keys) => store.delete(keys.find((key) => !Number.isInteger(key))!)],
+  ['has lost all segments', 'segments', (store) => store.clear()],
+  ['has a zeroed segment', 'segments', (store, keys) => store.put(new ArrayBuffer(500), keys[5])],
+  ['has lost its log', 'frames', (store) => store.clear()],
+])('a store that %s is refused', async (_, table, corrupt) => {
+  const name = newName();
+  await (await converted(name)).close();
+  await inTable(name, table, async (store) => answered(corrupt(store, await answered(store.getAllKeys()))));
+  await expect(openIndexedDb({ name })).rejects.toMatchObject({ code: 'StorageFailed', cause: { code: 'Malformed' } });
+});
+
+test('mirrors follow through a conversion and later passes, with or without broadcasts', async () => {
+  const name = newName();
+  const [near, far] = [new Mirror({ name }, () => {}), new Mirror({ name }, () => {})];
+  const storage = await openIndexedDb({ name, written: (frames) => near.take(frames) });
+  for (const [i, keyCount] of [10, 300, 3, 200].entries()) {
+    storage.delete(`z${250 + i}`);
+    await fill(storage, i, keyCount);
+    await storage.compact();
+    await far.catchUp();
+    for (const mirror of [near, far]) expect(contentsOf(mirror.engine.store)).toEqual(contentsOf(storage));
+  }
+  for (const each of [near, far, storage]) await each.close();
+});
+
+test('a mirror folds many changes into its own blocks', async () => {
+  const name = newName();
+  await (await converted(name)).close();
+  const mirror = new Mirror({ name }, () => {});
+  await mirror.catchUp();
+  const storage = await openIndexedDb({ name, written: (frames) => mirror.take(frames) });
+  for (let i = 0; i < 21_000; i++) storage.put(`y${i}`, new Uint8Array(20).fill(i));
+  await storage.commit();
+  // The leader's pass has the same folds, and also writes them.
+  await storage.compact();
+  expect(mirror.engine.store).toHaveProperty('changeCount', 0);
+  expect(contentsOf(mirror.engine.store)).toEqual(contentsOf(storage));
+  mirror.close();
+  await storage.close();
+});
