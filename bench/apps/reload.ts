@@ -4,10 +4,16 @@
  *
  * The time includes fetching the page's script over loopback, without a cache. Memory is the JavaScript heap with its
  * array buffers, after a garbage collection. `--records` sets the larger number of rows, and the smaller is a tenth of it.
+ *
+ * It measures after the rows were inserted, and again after each was edited. The first reload follows the last write at
+ * once, and may find a compaction unfinished. The others wait until the page is idle.
+ * `HEARSAY_BASELINE` may name a built checkout of another commit, which is then a second reference.
  */
+import { resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import type { BrowserContext, Page } from 'playwright-core';
+import type { Page } from 'playwright-core';
 import { findWholeBrowser, Profile, serveSite } from '../../test/support/browser.ts';
 import { AS_SHIPPED } from './bundle.ts';
 import { type Effort, type Figures, type Group, inTurns, type Row, rowOf } from '../harness/harness.ts';
@@ -20,7 +26,10 @@ declare const app: {
   /** Settles with the ids of the first rows, and the time since the navigation started. */
   readonly first: Promise<{ readonly ids: readonly string[]; readonly ms: number }>;
   insert(rows: readonly object[]): Promise<void>;
+  edit(rows: readonly object[]): Promise<void>;
 };
+
+const BASELINE_DIR: string | undefined = process.env['HEARSAY_BASELINE'] || undefined;
 
 const HEARSAY = `
   import { open } from 'hearsay';
@@ -31,6 +40,10 @@ const HEARSAY = `
   async function insert(rows) {
     const { store, table } = await opened;
     await store.batch(() => rows.forEach((row) => table.insert(row)));
+  }
+  async function edit(rows) {
+    const { store, table } = await opened;
+    await store.batch(() => rows.forEach(({ id, title }) => table.update(id, { title: title + '!' })));
   }`;
 
 /** IndexedDB cannot index a boolean, so `done` is stored as a number. */
@@ -39,13 +52,16 @@ const dexieApp = (dir: string): string => `
   const db = new Dexie('tasks');
   db.version(1).stores({ tasks: 'id, [done+rank]' });
   const query = () => db.tasks.where('[done+rank]').between([0, Dexie.minKey], [0, Dexie.maxKey]).limit(50).toArray();
-  const insert = (rows) => db.tasks.bulkAdd(rows.map((row) => ({ ...row, done: Number(row.done) })));`;
+  const insert = (rows) => db.tasks.bulkAdd(rows.map((row) => ({ ...row, done: Number(row.done) })));
+  const edit = (rows) => db.tasks.bulkUpdate(rows.map(({ id, title }) => ({ key: id, changes: { title: title + '!' } })));`;
 
 const START = `
   const first = query().then((rows) => ({ ms: performance.now(), ids: rows.map(({ id }) => id) }));
-  globalThis.app = { first, insert };`;
+  globalThis.app = { first, insert, edit };`;
 
 const BATCH_ROWS = 1_000;
+/** A page is idle if its tasks take less than this share of an interval. */
+const IDLE = { intervalMs: 500, share: 0.02 } as const;
 
 async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
   const command = findWholeBrowser();
@@ -54,35 +70,70 @@ async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
     return;
   }
   const dexie = findReference('dexie');
-  const scripts = { ours: await bundled(HEARSAY), dexie: dexie && (await bundled(dexieApp(dexie))) };
+  const scripts = new Map([['ours', await bundled(HEARSAY)]]);
+  if (dexie) scripts.set('Dexie', await bundled(dexieApp(dexie)));
+  if (BASELINE_DIR) scripts.set('baseline', await bundled(HEARSAY, resolve(BASELINE_DIR)));
   const largest = sizes.records ?? (isQuick ? 10_000 : 100_000);
   for (const count of [Math.ceil(largest / 10), largest]) {
     const profile = new Profile(command);
-    const [ourSite, dexieSite] = await Promise.all([
-      serveSite(undefined, scripts.ours),
-      serveSite(undefined, scripts.dexie),
-    ]);
+    const sites = await Promise.all(
+      Array.from(scripts, async ([name, script]) => ({ name, ...(await serveSite(undefined, script)) })),
+    );
     try {
       const context = await profile.start();
-      const ourPage = await filled(context, ourSite.origin, count);
-      const dexiePage = dexie && (await filled(context, dexieSite.origin, count));
-      const figures = await inTurns(rounds, {
-        ours: () => reloaded(ourPage, count),
-        dexie: async () => (dexiePage ? reloaded(dexiePage, count) : {}),
-      });
-      const reference = dexie ? (['Dexie', figures.dexie] as const) : undefined;
-      yield rowOf({ name: `page: reload to the first 50 of ${count} rows`, unit: 'ms' }, 'ms', figures.ours, reference);
-      yield rowOf({ name: `page: memory after a reload, ${count} rows`, unit: 'MB' }, 'mb', figures.ours, reference);
+      const pages = new Map<string, Page>();
+      for (const { name, origin } of sites) {
+        const page = await context.newPage();
+        await page.goto(origin);
+        pages.set(name, page);
+      }
+      for (const how of ['insert', 'edit'] as const) yield* measured(pages, how, count, rounds);
     } finally {
-      ourSite.close();
-      dexieSite.close();
+      for (const site of sites) site.close();
       await profile.end();
     }
   }
 }
 
-async function bundled(source: string): Promise<string> {
-  const resolveDir = fileURLToPath(new URL('.', import.meta.url));
+async function* measured(
+  pages: ReadonlyMap<string, Page>,
+  how: 'insert' | 'edit',
+  count: number,
+  rounds: number,
+): AsyncGenerator<Row> {
+  const onEach = (measure: (page: Page) => Promise<Figures>): Record<string, () => Promise<Figures>> =>
+    Object.fromEntries(Array.from(pages, ([name, page]) => [name, () => measure(page)]));
+  const first = await inTurns(
+    1,
+    onEach(async (page) => {
+      const figures = { writeMs: await written(page, how, count), ...(await reloaded(page, count)) };
+      await idle(page);
+      return figures;
+    }),
+  );
+  const later = await inTurns(
+    rounds,
+    onEach((page) => reloaded(page, count)),
+  );
+  const rows = `${count} ${how === 'edit' ? 'edited rows' : 'rows'}`;
+  yield* compared({ name: `page: ${how} ${count} rows`, unit: 'ms' }, 'writeMs', first);
+  yield* compared({ name: `page: reload right after writing ${rows}`, unit: 'ms' }, 'ms', first);
+  yield* compared({ name: `page: reload to the first 50 of ${rows}`, unit: 'ms' }, 'ms', later);
+  yield* compared({ name: `page: memory after a reload, ${rows}`, unit: 'MB' }, 'mb', later);
+}
+
+function* compared(
+  head: Pick<Row, 'name' | 'unit'>,
+  figure: string,
+  { ours = {}, Dexie, baseline }: Record<string, Figures>,
+): Generator<Row> {
+  yield rowOf(head, figure, ours, Dexie && ['Dexie', Dexie]);
+  if (baseline)
+    yield rowOf({ ...head, name: `${head.name}, against the baseline` }, figure, ours, ['baseline', baseline]);
+}
+
+/** `hearsay` is the package that contains `resolveDir`. */
+async function bundled(source: string, resolveDir = fileURLToPath(new URL('.', import.meta.url))): Promise<string> {
   const { outputFiles } = await build({ stdin: { contents: source + START, resolveDir }, ...AS_SHIPPED });
   return outputFiles[0]?.text ?? '';
 }
@@ -98,14 +149,26 @@ const rowAt = (
   owner: `u${i % 50}`,
 });
 
-async function filled(context: BrowserContext, origin: string, count: number): Promise<Page> {
-  const page = await context.newPage();
-  await page.goto(origin);
+/** Writes all rows, and returns the time in ms. */
+async function written(page: Page, how: 'insert' | 'edit', count: number): Promise<number> {
+  await page.bringToFront();
+  const startMs = performance.now();
   for (let from = 0; from < count; from += BATCH_ROWS) {
     const rows = Array.from({ length: Math.min(BATCH_ROWS, count - from) }, (_, i) => rowAt(from + i, count));
-    await page.evaluate((json) => app.insert(JSON.parse(json)), JSON.stringify(rows));
+    await page.evaluate(([method, json]) => app[method](JSON.parse(json)), [how, JSON.stringify(rows)] as const);
   }
-  return page;
+  return performance.now() - startMs;
+}
+
+async function idle(page: Page): Promise<void> {
+  const session = await page.context().newCDPSession(page);
+  await session.send('Performance.enable');
+  for (let beforeMs = -Infinity; ; await sleep(IDLE.intervalMs)) {
+    const { metrics } = await session.send('Performance.getMetrics');
+    const busyMs = 1000 * (metrics.find(({ name }) => name === 'TaskDuration')?.value ?? 0);
+    if (busyMs - beforeMs < IDLE.share * IDLE.intervalMs) return session.detach();
+    beforeMs = busyMs;
+  }
 }
 
 /** Throws if the page shows the wrong rows. */
