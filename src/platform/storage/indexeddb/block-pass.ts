@@ -26,7 +26,7 @@ const STEP = { bytesMin: 512 * 1024, bytesMax: 16 * 2 ** 20, ratio: 4 } as const
 const RETRY_BYTES = 64 * 1024;
 
 export interface PassParts {
-  readonly database: Pick<Database, 'allowSegments' | 'replaceSegments'>;
+  readonly database: Pick<Database, 'freeBytes' | 'allowSegments' | 'replaceSegments'>;
   readonly memory: LoadedStore;
   readonly log: RollingLog;
   readonly durable: () => Durable;
@@ -82,7 +82,7 @@ export class BlockPass {
   async #convert(): Promise<boolean> {
     const { database, log, mayConvert, isOver } = this.#parts;
     // The log stays until the first pass ends. A pass that fills the quota would leave no room for commits.
-    if ((await freeBytes()) < log.storeBytes) return false;
+    if ((await database.freeBytes()) < log.storeBytes) return false;
     if (!(await mayConvert()) || isOver() || !(await succeeds(database.allowSegments()))) return false;
     log.useBlocks();
     return true;
@@ -120,12 +120,6 @@ export class BlockPass {
     if (isStored) this.#stored = segments;
     return isStored;
   }
-}
-
-/** Infinite if the browser does not say. */
-async function freeBytes(): Promise<number> {
-  const estimate = await globalThis.navigator?.storage?.estimate?.().catch(() => undefined);
-  return (estimate?.quota ?? Infinity) - (estimate?.usage ?? 0);
 }
 
 /** The log still has all changes. If the failure lasts, the next commit meets it too, and reports it. */

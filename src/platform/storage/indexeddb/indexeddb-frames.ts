@@ -195,6 +195,12 @@ export class Database {
     return this.#hasSegments ? [FRAMES, OWNER, SEGMENTS] : [FRAMES, OWNER];
   }
 
+  /** Returns the unused quota. It is infinite if the browser does not say. */
+  async freeBytes(): Promise<number> {
+    const estimate = await globalThis.navigator?.storage?.estimate?.().catch(() => undefined);
+    return (estimate?.quota ?? Infinity) - (estimate?.usage ?? 0);
+  }
+
   /** Upgrades the database. Releases that cannot read segments refuse it from then on. */
   async allowSegments(): Promise<void> {
     // This throws if another tab, perhaps an older one, has taken the store.

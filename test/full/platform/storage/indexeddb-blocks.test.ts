@@ -155,9 +155,9 @@ test('a store whose upgrade is aborted keeps working as a log', async () => {
 test('a conversion does not start without room for the blocks', async () => {
   const name = newName();
   const storage = await openIndexedDb({ name });
-  vi.stubGlobal('navigator', { storage: { estimate: async () => ({ quota: 2_000_000, usage: 1_400_000 }) } });
+  vi.spyOn(Database.prototype, 'freeBytes').mockResolvedValue(600_000);
   await fill(storage, 1);
-  await storage.compact().finally(() => vi.unstubAllGlobals());
+  await storage.compact();
   expect(await versionOf(name)).toBe(2);
   await storage.close();
 });
