@@ -9,7 +9,6 @@
  * once, and may find a compaction unfinished. The others wait until the page is idle.
  * `HEARSAY_BASELINE` may name a built checkout of another commit, which is then a second reference.
  */
-import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -17,7 +16,7 @@ import type { Page } from 'playwright-core';
 import { findWholeBrowser, Profile, serveSite } from '../../test/support/browser.ts';
 import { AS_SHIPPED } from './bundle.ts';
 import { type Effort, type Figures, type Group, inTurns, type Row, rowOf } from '../harness/harness.ts';
-import { findReference } from '../harness/references.ts';
+import { BASELINE_DIR, findReference } from '../harness/references.ts';
 
 export const reload: Group = { name: 'reload', run };
 
@@ -28,8 +27,6 @@ declare const app: {
   insert(rows: readonly object[]): Promise<void>;
   edit(rows: readonly object[]): Promise<void>;
 };
-
-const BASELINE_DIR: string | undefined = process.env['HEARSAY_BASELINE'] || undefined;
 
 const HEARSAY = `
   import { open } from 'hearsay';
@@ -72,7 +69,7 @@ async function* run({ isQuick, rounds, sizes }: Effort): AsyncGenerator<Row> {
   const dexie = findReference('dexie');
   const scripts = new Map([['ours', await bundled(HEARSAY)]]);
   if (dexie) scripts.set('Dexie', await bundled(dexieApp(dexie)));
-  if (BASELINE_DIR) scripts.set('baseline', await bundled(HEARSAY, resolve(BASELINE_DIR)));
+  if (BASELINE_DIR) scripts.set('baseline', await bundled(HEARSAY, BASELINE_DIR));
   const largest = sizes.records ?? (isQuick ? 10_000 : 100_000);
   for (const count of [Math.ceil(largest / 10), largest]) {
     const profile = new Profile(command);

@@ -1,5 +1,6 @@
 /**
  * Compresses the records of one message, by replacing repeated bytes with references to earlier ones (LZ77).
+ * A page also stores its blocks in this form (src/platform/storage/indexeddb/block.ts).
  *
  * We do not use DEFLATE for two reasons. The core is synchronous, and a web page can inflate only asynchronously. And
  * the size of a message is visible through encryption, so whoever can put a guess next to a secret learns whether the
@@ -30,12 +31,12 @@ const HASH_BITS = 12;
 /** After this many attempts without a copy, the search skips one more byte at each step. Random data then costs little. */
 const SKIP_ATTEMPTS = 64;
 
-/** `bytes` must fit into a frame, and `sections` must be in order. Bytes outside all sections stay literal. */
+/** `sections` must be in order. Bytes outside all sections stay literal. */
 export function compress(bytes: Uint8Array, sections: readonly Section[]): Uint8Array {
   const writer = new Writer();
   const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   // The last offset at which four bytes with each hash were seen.
-  const offsets = new Uint16Array(2 ** HASH_BITS);
+  const offsets = new Uint32Array(2 ** HASH_BITS);
   let written = 0;
   /** Writes the bytes up to `at` as literals, and those up to `end` as a copy. */
   const writeStep = (at: number, end: number, newDistance: number): void => {
@@ -73,11 +74,11 @@ export function compress(bytes: Uint8Array, sections: readonly Section[]): Uint8
   return writer.view();
 }
 
-/** Throws `Malformed` if the input is invalid, or would take more than a frame. */
-export function decompress(compressed: Uint8Array): Uint8Array {
+/** Throws `Malformed` if the input is invalid, or would take more than `bytesMax`. */
+export function decompress(compressed: Uint8Array, bytesMax = FRAME_BYTES_MAX): Uint8Array {
   const reader = new Reader(compressed);
   const length = reader.varint();
-  refuseUnless(length <= FRAME_BYTES_MAX, 'a message');
+  refuseUnless(length <= bytesMax, 'a message');
   const bytes = new Uint8Array(length);
   for (let at = 0, distance = 0; ; ) {
     const head = reader.varint();

@@ -6,13 +6,13 @@
  *
  * In a block of records, the first bytes of each value are stored as differences from those of the previous value. They
  * hold the dot, and rows differ in their dots but not in the steps between them. These *plain* bytes are then compressed
- * (lz.ts), because neighbours repeat field names and timestamps. plain-block.ts reads a block.
+ * like a message, because neighbours repeat field names and timestamps. plain-block.ts reads a block.
  */
 import { Writer } from '../../../../crdts/bytes.ts';
 import type { Key } from '../../../../crdts/store.ts';
+import { compress } from '../../../core/protocol/compression.ts';
 import type { Entry } from '../wal/overlay.ts';
 import { evenGroups } from './even-groups.ts';
-import { compress } from './lz.ts';
 
 export interface Block {
   readonly first: Key;
@@ -51,7 +51,7 @@ function blockOf(entries: readonly Entry[]): Block {
     previous = value;
   }
   const bytes = plain.finish();
-  return { first, plainLength: bytes.length, compressed: compress(bytes) };
+  return { first, plainLength: bytes.length, compressed: compress(bytes, [[0, bytes.length]]) };
 }
 
 /** Returns the length of the common prefix. `smaller` sorts before `key`. */

@@ -5,9 +5,9 @@
 import { byteStringAt, Reader } from '../../../../crdts/bytes.ts';
 import { firstIndex } from '../../../../crdts/search.ts';
 import { KEY_BYTES_MAX, type Key } from '../../../../crdts/store.ts';
+import { decompress } from '../../../core/protocol/compression.ts';
 import type { Entry } from '../wal/overlay.ts';
 import { type Block, headBytesOf, sharedLength } from './block.ts';
-import { decompress } from './lz.ts';
 
 /** Fewer make a search faster, and decoding slower. */
 const ENTRIES_A_SAMPLE = 8;

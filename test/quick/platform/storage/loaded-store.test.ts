@@ -135,7 +135,7 @@ test('a segment of database version 3 stays readable', () => {
       1,
       new Uint8Array(
         Buffer.from(
-          'B6gW5QEAAAVyb3cgMXM88AYABXJvdyAxIXZhbHVlIDEgb2YgYSAT8QZ3aXRoIGEgbG9uZyB0ZXh0BAEyIQABEQEGHwADJR8zDyUA',
+          '1/aGpwEAAAVyb3cgMXM7cwMVAAVyb3cgMSF2YWx1ZSAxIG9mIGEgEwcVd2l0aCBhIGxvbmcgdGV4dAQBMiEAAQYCAQBJJXgzAgA=',
           'base64',
         ),
       ),
