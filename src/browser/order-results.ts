@@ -15,6 +15,7 @@ import type { Actor, Dot } from '../../crdts/dot.ts';
 import { keyOfNumber } from '../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
+import { defaultTime } from '../../crdts/timestamp.ts';
 import { batchNumberOf, editIndexOf } from '../api/store/space/provisional.ts';
 import type { Write } from '../runtime/node/write.ts';
 import type { DotRuns, Earlier, SerializedError } from './tabs.ts';
@@ -87,6 +88,13 @@ export class OrderResults {
     const actor = runs?.[0]?.[0];
     const n = events?.[editIndexOf(provisional)];
     return actor && n ? { actor, n } : undefined;
+  }
+
+  /** Whether one of the orders has written its values or defaults with this timestamp. */
+  hasTime(wanted: number): boolean {
+    for (const { time } of this.#results.values())
+      if (time && (time === wanted || defaultTime(time) === wanted)) return true;
+    return false;
   }
 
   additionsSince(number: number, path: Path): Addition[] {

@@ -11,13 +11,14 @@
  * is no newer value, so the order replaces it if the tab had shown the original.
  */
 import type { Clock } from '../../crdts/clock.ts';
+import { isDotName } from '../../crdts/deleted-names.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { isPresent } from '../../crdts/handles.ts';
 import { endOfPrefix, type Path, typeOf } from '../../crdts/path.ts';
 import { type Entry, ofKind } from '../../crdts/record.ts';
 import type { Decision } from '../../crdts/records.ts';
-import { type Chain, chainOf, markOf, type Totals } from '../../crdts/types/counter.ts';
+import { type Chain, chainOf, markOf, readMark, type Totals } from '../../crdts/types/counter.ts';
 import { savedIdentity } from '../core/cluster/identity.ts';
 import { pathOfNode, recordOf } from '../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../core/replica/data/removals.ts';
@@ -56,7 +57,7 @@ function shownIn(records: Records): Shown {
     for (const entry of entries) dots.push(entry);
     const live = ofKind(entries, 'live');
     if (typeOf(path) === 'counter') chains.push([path, live.map(chainOf)]);
-    else if (live.length > 0) times.push([path, live.map(({ time }) => time)]);
+    if (live.length > 0) times.push([path, live.map(({ time }) => time)]);
   }
   return { runs: dots.length > 1 ? toRuns(dots) : dots.map(({ actor, n }) => [actor, n, n]), chains, times };
 }
@@ -144,11 +145,26 @@ export class ShownValues {
     return decision && { ...decision, keep: [...decision.keep, ...unseen] };
   }
 
-  /** Returns a tombstone if another tab has removed the value first. A member may refuse that removal and accept this one. */
+  /**
+   * Returns a tombstone if another tab has removed the value first. A member may refuse that removal and accept this one.
+   * It would then remove all that the other has, so that must be nothing but what this tab had shown.
+   */
   #repeatedRemoval(path: Path, entries: readonly Entry[], unseen: readonly Entry[]): Decision | null {
-    const isOfDevice = ({ actor }: Entry): boolean => (this.#device ??= actorsOfDevice(this.#engine)).has(actor);
-    if (!ofKind(unseen, 'ghost').some(isOfDevice)) return null;
+    const removals = ofKind(unseen, 'ghost')
+      .filter(({ expires }) => expires !== 0 && !isDotName(expires))
+      .filter(({ actor }) => (this.#device ??= actorsOfDevice(this.#engine)).has(actor));
+    if (removals.length === 0 || !removals.every((removal) => this.#removesShown(path, removal))) return null;
     return { keep: entries, kind: 'ghost', body: markOf(this.#chains.get(path) ?? []), expires: 0 };
+  }
+
+  /** A tombstone has the timestamp of its value (crdts/deleted-names.ts). A reset also lists the chains of other actors. */
+  #removesShown(path: Path, { expires, body }: Entry): boolean {
+    const isShown = ({ actor, begin, plus, minus }: Chain): boolean =>
+      (this.#chains.get(path) ?? []).some(
+        (shown) => shown.actor === actor && shown.begin === begin && shown.plus >= plus && shown.minus >= minus,
+      );
+    const isKnown = this.#times.get(path)?.includes(expires) || this.#results.hasTime(expires);
+    return isKnown && (typeOf(path) !== 'counter' || readMark(body).every(isShown));
   }
 
   /** Leaves the record as the join of the reset and the unseen additions would. */

@@ -71,16 +71,21 @@ const contentsOf = (store: Store) =>
     type === 'map' ? { ...(value() as object), '~edited': undefined } : value(),
   ]);
 
+async function openTabs(name: string) {
+  const validate = ({ key }: { key: string }) => !key.startsWith('spam') || 'No spam.';
+  const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
+  const options = { name, join: [member.address as string] };
+  const tabs = [await open(options), await open(options)] as Store[];
+  for (const tab of tabs) later(() => tab.close());
+  return { member, tabs };
+}
+
 describe.each(Object.entries(REMOVALS))('two tabs remove one %s at once', (name, removals) => {
   const cases = ['member', 'page'].flatMap((writer) =>
     ['', '0', '1', '01'].map((refused) => [writer, refused] as const),
   );
   test.each(cases)('each accepted removal counts (written by the %s, refused tabs: "%s")', async (writer, refused) => {
-    const validate = ({ key }: { key: string }) => !key.startsWith('spam') || 'No spam.';
-    const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
-    const options = { name: `removals ${name} ${writer} ${refused}`, join: [member.address as string] };
-    const tabs = [await open(options), await open(options)] as Store[];
-    for (const tab of tabs) later(() => tab.close());
+    const { member, tabs } = await openTabs(`removals ${name} ${writer} ${refused}`);
     const expected = await openStore({ storage: 'memory' });
     const settled = async () => {
       for (const tab of tabs) await tab.synced();
@@ -110,4 +115,19 @@ describe.each(Object.entries(REMOVALS))('two tabs remove one %s at once', (name,
     await fill(expected);
     await settled();
   });
+});
+
+test.each([true, false])('a removal leaves what only a refused tab had seen (earlier values: %s)', async (isFilled) => {
+  const { member, tabs } = await openTabs(`unseen removals ${isFilled}`);
+  const [leader, follower] = tabs as [Store, Store];
+  if (isFilled) await fill(leader);
+  for (const tab of tabs) await tab.synced();
+  await until(() => follower.register('r').get() === leader.register('r').get());
+  await Promise.all([
+    leader.register('r').set('new'),
+    leader.batch(() => [leader.register('r').delete(), leader.register('spam').set(true)]),
+    follower.register('r').delete(),
+  ]);
+  for (const tab of tabs) await tab.synced();
+  expect([member, leader].map((store) => store.register('r').get())).toEqual(['new', 'new']);
 });

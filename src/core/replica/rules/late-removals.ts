@@ -2,9 +2,10 @@
  * Applies a leaf's removal of a row's tag or optional value to what another device's undo has restored meanwhile.
  *
  * A delete removes only the dots that it has seen, and a restored value has a new one. But a leaf's tombstone has the
- * timestamp of what it deleted (../writing.ts), from which a restore's is derived. So the member that receives the
+ * timestamp of what it deleted (crdts/deleted-names.ts), from which a restore's is derived. So the member that receives the
  * tombstone repeats the removal. The delete of a whole row is not repeated: the undo brings that row back whole.
  */
+import { isDotName } from '../../../../crdts/deleted-names.ts';
 import { endOfName, type Path, SYSTEM } from '../../../../crdts/path.ts';
 import { isCounterPath } from '../../../../crdts/large-counters.ts';
 import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../../../../crdts/record.ts';
@@ -52,7 +53,8 @@ function restoredIn(
   const held = read(path);
   // The removal of a conflict has one tombstone for each value.
   const tombstones = entries.filter(
-    ({ actor, time, expires }) => actor === removal.actor && time === removal.time && expires !== 0,
+    ({ actor, time, expires }) =>
+      actor === removal.actor && time === removal.time && expires !== 0 && !isDotName(expires),
   );
   const times = new Set(tombstones.map(({ expires }) => restoredTime(expires)));
   const restored = ofKind(held, 'live').filter((entry) => times.has(entry.time) && !isOwn(entry));

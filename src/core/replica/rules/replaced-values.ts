@@ -4,7 +4,7 @@
  *
  *     the title is "a"      Bob: "b"      Ann, offline: deletes the row, and undoes that, which writes "a"
  *
- * A leaf's tombstone names the timestamp of the value that it saw (../writing.ts), so that is the key for the lookup.
+ * A leaf's tombstone names the timestamp of the value that it saw (crdts/deleted-names.ts), so that is the key for the lookup.
  * The key also has the dots of the row's id, so a value never passes for one of a later row with the same id.
  *
  * Each member sees the edits itself, so the table is local. It has fixed slots and needs no sweep: a new value takes the

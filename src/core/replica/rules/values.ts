@@ -154,7 +154,7 @@ export class ValueCorrections {
         (!isEntered(entry) && (isKept || (rowId !== undefined && this.#deletesThatMiss(rowId).has(batchOf(event)))));
       // The sender may have lost the original to a reissue or to the refused write, which says nothing about the event.
       const isUnclear = hasRefused || originals.has(nameOf(original));
-      // A delete then counts only if it names the value (writing.ts). In doubt, the value stays.
+      // A delete then counts only if it names the value (deleted-names.ts). In doubt, the value stays.
       const hadSeen = (event: Entry, dot: Dot): boolean =>
         event.kind === 'ghost' ? event.expires === entry.time && !isMissedBy(event) : mayHaveSeen(event, dot);
       return !isUnclear || later.some((each) => hadSeen(each, original));

@@ -22,7 +22,7 @@ const STORE_BYTES_MIN = 2 ** 20;
 const BACKLOG = { bytes: 256 * 1024, share: 1 / 32 } as const;
 /** The work per transaction, which a commit may have to wait for. It grows with the commits, so that the pass keeps up. */
 const STEP = { bytesMin: 512 * 1024, bytesMax: 16 * 2 ** 20, ratio: 4 } as const;
-/** A pass that could not proceed is tried again after this many bytes of changes, or at the next open. */
+/** A pass that could not proceed is tried again after this many bytes of changes, or at the next run's first commit. */
 const RETRY_BYTES = 64 * 1024;
 
 export interface PassParts {

@@ -63,7 +63,7 @@ export class PackedStore implements OrderedStore {
   readonly #mayBeOlder: boolean;
   #held: Held | undefined;
   #isChanged = false;
-  /** Packs that equal those of the store below, except for `#held`. None was only read, so they hide no corruption. */
+  /** Packs that equal those of the store below, except for `#held`. Each was written or absent, so none hides corruption. */
   #recent = new Map<Key, Held>();
   /** Maps for which `closeBatch` must find out whether they have loose records, each with a key to search from. */
   #unsettled = new Map<Key, Key>();
