@@ -112,6 +112,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
      *
      * An item of type `row` has only `key`, `names` and `values`. It stands for one register item per name, with that
      * name as its only field. Each value counts as an item, in the limit and in the response. Release 0.2.0 refuses it.
+     * A row of a collection needs `id` among the names, and `keep: "types"` if it has a counter, stock or set.
      */
     summary: 'Import exported items in one batch, skipping those that already match',
     needs: 'admin',
