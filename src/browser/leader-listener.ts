@@ -64,14 +64,22 @@ export class LeaderListener {
 
   #follow(
     elsewhere: Elsewhere,
-    { leader, last, status, memberCount, given: options, applied }: FromLeader & { readonly type: 'leads' },
+    {
+      leader,
+      last,
+      statusFrame = last,
+      status,
+      memberCount,
+      given: options,
+      applied,
+    }: FromLeader & { readonly type: 'leads' },
   ): void {
     const { tab, location, following } = this.#parts;
     // A new leader may have a new store, if the old one was deleted while this tab was frozen.
     if (last > elsewhere.mirror.last || leader !== location.leader) this.#catchUp(elsewhere);
     if (leader !== location.leader) following.repeat();
     location.leader = leader;
-    this.#parts.status.save(status, applied?.get(tab) ?? 0);
+    this.#parts.status.save(status, applied?.get(tab) ?? 0, statusFrame);
     // This tab's own message may predate a renewal.
     if (!leader.startsWith(tab)) this.#parts.options.json = options ?? this.#parts.options.json;
     following.memberCount = memberCount;

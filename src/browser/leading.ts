@@ -87,6 +87,7 @@ export class Leading {
   #last: number;
   /** Orders were applied since the status was last sent. */
   #isStatusStale = false;
+  #awaitsBatchClose = false;
   readonly #remembering = setInterval(() => {
     this.#remember();
     void this.tryRecover();
@@ -141,6 +142,19 @@ export class Leading {
   readonly #broadcastStatus = (): void => void Promise.resolve().then(() => soon(() => this.#announceLeader()));
 
   #announceLeader(): void {
+    const { host, node, storage } = this.#parts;
+    if (!host.context.observed?.isDirty) return this.#sendStatus(storage.last);
+    // This cannot wait for the batch: it stays open while the disk stalls, which the tabs must learn.
+    this.#sendStatus(Infinity);
+    if (this.#awaitsBatchClose) return;
+    this.#awaitsBatchClose = true;
+    node.atBatchClose(() => {
+      this.#awaitsBatchClose = false;
+      this.#sendStatus(storage.last);
+    });
+  }
+
+  #sendStatus(statusFrame: number): void {
     const { store, node, connectionOptions, storage } = this.#parts;
     const { memberCount } = node.quorum;
     const applied = new Map(storage.marks.names.map((tab) => [tab, storage.marks.get(tab)]));
@@ -148,6 +162,7 @@ export class Leading {
     this.#send({
       type: 'leads',
       last: this.#last,
+      statusFrame,
       memberCount,
       status: store.status(),
       given: connectionOptions(),
@@ -264,8 +279,11 @@ export class Leading {
   async #answer(tab: string, { id, method, values }: Question): Promise<void> {
     try {
       const value = await this.#answers[method]?.(...(values as never[]));
-      // The data behind the answer may not have reached the disk or the other tabs yet.
-      if (SEEN_AFTER.has(method)) await this.#parts.store.flush();
+      if (SEEN_AFTER.has(method)) {
+        // The status and the data behind the answer may not have reached the other tabs yet.
+        this.#announceLeader();
+        await this.#parts.store.flush();
+      }
       this.#send({ type: 'answer', tab, id, value, last: this.#last });
     } catch (error) {
       if (!isOfRole(error)) this.#send({ type: 'answer', tab, id, error: serializeError(error) });

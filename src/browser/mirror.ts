@@ -73,6 +73,10 @@ export class Mirror {
     return this.#log.marks;
   }
 
+  has(key: Key): boolean {
+    return this.#memory.get(key) !== undefined;
+  }
+
   /** For reading only. A new engine is created after each change. */
   get engine(): Engine {
     return (this.#engine ??= new Engine(this.#memory));

@@ -38,6 +38,7 @@ export interface LocationParts {
   readonly isOver: () => boolean;
   readonly failure: () => HearsayError | undefined;
   readonly fail: (error: HearsayError) => void;
+  readonly statusChanged: () => void;
   readonly askWhoLeads: () => void;
   /** Reads now show the store in this tab. */
   readonly arrived: (term: Term) => void;
@@ -117,6 +118,7 @@ export class StoreLocation {
     this.#own = own;
     this.#elsewhere = null;
     host.context.observer = { aroundWrite: (_, run) => run(), pathsChanged: this.#pathsChanged };
+    this.#parts.status.mirrorChanged(undefined);
     this.#readFrom(own, host.context.observed);
     before?.watches.end(null);
     before?.mirror.close();
@@ -149,6 +151,8 @@ export class StoreLocation {
       following.changed();
       watches.batchClosed(paths);
       this.#pathsChanged(paths);
+      // Live values take their step in a microtask, and a status listener must find it done.
+      if (this.#parts.status.mirrorChanged(mirror)) queueMicrotask(this.#parts.statusChanged);
     });
     const watches = new Watches(
       { atBatchClose: (callback) => callback(DURABLE) },

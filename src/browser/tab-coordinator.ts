@@ -185,7 +185,14 @@ export class TabCoordinator {
       isDestroyed,
       termination: this.#termination,
     });
-    const shared = { tab: this.#tab, following: this.#following, status: this.#status, fail: this.fail.bind(this) };
+    this.host.isBehindLeader = () => this.#status.isBehind;
+    const shared = {
+      tab: this.#tab,
+      statusChanged: this.statusChanged,
+      following: this.#following,
+      status: this.#status,
+      fail: this.fail.bind(this),
+    };
     this.#location = new StoreLocation({
       ...shared,
       config,
@@ -202,7 +209,6 @@ export class TabCoordinator {
       location: this.#location,
       election: this.#election,
       options: this.#options,
-      statusChanged: this.statusChanged,
     });
     this.#stopWatchingPage = watchPageLifecycle(this.#election, () => this.#location.here);
   }
@@ -252,6 +258,11 @@ export class TabCoordinator {
   /** True if `status` can be read. */
   get hasStatus(): boolean {
     return this.#location.here !== null || this.#status.reported !== undefined;
+  }
+
+  /** See `TabStatus.reported`. */
+  get reported(): StoreStatus | undefined {
+    return this.#status.reported;
   }
 
   /** True while the leader has not answered a write of this tab. */

@@ -1,12 +1,20 @@
 /**
  * The store's status as one tab shows it. The leader asks the store. A follower shows the leader's last report, with
  * its own state and failure, and with those of its writes that the leader had not applied then.
+ *
+ * A report can overtake its data, which must first become durable and reach the mirror. Until then, a follower shows
+ * neither `in sync` nor `hasSynced`. The rest of a report, such as a failure, shows at once.
  */
 import type { Store } from '../api/store/store.ts';
 import type { StoreStatus } from '../api/types/status.ts';
+import { LEAF_SPACE_KEY } from '../core/cluster/identity.ts';
 import { storeClosed } from '../platform/storage/refusals.ts';
+import type { Mirror } from './mirror.ts';
 import type { Order } from './tabs.ts';
 import type { Termination } from './termination.ts';
+
+/** See api/store/features/has-synced.ts, which a page loads only on demand. */
+const UNSYNCED_KEY = 'h\0\0i';
 
 export interface TabStatusParts {
   /** Returns the store if it is open in this tab. */
@@ -24,6 +32,10 @@ export class TabStatus {
   #reported: StoreStatus | undefined;
   /** The number of this tab's last write that `#reported` includes. */
   #applied = 0;
+  /** The first frame for which the reported `sync` holds. Later ones do not count, or steady writes would hide it forever. */
+  #syncFrame = 0;
+  /** What reads show. Undefined unless they come from a mirror. */
+  #mirrored: { readonly last: number; readonly hasSynced: boolean } | undefined;
 
   constructor(parts: TabStatusParts) {
     this.#parts = parts;
@@ -34,10 +46,26 @@ export class TabStatus {
     return this.#reported;
   }
 
-  /** Saves a leader's status. `applied` is the number of this tab's last write that it includes. */
-  save(status: StoreStatus, applied = this.#applied): void {
+  /** Saves a leader's status. `applied` is the number of this tab's last write that it includes, and `frame` has its data. */
+  save(status: StoreStatus, applied = this.#applied, frame = 0): void {
+    const isSame = status.sync === this.#reported?.sync && status.isReady === this.#reported.isReady;
+    const isStandalone = status.sync === 'in sync' && status.links.length === 0;
+    this.#syncFrame = isStandalone ? 0 : Math.min(frame, isSame ? this.#syncFrame : Infinity);
     this.#reported = status;
     this.#applied = applied;
+  }
+
+  /** True while this tab lacks data that the leader had when it reached the reported `sync`. */
+  get isBehind(): boolean {
+    return this.#mirrored !== undefined && this.#mirrored.last < this.#syncFrame;
+  }
+
+  /** Call when reads show a new state of the mirror, or no mirror. Returns whether the status may have changed. */
+  mirrorChanged(mirror: Mirror | undefined): boolean {
+    const [wasBehind, hadSynced] = [this.isBehind, this.#mirrored?.hasSynced];
+    const has = (key: string): boolean => mirror?.has(key) === true;
+    this.#mirrored = mirror && { last: mirror.last, hasSynced: has(LEAF_SPACE_KEY) && !has(UNSYNCED_KEY) };
+    return this.#reported !== undefined && (wasBehind !== this.isBehind || hadSynced !== this.#mirrored?.hasSynced);
   }
 
   /** The next leader cannot open the storage yet. Returns whether the status has changed. */
@@ -59,9 +87,17 @@ export class TabStatus {
     return termination.isInDoubt && !isOver() ? { ...status, state: 'open', failure: null } : status;
   }
 
+  #limitedToMirror(status: StoreStatus): StoreStatus {
+    return {
+      ...status,
+      ...(status.sync === 'in sync' && this.isBehind && { sync: 'catching up' }),
+      ...(status.hasSynced && this.#mirrored?.hasSynced === false && { hasSynced: false }),
+    };
+  }
+
   #asFollower(): StoreStatus {
     const { orders, isOver, termination } = this.#parts;
-    const reported = this.#reported;
+    const reported = this.#reported && this.#limitedToMirror(this.#reported);
     const error = termination.failure;
     if (reported === undefined) throw error ?? storeClosed();
     const stall = reported.failure?.isRetrying && !isOver() ? reported.failure : null;

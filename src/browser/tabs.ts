@@ -100,6 +100,11 @@ export type FromLeader = {
   | {
       readonly type: 'leads';
       readonly last: number;
+      /**
+       * The frame that has all the data that `status` describes. It may not be durable yet. It is infinite while that
+       * data is in an open batch, and another message then follows. Earlier versions omit it.
+       */
+      readonly statusFrame?: number;
       readonly memberCount: number | null;
       readonly status: StoreStatus;
       /** The latest connection options from any tab (connection-options.ts). Earlier versions omit it. */

@@ -45,6 +45,11 @@ const NO_PATHS: readonly Path[] = [];
 /** Stands for a record that a write has touched while no listener needed it. */
 const UNREAD: readonly Entry[] = [];
 
+/** What the host of a page's store adds (src/browser/moving-host.ts). */
+interface TabHost {
+  readonly isBehindLeader?: () => boolean;
+}
+
 export const hostOf = (owner: object): WritingHost => (owner as { host: WritingHost }).host;
 
 /** Returns the source of a store, or of one of its views or handles. Throws `InvalidOption` for anything else. */
@@ -94,7 +99,7 @@ export class Source implements Observer {
     this.#host = hostOf(store);
     this.#view = new ConsistentView(this.#host);
     store.on('closing', () => this.#close());
-    store.on('caughtUp', () => this.#advance(this.#view.hasUnreported));
+    store.on('caughtUp', () => this.caughtUp());
     const { state, leaf } = store.status();
     this.isLeaf = leaf !== undefined;
     if (state !== 'open') this.#state = state === 'failed' ? 'failed' : 'closed';
@@ -283,6 +288,11 @@ export class Source implements Observer {
     this.#schedule();
   }
 
+  /** Shows all that has arrived. The view is loading if some of it lacks a cause. */
+  caughtUp(): void {
+    this.#advance(this.#view.hasUnreported);
+  }
+
   withdrawn(edits: readonly Edit[]): void {
     // An image cannot give back an edit.
     if (edits.some(({ path }) => this.#view.hasImage(path))) this.#view.reset();
@@ -367,6 +377,8 @@ export class Source implements Observer {
     if ((this.#view.wait.isLoading || shown?.length !== 0) && !this.#isEmpty) return false;
     const status = this.store.status();
     if (awaitsToken(status)) this.#firstDataMs = nowMs;
+    // The data may be on the device already, so the state of the connection does not matter.
+    if (status.failure === null && (this.#host as TabHost).isBehindLeader?.()) return true;
     return awaitsFirstSync(status, nowMs - (this.#firstDataMs ?? 0));
   }
 

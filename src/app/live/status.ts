@@ -36,12 +36,17 @@ function statusOf(source: Source): Live<LiveStatus> {
       isFresh = false;
       wake();
     };
+    const onStatus = ({ hasSynced }: StoreStatus): void => {
+      // The view may still hold back the data of the first sync.
+      if (hasSynced && status?.hasSynced === false) source.caughtUp();
+      refresh();
+    };
     // The state changes after the event.
     const onClosing = (): void => queueMicrotask(() => void store.close().then(refresh, refresh));
-    store.on('status', refresh).on('closing', onClosing);
+    store.on('status', onStatus).on('closing', onClosing);
     const stop = source.onStep(wake);
     return () => {
-      store.off('status', refresh).off('closing', onClosing);
+      store.off('status', onStatus).off('closing', onClosing);
       stop();
       isFresh = false;
     };

@@ -55,7 +55,7 @@ export class LedCopy implements Loaded {
     const copy = this.#copy;
     const home = this.#home.space;
     // A copy that has followed an earlier leader knows only that leader's last report.
-    const reported = new Promise((resolve) => copy.api.once('status', resolve));
+    const reported = nextReport(copy);
     let stop = (): void => {};
     const stopped = new Promise<never>((_, reject) => (stop = () => reject(storeClosed())));
     home.checkOpen();
@@ -142,4 +142,17 @@ export class LedCopy implements Loaded {
     this.#copy.tabs.abandon();
     await this.close();
   }
+}
+
+/** Resolves when the copy leads or has a new report. Its status also changes when its mirror catches up. */
+function nextReport({ api, tabs }: TabCopy): Promise<void> {
+  const { reported } = tabs;
+  return new Promise((resolve) => {
+    const check = (): void => {
+      if (tabs.store === null && tabs.reported === reported) return;
+      api.off('status', check);
+      resolve();
+    };
+    api.on('status', check);
+  });
 }
