@@ -4,7 +4,7 @@
  * stored until it is dismissed, so the members keep the contents.
  *
  * An app may store a file before its row. If the leaf lacked the row at that time, only the row's tombstone shows that
- * it was deleted. Known limit: such a file is missed if the tombstone is pruned before the collection sees it.
+ * it was deleted. The leaf may never see that before it is pruned, so it also hands back a file that has no row after a day.
  */
 import { endOfName, endOfPrefix, keyPrefix, nameAt, type Path, typed, typeOf } from '../../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
@@ -23,8 +23,15 @@ import type { Table } from './table.ts';
 /** The work of one turn of the event loop. */
 const TURN_RECORDS = 2_000;
 
+/**
+ * How long a file may wait for its row. Less: the file of a form that is still open is listed. More: the user learns
+ * later of a file that was lost.
+ */
+const ROW_WAIT_MS = 24 * 3_600_000;
+
 /** The id of an orphan is the key of its file. */
 export class OrphanFiles implements OrphanFinder {
+  readonly undecided = new Set<string>();
   readonly #table: Table;
   readonly #records: RelationSource;
   /** Where the search of the collection's records continues. */
@@ -70,6 +77,7 @@ export class OrphanFiles implements OrphanFinder {
   /** If the key has several files of this leaf, they are handed back one after the other. */
   find(key: string, wasFound: boolean): Orphan | undefined {
     const { definition, hub } = this.#table;
+    this.undecided.delete(key);
     const id = this.#rowOf(key);
     if (id === undefined || !this.#isAbsent(id)) return undefined;
     const isDeleted = wasFound || this.#records.entries(this.#table.pathOf(id) + ID_SUFFIX).length > 0;
@@ -77,10 +85,17 @@ export class OrphanFiles implements OrphanFinder {
       const description = descriptionIn(decodeValue(entry.body));
       if (description === undefined) continue;
       const origin = originOf(hub.source.store, key, description.file);
-      if (origin === `${definition.name}/${id}` || (origin !== undefined && isDeleted))
+      if (origin === undefined) continue;
+      if (origin === `${definition.name}/${id}` || isDeleted || this.#isOverdue(entry))
         return orphanOf(key, entry, description);
+      this.undecided.add(key);
     }
     return undefined;
+  }
+
+  /** A leaf that is not in sync may lack a row that the members have. */
+  #isOverdue({ time }: Entry): boolean {
+    return Date.now() - time / 1_000 >= ROW_WAIT_MS && this.#table.hub.source.store.status().sync === 'in sync';
   }
 
   /** The item has no contents of its own. */

@@ -18,7 +18,7 @@ import type { Observed } from '../../api/store/space/context.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
 import { digits } from '../../core/cluster/notices.ts';
 import { refusalsIn, UNLISTED } from '../../core/replica/outcomes/stored-refusals.ts';
-import { idle, soon } from '../../platform/system/timers.ts';
+import { idle, soon, type Timer } from '../../platform/system/timers.ts';
 import { Cursor } from '../live/hub.ts';
 import { hostOf, type Source } from '../live/source.ts';
 import { unrecorded } from '../live/unrecorded.ts';
@@ -30,6 +30,9 @@ const TURN_SUSPECTS = 200;
 
 /** The interval at which the end of a wait is noticed. */
 const POLL_MS = 250;
+
+/** The interval at which undecided suspects are examined again. It must fit into a short visit. */
+const UNDECIDED_MS = 5_000;
 
 export type OrphanRecord = Pick<StoredRefusal, 'key' | 'fields' | 'type' | 'element' | 'value'>;
 
@@ -56,6 +59,8 @@ export interface OrphanFinder {
   idOfNote(key: string, reason: string): string | undefined;
   /** `wasFound`: it was an orphan when it was last examined. */
   find(id: string, wasFound: boolean): Orphan | undefined;
+  /** The ids for which `find` may return an orphan later, although no record changes. */
+  readonly undecided?: ReadonlySet<string>;
   /** Whether an item stays although `find` no longer returns its orphan. */
   staysListed(id: string): boolean;
 }
@@ -75,6 +80,7 @@ export class Orphans {
   /** Set while orphans are listed. */
   #unsubscribe: (() => void) | undefined;
   #due: 'soon' | 'later' | undefined;
+  #undecidedTimer: Timer | undefined;
 
   constructor(table: Table, finder: OrphanFinder) {
     this.#finder = finder;
@@ -128,9 +134,17 @@ export class Orphans {
       if (--left === 0) break;
     }
     this.#followRefusals(notes.size > 0);
+    if (this.#finder.undecided?.size && this.#undecidedTimer === undefined)
+      this.#undecidedTimer = idle(setTimeout(this.#recheckUndecided, UNDECIDED_MS));
     if (this.#suspects.size > 0 || this.#finder.isSearching) this.#schedule('soon');
     else if (this.#waiting.size > 0) this.#schedule(isDecided() ? 'soon' : 'later');
   }
+
+  readonly #recheckUndecided = (): void => {
+    this.#undecidedTimer = undefined;
+    for (const id of this.#finder.undecided ?? []) this.#suspects.add(id);
+    this.#schedule('soon');
+  };
 
   #suspect(paths: Iterable<Path>): void {
     for (const path of paths) for (const id of this.#finder.suspectsAt(path)) this.#suspects.add(id);

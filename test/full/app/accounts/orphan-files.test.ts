@@ -1,11 +1,15 @@
 /** A file whose row is deleted concurrently: who hands it back, and when it is removed. */
 import 'fake-indexeddb/auto';
-import { describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { ID_SUFFIX } from '../../../../crdts/row-layout.ts';
 import { type RefusedActions, refusedActions, type UnsavedFile } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, defineRules, defineSchema } from '../../../../src/app/collections/index.ts';
+import { OrphanFiles } from '../../../../src/app/collections/orphan-files.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
+import { hostOf } from '../../../../src/app/live/source.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -16,6 +20,7 @@ import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../s
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
+afterEach(() => void vi.restoreAllMocks());
 
 const key = generateKey();
 const tasks = defineCollection('tasks', { title: '' }, { files: ['files'] });
@@ -23,6 +28,7 @@ const schema = defineSchema({ tasks });
 const allow = (): boolean => true;
 const RULES = defineRules(schema, { tasks: { insert: allow, update: allow, delete: allow } });
 const FILE = 'tasks/a/files/f';
+const DAY_MS = 24 * 3_600_000;
 const PLACES = ['Node', 'a follower tab', 'a named space'] as const;
 let pageCount = 0;
 
@@ -58,7 +64,7 @@ async function setUp({ validate, place = 'Node', away = 'bob' }: Setting = {}) {
   const [dir, name] = [temporaryDir(), `orphan files ${pageCount++}`];
   const as = (user: string, write = ['']): OpenOptions => ({
     space,
-    token: issueToken(key, { user, write, spaces: [{ name: 'team', mode: 'write' }] }),
+    token: issueToken(key, { user, write, ttlMs: 2 * DAY_MS, spaces: [{ name: 'team', mode: 'write' }] }),
     join: [user === away ? proxy.url : `ws://127.0.0.1:${member.port}`],
   });
   const openTab = async (): Promise<Store> => {
@@ -178,6 +184,50 @@ test('a file is not listed if its row has yet to arrive, if it is undeclared, or
   await bob.synced();
   await deleteDuring(() => attach(ann));
   await lists(ann, [FILE]);
+});
+
+describe('a file whose device has seen neither the row nor its tombstone', () => {
+  const LATE = 'tasks/late/files/f';
+  const skipDay = (): void => {
+    const { now } = Date;
+    vi.spyOn(Date, 'now').mockImplementation(() => now() + DAY_MS);
+  };
+
+  test.each(PLACES)('is handed back after a day in %s, until the row returns', async (place) => {
+    const { hub, ann, bob, openAnn, deleteDuring } = await setUp({ place });
+    await attach(ann, LATE);
+    await ann.close();
+    await deleteDuring(async () => {
+      await collection(bob, tasks).insert({ id: 'late' });
+      // Unlike the collection's delete, this misses the file whether or not it has arrived.
+      await bob.delete('tasks/late');
+    });
+    const again = await openAnn();
+    await again.synced();
+    const id = typed(keyPrefix('tasks/late'), 'map') + ID_SUFFIX;
+    await until(() => [hub, again].every((store) => hostOf(store).entries(id).length === 0));
+    skipDay();
+    collection(again, tasks);
+    await lists(again, [LATE]);
+    await collection(bob, tasks).insert({ id: 'late' });
+    await lists(again, []);
+  });
+
+  test('is not handed back while the device is offline, because the row may be on a member', async () => {
+    const { ann, bob, proxy } = await setUp({ away: 'ann' });
+    for (const at of [LATE, 'tasks/never/files/f']) await attach(ann, at);
+    await ann.synced();
+    proxy.cut();
+    await until(() => ann.status().sync === 'cut off');
+    await collection(bob, tasks).insert({ id: 'late' });
+    await bob.synced();
+    skipDay();
+    const { mock } = vi.spyOn(OrphanFiles.prototype, 'find');
+    await until(() => mock.contexts.some((finder) => (finder as OrphanFiles).undecided.has(LATE)));
+    expect(mock.results.filter(({ value }) => value !== undefined)).toEqual([]);
+    proxy.mend();
+    await lists(ann, ['tasks/never/files/f']);
+  });
 });
 
 test('a file is not listed if its row may not be read', async () => {
