@@ -192,6 +192,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       body: (bytesMax) => bodies.read(request, (visit.slot as Slot).user, () => response.writeContinue(), bytesMax),
       upload: () => uploadOf(request, visit.signal(), () => response.writeContinue()),
       signal: () => signalOf(visit.slot as Slot, response),
+      onAbort: (callback) => onAbortOrClose(visit.slot as Slot, response, callback),
       turn: turn.ready,
       responseHeaders: { 'x-request-id': requestId, ...corsHeaders(request, corsFor(pages)) },
     };
@@ -389,6 +390,17 @@ const RESPONSE_CLOSED = closing();
 function signalOf(slot: Slot, response: ServerResponse): AbortSignal {
   response.once('close', () => slot.abort(RESPONSE_CLOSED));
   return slot.controller.signal;
+}
+
+/** Like `signalOf`, for `Call.onAbort`. */
+function onAbortOrClose(slot: Slot, response: ServerResponse, callback: (reason: unknown) => void): () => void {
+  const closed = (): void => slot.abort(RESPONSE_CLOSED);
+  response.on('close', closed);
+  const stopListening = slot.onAbort(callback);
+  return () => {
+    response.off('close', closed);
+    stopListening();
+  };
 }
 
 const requestIdOf = (header: string | readonly string[] | undefined): string =>

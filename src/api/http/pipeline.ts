@@ -14,6 +14,7 @@ import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { spaceNotCovered } from '../../core/cluster/space-grants.ts';
+import { onAbort } from '../../platform/system/on-abort.ts';
 import type { Span, Spans } from '../../platform/telemetry/spans.ts';
 import type { ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
@@ -38,7 +39,7 @@ import {
   type RawBody,
   ANONYMOUS_BODY_BYTES_MAX,
 } from './request.ts';
-import type { Body, Caller, Context, Headers, Route } from './route.ts';
+import type { Body, Call, Caller, Context, Headers, Route } from './route.ts';
 import { findRoute } from './routes.ts';
 import { spacesOf } from './routes/spaces.ts';
 import { answerInSpace } from './spaces/dispatch.ts';
@@ -73,6 +74,8 @@ export interface Visit {
   readonly upload?: (() => AsyncIterable<Uint8Array>) | undefined;
   /** Returns the signal that cancels waits. Only called after the request has a slot. */
   readonly signal: () => AbortSignal;
+  /** Default: listens to `signal`. */
+  readonly onAbort?: Call['onAbort'];
   /** Resolves when the earlier requests on this connection have finished. Undefined if there are none. */
   readonly turn?: Promise<unknown> | undefined;
   /** Headers for any response, including errors. They all go to `writeHead`, because `setHeader` is much slower. */
@@ -193,6 +196,7 @@ export class Pipeline {
       headers,
       body,
       signal,
+      onAbort: visit.onAbort ?? onAbortOf(signal),
       caller,
       from,
       requestId,
@@ -300,6 +304,13 @@ function rightsChanged({ method, needs }: Route, space: string): HearsayError {
   const text = `The user's right to the space ${JSON.stringify(space)} was not confirmed while the request ran.`;
   if (method === 'GET' || needs === 'read') return new HearsayError('AuthorizeFailed', `${text} Retry.`, { space });
   return new HearsayError('OutcomeUnknown', `${text} The write may have been applied.`, { space });
+}
+
+function onAbortOf(signalOf: Visit['signal']): Call['onAbort'] {
+  return (callback) => {
+    const signal = signalOf();
+    return onAbort(signal, () => callback(signal.reason));
+  };
 }
 
 const rawOf = (sent: SentBody): RawBody =>

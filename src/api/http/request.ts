@@ -62,6 +62,7 @@ export const segmentsOf = (url: string): string[] => url.replace(/\?.*/s, '').sl
 const decodeQuery = (text: string): string => decode(text.replaceAll('+', ' '));
 
 function decode(text: string): string {
+  if (!text.includes('%')) return text;
   try {
     return decodeURIComponent(text);
   } catch {
@@ -299,9 +300,11 @@ export function discard(request: IncomingMessage): void {
   });
 }
 
+const decoder = new TextDecoder('utf-8', { fatal: true });
+
 function textOf(bytes: Uint8Array): string {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    return decoder.decode(bytes);
   } catch (error) {
     throw notJson('it is not UTF-8', error);
   }

@@ -115,6 +115,11 @@ export interface Call {
   readonly upload?: (() => AsyncIterable<Uint8Array>) | undefined;
   /** Aborted when the client disconnects, or shortly after the node starts closing. */
   readonly signal: () => AbortSignal;
+  /**
+   * Calls back when the request is aborted, or at once if it already is. Returns a function that stops listening.
+   * Unlike `signal`, it need not create an `AbortSignal`, which takes a tenth of a small request in Node 20.
+   */
+  readonly onAbort: (callback: (reason: unknown) => void) => () => void;
   /** Lower-case headers for any response, including errors. Routes may add to it. */
   readonly responseHeaders: Record<string, string>;
   readonly context: Context;

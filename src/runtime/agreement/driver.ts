@@ -187,6 +187,12 @@ export class Driver {
     return result;
   }
 
+  /** Cancels a call, which resolves with `lost`. Does nothing to one that has ended. */
+  abandon(ticket: Ticket): void {
+    this.#calls.resolve(ticket, { type: 'lost' });
+    this.#run((machine) => machine.cancel(ticket));
+  }
+
   /** Rejects with the command's error, the signal's reason or `StorageClosed`. */
   async command(command: Command, signal?: AbortSignal): Promise<void> {
     const error = await this.call((machine, ticket, at) => machine.command(ticket, command, at), signal);

@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { HearsayError } from '../../../crdts/error.ts';
 import { OPEN_MAX } from '../../core/agreement/calls.ts';
+import type { Ticket } from '../../core/agreement/contract.ts';
 import { isInRange } from '../../core/agreement/table-rows.ts';
 import { FairShare, PROGRAM_USER } from '../../core/cluster/fair-share.ts';
-import { abortWith } from '../../platform/system/abort.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { checkRange } from '../../core/protocol/agreement-check.ts';
@@ -35,8 +35,6 @@ export const CALLS_MAX = 12_288;
 export const REQUEST_BYTES_MAX = 16 * 2 ** 20;
 /** How long `since` waits for a member's first view. */
 const FIRST_VIEW_MS = 1_000;
-
-const REVOKED = new Error('Another user needed the room of this request.');
 
 interface Watcher {
   readonly range: RowRange;
@@ -99,9 +97,12 @@ export class MemberGateway implements Gateway {
     if (failure !== null) return { type: 'unavailable', reason: failure.message };
     const { operation } = request;
     const bytes = 'value' in operation ? (operation.value?.length ?? 0) : 0;
-    const ended = new AbortController();
-    const stopListening = abortWith(ended, signal);
-    const revoke = user === undefined ? undefined : () => ended.abort(REVOKED);
+    let started: Ticket | undefined;
+    // A revoked request may have reached the leader. Its caller repeats it with the same id.
+    const abandon = (): void => {
+      if (started !== undefined) this.#driver.abandon(started);
+    };
+    const revoke = user === undefined ? undefined : abandon;
     const count = this.#requests.claim(user ?? PROGRAM_USER, revoke);
     const size = this.#requestBytes.claim(user ?? PROGRAM_USER, revoke);
     try {
@@ -111,17 +112,15 @@ export class MemberGateway implements Gateway {
       size.add(bytes);
       this.#requestBytes.trim();
       const sent = space === undefined ? request : requestIn(space, request);
-      const call = this.#driver.call((machine, ticket, at) => machine.submit(ticket, sent, at), ended.signal);
+      const call = this.#driver.call((machine, ticket, at) => {
+        started = ticket;
+        machine.submit(ticket, sent, at);
+      }, signal);
       const answer = (await call) as Answer;
       return space !== undefined && answer.type === 'outcome'
         ? { ...answer, row: answer.row && plain(answer.row) }
         : answer;
-    } catch (error) {
-      // It may have reached the leader. Its caller repeats it with the same id.
-      if (error === REVOKED) return { type: 'lost' };
-      throw error;
     } finally {
-      stopListening();
       count.release();
       size.release();
     }

@@ -11,7 +11,6 @@ import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import { checkOperation } from '../../../core/protocol/agreement-check.ts';
 import { afterTicket, type Operation, type Outcome } from '../../../core/protocol/agreement.ts';
-import { abortWith } from '../../../platform/system/abort.ts';
 import type { ApiStore } from '../../types/api-store.ts';
 import { OPERATION_HEADER, operationOf, WRITE_HEADERS } from '../demands.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
@@ -71,10 +70,14 @@ export const requestIdOf = (caller: Caller, ...parts: readonly string[]): string
   );
 
 /**
- * `operationWith` gets an id that is the same in every repeat of the request. Throws `NoMajority`, `OutcomeUnknown`, or
+ * `operationWith` can ask for an id that is the same in every repeat of the request. Throws `NoMajority`, `OutcomeUnknown`, or
  * the voters' refusal. `ticket` is that of a waiter for a lease.
  */
-export async function decide(call: Call, operationWith: (id: string) => Operation, ticket?: number): Promise<Outcome> {
+export async function decide(
+  call: Call,
+  operationWith: (id: () => string) => Operation,
+  ticket?: number,
+): Promise<Outcome> {
   const { caller, headers, query, part } = call;
   const callerKey = headers[OPERATION_HEADER]?.toString();
   let since = query.number('since');
@@ -83,7 +86,7 @@ export async function decide(call: Call, operationWith: (id: string) => Operatio
   }
   since ??= ticket;
   const idempotencyKey = callerKey ?? randomUUID();
-  const operation = operationWith(requestIdOf(caller, idempotencyKey, part));
+  const operation = operationWith(() => requestIdOf(caller, idempotencyKey, part));
   const id = requestIdOf(caller, idempotencyKey, part, operation.type);
   checkOperation(operation);
   const gateway = await gatewayOf(call);
@@ -193,7 +196,7 @@ class Deadline implements Disposable {
   hasPassed = false;
 
   constructor(call: Call, ms: number) {
-    this.#stopListening = abortWith(this.#controller, signalOf(call));
+    this.#stopListening = call.onAbort((reason) => this.#controller.abort(reason));
     this.#timer = setTimeout(() => {
       this.hasPassed = true;
       this.#controller.abort();
@@ -212,13 +215,4 @@ class Deadline implements Disposable {
     clearTimeout(this.#timer);
     this.#stopListening();
   }
-}
-
-const signals = new WeakMap<Call, AbortSignal>();
-
-/** Each call of `call.signal` adds a listener to the response, and a waiting request would add many. */
-function signalOf(call: Call): AbortSignal {
-  const signal = signals.get(call) ?? call.signal();
-  signals.set(call, signal);
-  return signal;
 }

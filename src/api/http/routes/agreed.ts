@@ -356,7 +356,7 @@ async function changeQueue(call: Call): Promise<Answer> {
     const { isDone, revision } = await decide(call, (id) => ({
       type: 'enqueue',
       name,
-      job: (job ??= id),
+      job: (job ??= id()),
       value,
       delayMs,
       attemptsMax,

@@ -32,6 +32,7 @@ export class Slot {
   readonly caller: Caller;
   readonly user: string;
   #controller: AbortController | undefined;
+  #listeners: Set<(reason: unknown) => void> | undefined;
   #isAborted = false;
   #reason: unknown;
 
@@ -50,12 +51,20 @@ export class Slot {
     return this.#controller;
   }
 
+  /** See `Call.onAbort`. */
+  onAbort(callback: (reason: unknown) => void): () => void {
+    if (this.#isAborted) callback(this.#reason);
+    else (this.#listeners ??= new Set()).add(callback);
+    return () => void this.#listeners?.delete(callback);
+  }
+
   /** Idempotent. The first reason is kept. */
   abort(reason?: unknown): void {
     if (this.#isAborted) return;
     this.#isAborted = true;
     this.#reason = reason;
     this.#controller?.abort(reason);
+    for (const listener of this.#listeners ?? []) listener(reason);
   }
 }
 

@@ -153,6 +153,31 @@ test('a lease has one holder, and a waiter gets it with a greater token', async 
   for (const op of ['renew', 'release']) expect(await lease({ op, token })).toMatchObject({ code: 'LeaseLost' });
 });
 
+test.each(['its client disconnects', 'the node closes'])('a wait for a lease ends when %s', async (cause) => {
+  const store = await soleVoter();
+  let waiting: AbortSignal | undefined;
+  await intercept(store, (real) => ({
+    wait: (kind, name, after, signal) => real.wait(kind, name, after, (waiting = signal)),
+  }));
+  await askerOf(store)('POST /v1/leases/report', { op: 'acquire', ttlMs: 600_000 });
+  const client = new AbortController();
+  const status = fetch(`${store.address}/v1/leases/report`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ op: 'acquire', waitMs: 60_000 }),
+    signal: client.signal,
+  }).then(
+    (response) => response.status,
+    () => null,
+  );
+  await until(() => waiting !== undefined);
+  if (cause === 'the node closes') await store.close();
+  else client.abort();
+  await until(() => waiting?.aborted === true);
+  expect(waiting?.reason).toMatchObject({ code: 'Closing' });
+  expect(await status).toBe(client.signal.aborted ? null : 503);
+});
+
 test('a job is added once, claimed, returned, requeued and acknowledged', async () => {
   const store = await soleVoter();
   const waits = await countWaits(store);
