@@ -7,7 +7,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { applyStep, isOld, type Ring, ringOf, type Step } from '../../core/cluster/key-rotation.ts';
-import { createToken, isTokenOf, type TokenCheck, verifyToken } from '../../platform/auth/issuer.ts';
+import { createToken, isTokenOf, type TokenCheck } from '../../platform/auth/issuer.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';
 import {
   copyCurrentKey,
@@ -23,6 +23,7 @@ import {
 import type { Token, TokenClaims } from '../../platform/auth/token.ts';
 import type { Logger } from '../node/logger.ts';
 import { KeyConnections } from './key-connections.ts';
+import { TokenCache } from './token-cache.ts';
 import { TokenUses } from './token-uses.ts';
 
 export class Keyring {
@@ -34,6 +35,7 @@ export class Keyring {
   readonly #listeners = new Set<(isReplaced: boolean) => void>();
   /** The id of the key with which `verify` has accepted these claims. */
   readonly #verified = new WeakMap<object, string>();
+  readonly #tokens = new TokenCache();
   #saved: SavedRing;
   #dir: string | null = null;
   #previous: readonly string[] = [];
@@ -163,7 +165,7 @@ export class Keyring {
   verify(text: string, check: TokenCheck): TokenClaims {
     const { ring, secrets } = this.#saved;
     const key = (secrets.size > 1 && this.all().find((each) => isTokenOf(each, text))) || this.current;
-    const claims = verifyToken(text, key, check);
+    const claims = this.#tokens.verify(text, key, check);
     this.#verified.set(claims, key.id);
     if (ring.keys[0]?.id !== ring.current) this.uses.note('http', claims, isOld(ring, key.id));
     this.proved(claims, key.id);
