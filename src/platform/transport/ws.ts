@@ -333,13 +333,23 @@ class WsConnection implements Connection {
   #received(data: Buffer, isBinary: boolean): void {
     if (this.#end !== undefined) return;
     // ws enforces `maxPayload` before it reads a message. Bun's replacement may ignore that option.
-    if (isBinary && data.length <= MESSAGE_BYTES_MAX) return this.onMessage(data);
+    if (isBinary && data.length <= MESSAGE_BYTES_MAX) return this.#deliver(data);
     this.#countBadMessage();
     const { code, reason } = closed(
       'BadMessage',
       isBinary ? 'the message is too long' : 'text messages are not allowed',
     );
     this.close(code, reason);
+  }
+
+  /**
+   * One read may hold a whole send window of compressed messages. If their confirmations were gathered until the last
+   * one is handled, the two nodes would take turns instead of working at the same time.
+   */
+  #deliver(message: Buffer): void {
+    const beginMs = performance.now();
+    this.onMessage(message);
+    if (performance.now() - beginMs >= SLOW_MESSAGE_MS) this.#stream?.uncork();
   }
 
   /** Handles protocol errors from ws and errors from the socket. A `close` event follows both. */
@@ -351,6 +361,8 @@ class WsConnection implements Connection {
 }
 
 const GATHERED_BYTES_MAX = 4_096;
+/** After a message that took this long, gathered messages are sent at once. A system call then adds a few percent. */
+const SLOW_MESSAGE_MS = 1;
 const uncork = (stream: Duplex): void => stream.uncork();
 
 const SEND_OPTIONS = { binary: true, compress: false } as const;

@@ -76,6 +76,31 @@ async function dialFailure(url: string, handshakeTimeoutMs?: number): Promise<Er
   });
 }
 
+test.each([
+  ['quick messages of one read are sent together', 0, true],
+  ['slow messages do not wait for the rest of the read', 5, false],
+])('the answers to %s', async (_, handlingMs, isHeld) => {
+  const { port, accepted } = await tracked();
+  const socket = connectTcp(port, '127.0.0.1').on('error', () => {});
+  undo.push(() => socket.destroy());
+  socket.write(upgradeRequest(OURS));
+  await once(socket, 'data');
+  let nowMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  undo.push(() => clock.mockRestore());
+  const connection = accepted[0]!;
+  const held: boolean[] = [];
+  connection.onMessage = (bytes) => {
+    held.push(connection.bufferedBytes > 0);
+    nowMs += handlingMs;
+    connection.send(bytes);
+  };
+  const message = [0x82, 0x80 + 1, 0, 0, 0, 0, 7];
+  socket.write(Uint8Array.of(...message, ...message));
+  await once(socket, 'data');
+  expect(held).toEqual([false, isHeld]);
+});
+
 describe('bytes of an unfinished message', () => {
   test('are reported by the listening side, and pings are not', async () => {
     const { port, accepted } = await tracked();
