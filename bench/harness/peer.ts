@@ -38,9 +38,11 @@ export interface PeerOptions {
 /** An address without a listener. Nodes that advertise it can connect only through a relay that one of them joins. */
 export const ONLY_THE_RELAY: readonly string[] = ['http://127.0.0.1:1'];
 
-/** Preloads the code that `open` would load. */
+/** Preloads the code that `start` would load. A store loads its listener and the HTTP API on first use. */
 export async function load(): Promise<void> {
   await import('lmdb');
+  const empty = await open({ storage: 'memory', listen: { port: 0 } });
+  await empty.close();
 }
 
 /** Opens the store with a listener, and returns its address. */
