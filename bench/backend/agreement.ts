@@ -24,6 +24,8 @@ import { allEqual, type Member, withMembers } from '../harness/members.ts';
 import { agreementStatus, fill, initAgreement, replaceHere, start, stop, writeOutstanding } from '../harness/peer.ts';
 
 const WIDTH = 64;
+/** V8 takes about 5,000 requests to optimise the node and the clients. Until then, a request costs 2 to 5 times as much. */
+const WARM_UP_ROUNDS = 8;
 const LOOK_MS = 20;
 const LOOKS_MAX = 1_500;
 /** Records are generated in portions, so that the bench itself does not pause the leader. */
@@ -121,8 +123,7 @@ async function besideEtcd(
       library: () => within(`${phase} in the library`, leader.child.call(replaceHere, width, forMs)),
       grpc: over('etcd-grpc', etcd?.[0]?.url),
     };
-    // The first round is a warm-up.
-    await inTurns(1, measurements);
+    await inTurns(width === WIDTH && !isQuick ? WARM_UP_ROUNDS : 1, measurements);
     const { http, json, library, grpc } = await inTurns(rounds, measurements);
     const [what, unit, figure, limit] =
       width === 1
