@@ -56,8 +56,13 @@ export async function stream(dir: string, mib: number): Promise<Figures> {
   }
   const beginMs = performance.now();
   await filesOf(leaf).put('large', await openAsBlob(`${dir}/large`));
-  for await (const block of (await filesOf(leaf).stream('large')) ?? []) received.update(block);
-  const ms = performance.now() - beginMs;
+  let checkingMs = 0;
+  for await (const block of (await filesOf(leaf).stream('large')) ?? []) {
+    const arrivedMs = performance.now();
+    received.update(block);
+    checkingMs += performance.now() - arrivedMs;
+  }
+  const ms = performance.now() - beginMs - checkingMs;
   if (!sent.digest().equals(received.digest())) throw new Error('The streamed file differs from the uploaded one.');
   await leaf.close();
   await member.close();

@@ -27,6 +27,8 @@ const GROWTH = import.meta.url;
 const FACTOR = 10;
 /** Trees get deeper, and single runs vary. */
 const TIME_FACTOR_MAX = 1.5 * FACTOR;
+/** A streamed file is never held whole. But the smaller one does not fill the storage's buffers. */
+const STREAMING_MEMORY_FACTOR_MAX = 2.5;
 const SAMPLE_MS = 10;
 
 export const growth: Group = { name: 'growth', run };
@@ -64,7 +66,9 @@ async function* run({ isQuick, sizes }: Effort): AsyncGenerator<Row> {
     for (const [step, figures] of Object.entries(large)) {
       for (const { figure, label, unit, atMost } of FIGURES.filter((each) => each.figure in figures)) {
         const name = `${step} ${FACTOR * size} ${workload.unit}: ${label}`;
-        yield rowOf({ name, unit, limit: { atMost } }, figure, figures, [`with ${size}:`, small[step] ?? {}]);
+        const isBounded = step === 'streaming' && figure === 'memoryMb';
+        const limit = { atMost: isBounded ? STREAMING_MEMORY_FACTOR_MAX : atMost };
+        yield rowOf({ name, unit, limit }, figure, figures, [`with ${size}:`, small[step] ?? {}]);
       }
     }
   }
