@@ -92,6 +92,8 @@ export class Database {
   #version = LOG_VERSION;
   /** The highest number among the segments that were read. */
   #lastSegment = 0;
+  /** This instance has deleted the frames before this one. */
+  #firstFrame = 1;
   #isClosed = false;
   readonly #transactions = new Set<IDBTransaction>();
   #freezeCount = 0;
@@ -220,13 +222,15 @@ export class Database {
   }
 
   /** Resolves once the frames are durable. */
-  append(frames: readonly Frame[]): Promise<void> {
-    return this.#write(frames[0]?.number ?? 0, (transaction) => {
+  async append(frames: readonly Frame[]): Promise<void> {
+    const from = frames.at(-1)?.from ?? 0;
+    await this.#write(frames[0]?.number ?? 0, (transaction) => {
       const store = transaction.objectStore(FRAMES);
       for (const { number, bytes } of frames) putPieces(store, number, bytes);
-      const from = frames.at(-1)?.from ?? 0;
-      if (from > 1) store.delete(IDBKeyRange.upperBound(from - 1));
+      // Deleting a range takes time even if it is empty.
+      if (from > this.#firstFrame) store.delete(IDBKeyRange.upperBound(from - 1));
     });
+    this.#firstFrame = Math.max(this.#firstFrame, from);
   }
 
   /** Makes a change as the owner. `next` is the number of the first frame that is not stored yet. */

@@ -22,6 +22,7 @@ import { LoadedStore } from './loaded-store.ts';
 import { MemorySnapshot } from '../memory.ts';
 import { type Frame, type Marks, RollingLog } from './rolling-log.ts';
 import { Stall } from '../stall.ts';
+import { WritePauses } from './write-pauses.ts';
 
 export interface IndexedDbOptions extends Omit<DatabaseOptions, 'lost'> {
   /** Called with frames once they are durable, before their commits resolve. */
@@ -76,6 +77,8 @@ export class IndexedDbStorage implements Storage {
   readonly #memory: LoadedStore;
   readonly #log: RollingLog;
   readonly #pass: BlockPass;
+  /** A commit that is stalled may need the room that a pass frees. */
+  readonly #pauses = new WritePauses(() => this.#isWriting && this.stall.error === undefined);
   readonly #written: IndexedDbOptions['written'];
   #open: Batch = newBatch();
   /** Closed batches that are being written or are queued, oldest first. */
@@ -103,6 +106,7 @@ export class IndexedDbStorage implements Storage {
       database,
       memory,
       log,
+      pauses: this.#pauses,
       mayConvert,
       durable: () => ({
         frame: this.last - this.#closed.length,
@@ -116,10 +120,14 @@ export class IndexedDbStorage implements Storage {
     });
   }
 
-  /** Runs the pass of a large store if it is due, as every commit does. Resolves when it has ended or cannot proceed. */
-  async compact(): Promise<void> {
+  /** Runs the pass of a large store at once, if it is due. Resolves when it has ended or cannot proceed. */
+  compact(): Promise<void> {
+    return this.#compact({ isUrgent: true });
+  }
+
+  async #compact({ isUrgent }: { readonly isUrgent: boolean }): Promise<void> {
     try {
-      await this.#pass.run();
+      await this.#pass.run(isUrgent);
     } catch (error) {
       this.abandon(this.#database.failureOf(error));
     }
@@ -157,6 +165,7 @@ export class IndexedDbStorage implements Storage {
   #note(key: Key, before: Uint8Array | undefined, bytes: number): void {
     if (!this.#open.before.has(key)) this.#open.before.set(key, before);
     this.#open.bytes += key.length + bytes;
+    this.#pauses.written();
   }
 
   /** See `DatabaseOptions`. */
@@ -219,7 +228,8 @@ export class IndexedDbStorage implements Storage {
       this.#written?.(batches.map(({ frame }) => frame));
       for (const { resolve } of batches) resolve();
       this.stall.set(undefined);
-      void this.compact();
+      this.#pauses.written();
+      void this.#compact({ isUrgent: false });
     }
     this.#isWriting = false;
   }
@@ -265,6 +275,7 @@ export class IndexedDbStorage implements Storage {
 
   async #close(committed: Promise<void>): Promise<void> {
     for (const snapshot of [...this.#snapshots]) snapshot.close();
+    this.#pauses.interrupt();
     this.stall.giveUp();
     try {
       await committed;

@@ -105,7 +105,7 @@ export class RollingLog {
     return this.#from + this.#sizes.length;
   }
 
-  /** The total size of all keys and values. Unknown once the store uses blocks. */
+  /** The total size of all keys and values. Once the store uses blocks, only its changes are meaningful. */
   get storeBytes(): number {
     return this.#storeBytes;
   }

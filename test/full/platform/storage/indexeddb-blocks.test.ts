@@ -10,6 +10,7 @@ import type { OrderedStore } from '../../../../crdts/store.ts';
 import { Mirror } from '../../../../src/browser/mirror.ts';
 import { type IndexedDbStorage, openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexeddb.ts';
 import { answered, Database } from '../../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
+import { WritePauses } from '../../../../src/platform/storage/indexeddb/write-pauses.ts';
 
 let count = 0;
 const newName = (): string => `blocks ${++count}`;
@@ -80,6 +81,45 @@ test('a store gets blocks only once it is large and may convert, and its log is 
   }
   expect(await bytesIn(name, 'frames')).toBeLessThan(100);
   await (await reopened(name, storage)).close();
+});
+
+test('a pass waits for a pause in the writes, unless it is overdue', async () => {
+  const name = newName();
+  const storage = await converted(name);
+  const watch = Reflect.get(WritePauses.prototype, 'watch');
+  let watchCount = 0;
+  const neverPauses = vi.spyOn(WritePauses.prototype, 'watch').mockImplementation(function (
+    this: WritePauses,
+    pauseMs,
+  ) {
+    const watched = watch.call(this, pauseMs);
+    watchCount++;
+    this.written();
+    return watched;
+  });
+  const segmentKeys = (): Promise<unknown> => inTable(name, 'segments', (store) => answered(store.getAllKeys()));
+  const before = await segmentKeys();
+  const logShortens = async (): Promise<void> => {
+    while ((await bytesIn(name, 'frames')) > 100);
+  };
+  await fill(storage, 3);
+  const hasWaited = (): boolean => watchCount > 2;
+  while (!hasWaited()) expect(await segmentKeys()).toEqual(before);
+  await fill(storage, 4);
+  await logShortens();
+  neverPauses.mockRestore();
+  await fill(storage, 5);
+  await logShortens();
+  await (await reopened(name, storage)).close();
+});
+
+test('a commit deletes frames only if some have become obsolete', async () => {
+  const storage = await converted(newName());
+  vi.spyOn(IDBObjectStore.prototype, 'delete').mockImplementation(() => {
+    throw new Error('Unexpected delete.');
+  });
+  await fill(storage, 3, 1);
+  await storage.close();
 });
 
 test('deleting the data frees the room of its blocks', async () => {
