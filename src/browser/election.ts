@@ -12,7 +12,7 @@
  * (indexeddb-frames.ts): the tab that took it last. The other tab finds out at its next commit and becomes a follower.
  */
 import { soon } from '../platform/system/timers.ts';
-import { declareBlocks, leaderLockOf } from './older-tabs.ts';
+import { declareBlocks, leaderLockOf, noteHungLeader } from './older-tabs.ts';
 
 /**
  * Time without an answer after which the leader is considered gone. It is longer with locks, where only a hung leader
@@ -175,6 +175,7 @@ export class Election {
     // With locks, the next tab in the queue takes over, unless the leader hangs.
     if (this.#locks === undefined) return this.#lead();
     if (performance.now() - this.#answeredMs <= SILENCE_MS.locks) return;
+    noteHungLeader();
     void this.#request({ steal: true }, () => {
       if (!this.#isLeading) this.#lead();
       return this.#held();

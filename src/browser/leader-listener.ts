@@ -34,6 +34,7 @@ export class LeaderListener {
     const { tab, location, election, following } = this.#parts;
     const isOwn = message.leader.startsWith(tab);
     if (message.type === 'free') {
+      if (message.isForOlder) return;
       // Ignore this tab's own resignation, and that of a tab that is not the current leader.
       if (isOwn || (location.leader !== '' && message.leader !== location.leader)) return;
       if (message.failure === undefined || location.leader === '' || isOutdated(message.failure))

@@ -82,6 +82,7 @@ export class Leading {
   readonly #tabs = new Set<string>();
   #hasArrived = false;
   #isTaken = false;
+  #hasEnded = false;
   readonly #answers: { readonly [method: string]: (...values: never[]) => unknown };
   readonly #orders: Orders;
   #last: number;
@@ -194,6 +195,8 @@ export class Leading {
     const { tab, birth: storeId } = message;
     // A tab that was stalled during `destroy` must not change the next user's store.
     if (storeId && storeId !== this.storeId) return;
+    if (this.#parts.storage.isConverted && !message.readsBlocks && message.type !== 'bye')
+      return void this.dismissOlderTabs();
     // Subscribe to status only while there are followers, because it checks all links in every turn.
     if (tab !== this.#parts.tab || !this.#hasArrived) {
       if (this.#tabs.size === 0) this.#parts.store.on('status', this.#broadcastStatus);
@@ -212,6 +215,21 @@ export class Leading {
         this.#forget(tab);
         if (message.keepsMark !== true) this.#orders.forget(tab);
     }
+  }
+
+  /**
+   * Makes the store fail in tabs that cannot read blocks (older-tabs.ts). They ignore a failed read of the database, and
+   * would show stale data without an error.
+   */
+  async dismissOlderTabs(): Promise<void> {
+    const { name } = this.#parts;
+    // A tab that fails removes the copy of its pending writes.
+    await this.tryRecover();
+    if (this.#hasEnded) return;
+    // They accept a failure only from the leader that they know, and take `FormatTooNew` for a resignation.
+    this.#announceLeader();
+    const message = `A newer version of this app has opened the store ${name}. Reload the page.`;
+    this.#send({ type: 'free', failure: { code: 'VersionMismatch', message, facts: { name } }, isForOlder: true });
   }
 
   #forget(tab: string): void {
@@ -329,6 +347,7 @@ export class Leading {
    * Idempotent.
    */
   end(failure?: HearsayError): void {
+    this.#hasEnded = true;
     clearInterval(this.#remembering);
     // The tabs send their pending writes to the next leader.
     this.#parts.storage.stall.giveUp();

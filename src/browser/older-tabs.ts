@@ -1,30 +1,79 @@
 /**
- * Finds open tabs of releases that cannot read blocks, because converting a store would lock them out.
+ * Finds the tabs that the conversion of a store to blocks must wait for. It would lock out a tab of a release that cannot
+ * read blocks. A hung tab of any release keeps its database connection, so the upgrade would wait for it. All writes would
+ * wait behind the upgrade, which cannot be cancelled.
  *
  * A follower of any release waits for the leader's Web Lock (election.ts), even while it is hidden. One that reads blocks
- * also holds a shared lock to say so.
+ * also holds a shared lock to say so. The leader steals that lock, and only the followers that still run take it again.
+ * A hung leader that has been replaced holds no lock, so the tab that replaces it records the time.
  *
- * Known limit: a frozen tab waits for no lock, so it is not found. It has left its pending writes to the leader (rescue.ts).
+ * Known limits: a frozen tab waits for no lock, so it is not found, and the leader makes it fail (leading.ts). If a hung
+ * tab is not found, the storage reports a stall (indexeddb.ts).
  */
 
 export const leaderLockOf = (name: string): string => `hearsay: ${name}`;
 const blocksLockOf = (name: string): string => `hearsay reads blocks: ${name}`;
 
-/** Declares that this follower reads blocks, until `signal` aborts. */
+/** The followers get as long to take their lock again as a leader gets to answer. */
+const ANSWER = { pollMs: 50, pollCount: 100 } as const;
+/** In `localStorage`. It names no store, because a tab hangs with all its stores. */
+const HUNG_KEY = 'hearsay leader hung at';
+/** Nothing tells when a replaced leader is closed. It is presumed to hang for this long. */
+const HUNG_MS = 3_600_000;
+
+/** Declares that this follower runs and reads blocks, until `signal` aborts. */
 export function declareBlocks(locks: LockManager, name: string, signal: AbortSignal): void {
   if (locks.query === undefined) return;
   const aborted = new Promise((resolve) => signal.addEventListener('abort', resolve));
-  // The election reports it if the browser denies locks.
-  locks.request(blocksLockOf(name), { mode: 'shared', signal }, () => aborted).catch(() => {});
+  const hold = (): void =>
+    void locks
+      .request(blocksLockOf(name), { mode: 'shared', signal }, () => aborted)
+      .catch((error: DOMException) => {
+        // The lock was stolen. The election reports it if the browser denies locks.
+        if (error.name === 'AbortError' && !signal.aborted) hold();
+      });
+  hold();
+}
+
+/** Call it when this tab replaces a silent leader. */
+export function noteHungLeader(): void {
+  try {
+    localStorage.setItem(HUNG_KEY, `${Date.now()}`);
+  } catch {
+    // It is full, denied, or missing as in a worker.
+  }
 }
 
 /** Returns undefined if the browser cannot tell, as over plain HTTP. */
-export async function hasOlderTabs(name: string): Promise<boolean | undefined> {
+export async function hasOlderOrHungTabs(name: string): Promise<boolean | undefined> {
+  if (hasLeaderHung()) return true;
   try {
-    const { held = [], pending = [] } = await navigator.locks.query();
-    const current = held.filter((lock) => lock.name === blocksLockOf(name)).map(({ clientId }) => clientId);
-    return pending.some((lock) => lock.name === leaderLockOf(name) && !current.includes(lock.clientId));
+    if (await hasUndeclaredTabs(name)) return true;
+    await navigator.locks
+      .request(blocksLockOf(name), { steal: true }, () => {})
+      .catch(() => {
+        // The check for another space has stolen it in turn.
+      });
+    for (let i = 0; i < ANSWER.pollCount; i++) {
+      if (!(await hasUndeclaredTabs(name))) return false;
+      await new Promise((resolve) => setTimeout(resolve, ANSWER.pollMs));
+    }
+    return true;
   } catch {
     return undefined;
+  }
+}
+
+async function hasUndeclaredTabs(name: string): Promise<boolean> {
+  const { held = [], pending = [] } = await navigator.locks.query();
+  const declared = held.filter((lock) => lock.name === blocksLockOf(name)).map(({ clientId }) => clientId);
+  return pending.some((lock) => lock.name === leaderLockOf(name) && !declared.includes(lock.clientId));
+}
+
+function hasLeaderHung(): boolean {
+  try {
+    return Math.abs(Date.now() - Number(localStorage.getItem(HUNG_KEY) ?? Infinity)) < HUNG_MS;
+  } catch {
+    return false;
   }
 }

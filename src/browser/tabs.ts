@@ -82,6 +82,8 @@ export type ToLeader = {
   readonly tab: string;
   /** In `write` and `ask`: the store that the message is for. Earlier versions omit it. */
   readonly birth?: StoreId | undefined;
+  /** 0.3.0 and earlier omit it. */
+  readonly readsBlocks?: true;
 } & (
   | { readonly type: 'who' }
   | { readonly type: 'write'; readonly orders: readonly Order[] }
@@ -126,17 +128,20 @@ export type FromLeader = {
   /** From any tab: all must close and forget the store. It is sent again, with `isErased`, once the disk is clear. */
   | { readonly type: 'destroy'; readonly isErased?: boolean | undefined }
   | { readonly type: 'spaceLost'; readonly space: LostSpace }
-  /** The leader resigns. A `failure` of the store applies to all tabs. */
-  | { readonly type: 'free'; readonly failure: SerializedError | undefined }
+  /** The leader resigns. A `failure` of the store applies to all tabs. With `isForOlder`, tabs that read blocks ignore it. */
+  | { readonly type: 'free'; readonly failure: SerializedError | undefined; readonly isForOlder?: true }
 );
 
 /** Sends on one `BroadcastChannel`, and receives on another. */
 export class BroadcastPair<Sent, Received> {
   readonly #out: BroadcastChannel;
   readonly #in: BroadcastChannel;
+  readonly #common: Partial<Sent>;
   #isClosed = false;
 
-  constructor(out: string, into: string, receive: (message: Received) => void) {
+  /** `common` is added to each message sent. */
+  constructor(out: string, into: string, receive: (message: Received) => void, common: Partial<Sent> = {}) {
+    this.#common = common;
     this.#out = new BroadcastChannel(out);
     this.#in = new BroadcastChannel(into);
     this.#in.onmessage = ({ data }) => receive(data as Received);
@@ -144,7 +149,7 @@ export class BroadcastPair<Sent, Received> {
 
   /** Does nothing after `close`, because operations in flight may still finish and try to reply. */
   send(message: Sent): void {
-    if (!this.#isClosed) this.#out.postMessage(message);
+    if (!this.#isClosed) this.#out.postMessage({ ...message, ...this.#common });
   }
 
   close(): void {
@@ -164,7 +169,10 @@ export const leaderChannel = (
 export const tabChannel = (
   store: string,
   receive: (message: FromLeader) => void,
-): BroadcastPair<ToLeader, FromLeader> => new BroadcastPair(nameFor(store, 'leader'), nameFor(store, 'tabs'), receive);
+): BroadcastPair<ToLeader, FromLeader> =>
+  new BroadcastPair<ToLeader, FromLeader>(nameFor(store, 'leader'), nameFor(store, 'tabs'), receive, {
+    readsBlocks: true,
+  });
 
 export function serializeError(error: unknown): SerializedError {
   const { code = 'Internal', message, facts = {} } = error as Partial<HearsayError> & Error;

@@ -37,13 +37,15 @@ const STEP = { bytesMin: 512 * 1024, bytesMax: 16 * 2 ** 20, ratio: 4 } as const
 const RETRY_BYTES = 64 * 1024;
 
 export interface PassParts {
-  readonly database: Pick<Database, 'freeBytes' | 'allowSegments' | 'replaceSegments'>;
+  readonly database: Pick<Database, 'freeBytes' | 'replaceSegments'>;
   readonly memory: LoadedStore;
   readonly log: RollingLog;
   readonly pauses: WritePauses;
   readonly durable: () => Durable;
   /** See `IndexedDbOptions`. */
   readonly mayConvert: () => Promise<boolean>;
+  /** Makes the database ready for segments. */
+  readonly upgrade: () => Promise<void>;
   /** Returns true once the storage has failed or is closing. */
   readonly isOver: () => boolean;
   /** Called when frames have become obsolete. The next frame deletes them. */
@@ -138,10 +140,10 @@ export class BlockPass {
   }
 
   async #convert(): Promise<boolean> {
-    const { database, log, mayConvert, isOver } = this.#parts;
+    const { database, log, mayConvert, upgrade, isOver } = this.#parts;
     // The log stays until the first pass ends. A pass that fills the quota would leave no room for commits.
     if ((await database.freeBytes()) < log.storeBytes) return false;
-    if (!(await mayConvert()) || isOver() || !(await succeeds(database.allowSegments()))) return false;
+    if (!(await mayConvert()) || isOver() || !(await succeeds(upgrade()))) return false;
     log.useBlocks();
     return true;
   }

@@ -74,6 +74,9 @@ type TakeSegments = (segments: readonly Segment[]) => void;
 /** The pause between retries doubles between these. The maximum is how late a page notices that its storage is back. */
 const RETRY_MS = { min: 50, max: 2_000 } as const;
 
+/** An upgrade takes milliseconds. After this long, another tab must have kept its connection. */
+const UPGRADE_MS = 3_000;
+
 /** The IndexedDB database of one store. It reconnects when necessary. */
 export class Database {
   readonly #options: DatabaseOptions;
@@ -178,7 +181,7 @@ export class Database {
   async #read(last: number, take: Take, takeSegments?: TakeSegments): Promise<void> {
     const transaction = this.#begin(await this.#connected(), this.#stores, 'readonly');
     await this.#checkStoreId(transaction);
-    if (takeSegments && this.#hasSegments) {
+    if (takeSegments && this.hasSegments) {
       const segments: Segment[] = [];
       await readPieces(transaction.objectStore(SEGMENTS), 0, PIECES_A_READ, (number, bytes) =>
         segments.push(new Segment(number, bytes)),
@@ -189,12 +192,13 @@ export class Database {
     await readPieces(transaction.objectStore(FRAMES), last, LARGE_PIECES_A_READ, take);
   }
 
-  get #hasSegments(): boolean {
+  /** True once the database has been upgraded, even before the first segment is stored. */
+  get hasSegments(): boolean {
     return this.#version === SEGMENTS_VERSION;
   }
 
   get #stores(): string[] {
-    return this.#hasSegments ? [FRAMES, OWNER, SEGMENTS] : [FRAMES, OWNER];
+    return this.hasSegments ? [FRAMES, OWNER, SEGMENTS] : [FRAMES, OWNER];
   }
 
   /** Returns the unused quota. It is infinite if the browser does not say. */
@@ -203,13 +207,18 @@ export class Database {
     return (estimate?.quota ?? Infinity) - (estimate?.usage ?? 0);
   }
 
-  /** Upgrades the database. Releases that cannot read segments refuse it from then on. */
-  async allowSegments(): Promise<void> {
+  /** Upgrades the database. Releases that cannot read segments refuse it from then on. Calls `blocked` if it takes long. */
+  async allowSegments(blocked: (error: HearsayError) => void): Promise<void> {
     // This throws if another tab, perhaps an older one, has taken the store.
     await this.append([]);
-    if (this.#hasSegments) return;
+    if (this.hasSegments) return;
     this.#disconnect();
-    await this.#connect(SEGMENTS_VERSION);
+    // The request's `blocked` event needs an answer from the other tab, which a hung one does not give.
+    const timer = setTimeout(
+      () => blocked(stalled(this.#options.name, new Error('another tab does not respond'))),
+      UPGRADE_MS,
+    );
+    await this.#connect(SEGMENTS_VERSION).finally(() => clearTimeout(timer));
   }
 
   /** Atomic, and safe to repeat. `lastFrame` is the number of the last durable frame. */
@@ -278,7 +287,7 @@ export class Database {
     const hasFrom = async (store: string, number: number): Promise<boolean> =>
       (await answered(transaction.objectStore(store).count(IDBKeyRange.lowerBound(number)))) > 0;
     if (await hasFrom(FRAMES, next)) throw takenOver(name);
-    if (this.#hasSegments && (await hasFrom(SEGMENTS, this.#lastSegment + 1))) throw takenOver(name);
+    if (this.hasSegments && (await hasFrom(SEGMENTS, this.#lastSegment + 1))) throw takenOver(name);
     owners.put(this.#owner, OWNER);
   }
 

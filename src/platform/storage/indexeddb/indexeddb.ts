@@ -29,6 +29,8 @@ export interface IndexedDbOptions extends Omit<DatabaseOptions, 'lost'> {
   readonly written?: ((frames: readonly Frame[]) => void) | undefined;
   /** Asked before the store first gets blocks, which earlier releases refuse. Must not reject. The default is yes. */
   readonly mayConvert?: (() => Promise<boolean>) | undefined;
+  /** Called when `isConverted` has become true. */
+  readonly converted?: (() => void) | undefined;
 }
 
 /** Writes that are not durable yet. */
@@ -94,7 +96,7 @@ export class IndexedDbStorage implements Storage {
     memory: LoadedStore,
     log: RollingLog,
     corruption: Promise<HearsayError>,
-    { written, mayConvert = async () => true }: IndexedDbOptions,
+    { written, converted, mayConvert = async () => true }: IndexedDbOptions,
   ) {
     this.#database = database;
     this.#memory = memory;
@@ -108,6 +110,7 @@ export class IndexedDbStorage implements Storage {
       log,
       pauses: this.#pauses,
       mayConvert,
+      upgrade: () => this.#upgrade().then(converted),
       durable: () => ({
         frame: this.last - this.#closed.length,
         undo: [...this.#closed, this.#open].map(({ before }) => before),
@@ -131,6 +134,21 @@ export class IndexedDbStorage implements Storage {
     } catch (error) {
       this.abandon(this.#database.failureOf(error));
     }
+  }
+
+  /** Commits wait behind the upgrade, so the storage stalls while that is blocked. */
+  async #upgrade(): Promise<void> {
+    let blocked: HearsayError | undefined;
+    try {
+      await this.#database.allowSegments((error) => this.stall.set((blocked = error)));
+    } finally {
+      if (this.stall.error === blocked) this.stall.set(undefined);
+    }
+  }
+
+  /** True if earlier releases refuse the database. */
+  get isConverted(): boolean {
+    return this.#database.hasSegments;
   }
 
   get pendingBytes(): number {

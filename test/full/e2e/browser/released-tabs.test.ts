@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { Page } from 'playwright-core';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { open, Store } from '../../../../src/index.ts';
-import { findBrowser, Profile, serveSite } from '../../../support/browser.ts';
+import { findBrowser, findWholeBrowser, Profile, serveSite, type Tab } from '../../../support/browser.ts';
+import { RawChromium, type RawTab } from '../../../support/devtools.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { hasCommit } from '../../../support/released.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
@@ -15,6 +16,8 @@ afterEachTidy();
 
 declare const hearsay: { readonly open: typeof open };
 declare const store: Store;
+
+type AnyTab = Pick<Tab, 'evaluate'>;
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const RELEASES = { '0.1.0b': '5fd3495', '0.1.0c': '40cd10a', '0.2.0': 'fb126d83', '0.3.0': '842c6690' };
@@ -38,7 +41,7 @@ async function scriptOf(commit: string): Promise<string> {
 }
 
 /** Returns the error code, if any. */
-const openIn = (page: Page): Promise<string | undefined> =>
+const openIn = (page: AnyTab): Promise<string | undefined> =>
   page.evaluate(() =>
     hearsay.open({ name: 'large' }).then(
       (opened) => void Object.assign(globalThis, { store: opened }),
@@ -47,7 +50,7 @@ const openIn = (page: Page): Promise<string | undefined> =>
   );
 
 /** Writes 1.2 MB. */
-const write = (page: Page, name: string): Promise<void> =>
+const write = (page: AnyTab, name: string): Promise<void> =>
   page.evaluate(async (prefix) => {
     await store.batch(() => {
       for (let i = 0; i < 300; i++) void store.register(prefix + i).set(`${i}`.padEnd(4_000, prefix));
@@ -55,8 +58,13 @@ const write = (page: Page, name: string): Promise<void> =>
     await store.set('names').add(prefix);
   }, name);
 
+/** Overwrites so much that the leader tries to convert the store without waiting for a pause. */
+async function writeUntilOverdue(page: AnyTab, name: string): Promise<void> {
+  for (let i = 0; i < 8; i++) await write(page, name);
+}
+
 /** Returns the names of the writes that the tab has in full. */
-const namesIn = (page: Page): Promise<string[]> =>
+const namesIn = (page: AnyTab): Promise<string[]> =>
   page.evaluate(() =>
     ['a', 'b', 'c', 'd'].filter(
       (prefix) =>
@@ -65,7 +73,7 @@ const namesIn = (page: Page): Promise<string[]> =>
     ),
   );
 
-const layoutIn = (page: Page): Promise<{ version: number; isLogShort: boolean }> =>
+const layoutIn = (page: AnyTab): Promise<{ version: number; isLogShort: boolean }> =>
   page.evaluate(async () => {
     const request = indexedDB.open('hearsay: large');
     await new Promise((resolve) => (request.onsuccess = resolve));
@@ -95,7 +103,7 @@ for (const [version, commit] of Object.entries(RELEASES))
       const leader = await visit();
       const oldFollower = await visit(older);
       await old.close();
-      await write(leader, 'b');
+      await writeUntilOverdue(leader, 'b');
       await write(oldFollower, 'c');
       await eventually(async () => expect(await namesIn(oldFollower)).toEqual(['a', 'b', 'c']));
       expect(await layoutIn(leader)).toEqual({ version: 2, isLogShort: false });
@@ -116,3 +124,148 @@ for (const [version, commit] of Object.entries(RELEASES))
     },
     120_000,
   );
+
+const wholeCommand = findWholeBrowser();
+
+interface Tabs {
+  visit(release: 'older' | 'current'): Promise<RawTab>;
+  /** Blocks the tab's thread. Resolves with a function that unblocks it. */
+  hang(tab: RawTab): Promise<() => Promise<void>>;
+}
+
+async function startTabs(commit: string): Promise<Tabs> {
+  let onHang = (_end: () => void): void => {};
+  const site = await serveSite(
+    () => new Promise<void>((end) => onHang(end)),
+    `import * as current from '/hearsay/index.js'; window.hearsay = current;
+    if (location.search === '?older') { ${await scriptOf(commit)} }`,
+  );
+  later(site.close);
+  const browser = new RawChromium(wholeCommand as string);
+  later(() => browser.end());
+  await browser.start();
+  return {
+    async visit(release) {
+      const tab = await browser.newTab();
+      await tab.goto(`${site.origin}/?${release}`);
+      expect(await openIn(tab)).toBeUndefined();
+      return tab;
+    },
+    hang: (tab) =>
+      new Promise((resolve, reject) => {
+        const ended = tab.evaluate(() => {
+          const request = new XMLHttpRequest();
+          request.open('GET', '/told/hang', false);
+          request.send();
+        });
+        ended.catch(reject);
+        onHang = (end) =>
+          resolve(() => {
+            end();
+            return ended;
+          });
+      }),
+  };
+}
+
+const setState = (tab: RawTab, state: 'frozen' | 'active'): Promise<unknown> =>
+  tab.command('Page.setWebLifecycleState', { state });
+
+/** Returns the error code, if any. */
+const incrementIn = (tab: RawTab): Promise<string | undefined> =>
+  tab.evaluate(async () => {
+    try {
+      return void (await store.counter('n').add(1));
+    } catch (error) {
+      return (error as { code: string }).code;
+    }
+  });
+
+const countIn = (tab: RawTab): Promise<number> => tab.evaluate(() => store.counter('n').get());
+
+const converted = (tab: RawTab): Promise<void> =>
+  eventually(async () => expect(await layoutIn(tab)).toEqual({ version: 3, isLogShort: true }));
+
+for (const [version, commit] of Object.entries(RELEASES))
+  test.skipIf(wholeCommand === undefined || !hasCommit(commit))(
+    `a tab of ${version} that was frozen during the conversion fails, and only its acknowledged writes count`,
+    async () => {
+      const tabs = await startTabs(commit);
+      const [first, old] = [await tabs.visit('current'), await tabs.visit('older')];
+      expect(await incrementIn(old)).toBeUndefined();
+      await setState(old, 'frozen');
+      // The next leader has never heard of the frozen tab, so it sends no frames.
+      await first.evaluate(() => store.close());
+      const leader = await tabs.visit('current');
+      await write(leader, 'a');
+      await converted(leader);
+      const follower = await tabs.visit('current');
+      await setState(old, 'active');
+      expect(await incrementIn(old)).toBe('VersionMismatch');
+      expect(await incrementIn(follower)).toBeUndefined();
+      expect(await countIn(leader)).toBe(2);
+    },
+    60_000,
+  );
+
+describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
+  'beside 0.3.0',
+  { timeout: 60_000 },
+  () => {
+    test('a write that an older leader makes as it is frozen survives the conversion', async () => {
+      const tabs = await startTabs(RELEASES['0.3.0']);
+      const old = await tabs.visit('older');
+      await write(old, 'a');
+      await old.evaluate(() => document.addEventListener('freeze', () => void store.counter('n').add(1)));
+      await setState(old, 'frozen');
+      const leader = await tabs.visit('current');
+      await converted(leader);
+      await setState(old, 'active');
+      await eventually(async () =>
+        expect(await old.evaluate(() => store.status().failure?.code)).toMatch(/VersionMismatch|FormatTooNew/),
+      );
+      expect(await incrementIn(leader)).toBeUndefined();
+      expect(await countIn(leader)).toBe(2);
+    });
+
+    test('an upgrade that an unnoticed tab blocks shows as a stall, and loses no write', async () => {
+      const tabs = await startTabs(RELEASES['0.3.0']);
+      const [hung, other] = [await tabs.visit('older'), await tabs.visit('current')];
+      const failure = (): Promise<unknown> => other.evaluate(() => store.status().failure);
+      await incrementIn(hung);
+      const endHang = await tabs.hang(hung);
+      await incrementIn(other);
+      // This removes the record of the hung leader.
+      await other.evaluate(() => localStorage.clear());
+      const written = writeUntilOverdue(other, 'a');
+      await eventually(async () => expect(await failure()).toMatchObject({ code: 'StorageFailed', isRetrying: true }));
+      await endHang();
+      await written;
+      await converted(other);
+      expect([await failure(), await countIn(other), await namesIn(other)]).toEqual([null, 2, ['a']]);
+    });
+
+    test.each([
+      ['older', 'follower'],
+      ['older', 'leader'],
+      ['current', 'follower'],
+    ] as const)('a hung %s %s delays the conversion, and no write', async (release, role) => {
+      const tabs = await startTabs(RELEASES['0.3.0']);
+      const first = await tabs.visit(role === 'leader' ? release : 'current');
+      const second = await tabs.visit(role === 'leader' ? 'current' : release);
+      const [hung, other] = role === 'leader' ? [first, second] : [second, first];
+      // A tab that hangs inside a transaction blocks all others, in any release.
+      await incrementIn(hung);
+      await layoutIn(hung);
+      const endHang = await tabs.hang(hung);
+      await writeUntilOverdue(other, 'a');
+      expect(await layoutIn(other)).toMatchObject({ version: 2 });
+      await endHang();
+      await write(hung, 'b');
+      for (const tab of [hung, other]) await eventually(async () => expect(await namesIn(tab)).toEqual(['a', 'b']));
+      if (release === 'older') return;
+      await write(other, 'c');
+      await converted(other);
+    });
+  },
+);
