@@ -42,6 +42,8 @@ export interface PassParts {
   readonly log: RollingLog;
   readonly pauses: WritePauses;
   readonly durable: () => Durable;
+  /** As of the last durable frame. A pass that starts now makes no later frame obsolete. */
+  readonly durableSizes: () => LogSizes;
   /** See `IndexedDbOptions`. */
   readonly mayConvert: () => Promise<boolean>;
   /** Makes the database ready for segments. */
@@ -52,7 +54,7 @@ export interface PassParts {
   readonly ended: () => void;
 }
 
-type LogSizes = Pick<RollingLog, 'changedBytes' | 'storeBytes'>;
+export type LogSizes = Pick<RollingLog, 'changedBytes' | 'storeBytes'>;
 
 export class BlockPass {
   readonly #parts: PassParts;
@@ -99,7 +101,7 @@ export class BlockPass {
   }
 
   get #backlogBytes(): number {
-    return this.#parts.log.changedBytes - this.#folded.changedBytes;
+    return this.#parts.durableSizes().changedBytes - this.#folded.changedBytes;
   }
 
   get #dueBytes(): number {
@@ -107,8 +109,8 @@ export class BlockPass {
   }
 
   get #mayWait(): boolean {
-    const { log, isOver } = this.#parts;
-    const growth = Math.max(0, log.storeBytes - this.#folded.storeBytes);
+    const { durableSizes, isOver } = this.#parts;
+    const growth = Math.max(0, durableSizes().storeBytes - this.#folded.storeBytes);
     const overdueBytes = Math.min(
       OVERDUE.bytesMin + this.#storedBytes + OVERDUE.growthRatio * growth,
       OVERDUE.bytesMax,
@@ -150,11 +152,10 @@ export class BlockPass {
 
   /** Folds some changes, and stores the result in one transaction. */
   async #step(): Promise<boolean> {
-    const { memory, log, durable, isOver, ended } = this.#parts;
+    const { memory, log, durable, durableSizes, isOver, ended } = this.#parts;
     // A transaction that reported a failure may have been committed. Only the very same one is safe in both cases.
     if (!(await this.#store())) return false;
-    const { changedBytes, storeBytes } = log;
-    const pass = (this.#pass ??= { since: durable().frame + 1, start: { changedBytes, storeBytes }, next: '' });
+    const pass = (this.#pass ??= { since: durable().frame + 1, start: durableSizes(), next: '' });
     let leftBytes = Math.min(STEP.bytesMin + STEP.ratio * (log.changedBytes - this.#steppedAt), STEP.bytesMax);
     this.#steppedAt = log.changedBytes;
     while (leftBytes > 0 && pass.next !== KEYS_END) {

@@ -16,7 +16,7 @@
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Key, RangeOptions } from '../../../../crdts/store.ts';
 import type { Snapshot, Storage } from '../contract.ts';
-import { BlockPass } from './block-pass.ts';
+import { BlockPass, type LogSizes } from './block-pass.ts';
 import { type StoreId, Database, type DatabaseOptions } from './indexeddb-frames.ts';
 import { LoadedStore } from './loaded-store.ts';
 import { MemorySnapshot } from '../memory.ts';
@@ -44,6 +44,7 @@ interface Batch {
 
 interface Closed extends Batch {
   readonly frame: Frame;
+  readonly sizesBefore: LogSizes;
   readonly resolve: () => void;
   readonly reject: (error: HearsayError) => void;
 }
@@ -115,6 +116,7 @@ export class IndexedDbStorage implements Storage {
         frame: this.last - this.#closed.length,
         undo: [...this.#closed, this.#open].map(({ before }) => before),
       }),
+      durableSizes: () => this.#closed[0]?.sizesBefore ?? sizesOf(log),
       isOver: () => this.#failure !== undefined || this.#closing !== undefined,
       ended: () => {
         // Changed marks must wait for the commit that they describe.
@@ -215,8 +217,11 @@ export class IndexedDbStorage implements Storage {
   }
 
   #enqueue(batch: Batch): Promise<void> {
+    const sizesBefore = sizesOf(this.#log);
     const frame = this.#log.append(batch.before, this.#memory);
-    const durable = new Promise<void>((resolve, reject) => this.#closed.push({ ...batch, frame, resolve, reject }));
+    const durable = new Promise<void>((resolve, reject) =>
+      this.#closed.push({ ...batch, frame, sizesBefore, resolve, reject }),
+    );
     // The caller of `commit` sees a failure through this promise, and later callers through `#refuseWrites`.
     durable.catch(() => {});
     void this.#write();
@@ -312,5 +317,7 @@ export class IndexedDbStorage implements Storage {
     throw new HearsayError('StorageClosed', 'This store is closed. Open it again.');
   }
 }
+
+const sizesOf = ({ changedBytes, storeBytes }: RollingLog): LogSizes => ({ changedBytes, storeBytes });
 
 const newBatch = (): Batch => ({ before: new Map(), bytes: 0 });

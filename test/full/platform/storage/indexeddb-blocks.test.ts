@@ -113,6 +113,16 @@ test('a pass waits for a pause in the writes, unless it is overdue', async () =>
   await (await reopened(name, storage)).close();
 });
 
+test('a commit that is not durable at the start of a pass makes the next one due', async () => {
+  const name = newName();
+  const storage = await converted(name);
+  await fill(storage, 3);
+  await Promise.all([fill(storage, 4), storage.compact()]);
+  await storage.compact();
+  expect(await bytesIn(name, 'frames')).toBeLessThan(100);
+  await (await reopened(name, storage)).close();
+});
+
 test('a commit deletes frames only if some have become obsolete', async () => {
   const storage = await converted(newName());
   vi.spyOn(IDBObjectStore.prototype, 'delete').mockImplementation(() => {
