@@ -7,15 +7,22 @@
  * also holds a shared lock to say so. The leader steals that lock, and only the followers that still run take it again.
  * A hung leader that has been replaced holds no lock, so the tab that replaces it records the time.
  *
- * Known limits: a frozen tab waits for no lock, so it is not found, and the leader makes it fail (leading.ts). If a hung
- * tab is not found, the storage reports a stall (indexeddb.ts).
+ * A frozen tab waits for no lock, and has a connection if it was the leader. Chromium still delivers its messages, so it
+ * answers a request for its work (tab-work.ts).
+ *
+ * Known limit: a frozen tab of 0.2.0 or earlier is not found. The leader makes it fail after the conversion (leading.ts).
+ * If a tab that was not found blocks the upgrade, the storage reports a stall (indexeddb.ts).
  */
+import { soon } from '../platform/system/timers.ts';
 
 export const leaderLockOf = (name: string): string => `hearsay: ${name}`;
+export const workChannelOf = (name: string): BroadcastChannel => new BroadcastChannel(`hearsay: ${name} (work)`);
 const blocksLockOf = (name: string): string => `hearsay reads blocks: ${name}`;
 
 /** The followers get as long to take their lock again as a leader gets to answer. */
 const ANSWER = { pollMs: 50, pollCount: 100 } as const;
+/** The number of frozen tabs is unknown, so each conversion waits this long for their answers. */
+const OBJECTION_MS = 1_000;
 /** In `localStorage`. It names no store, because a tab hangs with all its stores. */
 const HUNG_KEY = 'hearsay leader hung at';
 /** Nothing tells when a replaced leader is closed. It is presumed to hang for this long. */
@@ -46,7 +53,7 @@ export function noteHungLeader(): void {
 
 /** Returns undefined if the browser cannot tell, as over plain HTTP. */
 export async function hasOlderOrHungTabs(name: string): Promise<boolean | undefined> {
-  if (hasLeaderHung()) return true;
+  if (hasLeaderHung() || (await hasObjection(name))) return true;
   try {
     if (await hasUndeclaredTabs(name)) return true;
     await navigator.locks
@@ -62,6 +69,16 @@ export async function hasOlderOrHungTabs(name: string): Promise<boolean | undefi
   } catch {
     return undefined;
   }
+}
+
+function hasObjection(name: string): Promise<boolean> {
+  const channel = workChannelOf(name);
+  return new Promise<boolean>((resolve) => {
+    channel.onmessage = ({ data }) => data.busy !== null && !data.allowsConversion && resolve(true);
+    channel.postMessage({ tab: '-', busy: null, asks: 'conversion' });
+    // Read queued answers first: this thread may have been the slow one.
+    setTimeout(() => soon(() => resolve(false)), OBJECTION_MS);
+  }).finally(() => channel.close());
 }
 
 async function hasUndeclaredTabs(name: string): Promise<boolean> {

@@ -7,6 +7,7 @@
  */
 import type { Unwritten } from '../api/store/space/unwritten.ts';
 import { idle, soon, type Timer } from '../platform/system/timers.ts';
+import { workChannelOf } from './older-tabs.ts';
 import { WorkLock } from './work-lock.ts';
 
 /** A tab that does not answer in this time has crashed or hangs. Its lock then tells whether it is busy. */
@@ -15,6 +16,7 @@ const ANSWER_MS = 2_000;
 export const CRASHED_MS = 300_000;
 /** How often a busy tab is asked whether it still exists. */
 const PROBE_MS = 10_000;
+const FREEZE_EVENTS = ['freeze', 'resume'] as const;
 
 /** One space as this tab has it. See `TabCoordinator`. */
 export interface SpaceWork {
@@ -34,6 +36,8 @@ interface Report {
   readonly answers?: string;
   /** The tab has set a written mark (written-mark.ts). */
   readonly hasMarked?: true;
+  /** False while the tab is frozen. 0.3.0 omits it. See older-tabs.ts. */
+  readonly allowsConversion?: boolean;
 }
 
 export class TabWork {
@@ -55,6 +59,7 @@ export class TabWork {
   readonly #flushing = new Set<SpaceWork>();
   #askCount = 0;
   #isReportDue = false;
+  #isFrozen = false;
   #isClosed = false;
 
   /** `spaces` returns those that this tab has open. The default space is ''. With `only`, this tab ignores the others. */
@@ -62,10 +67,11 @@ export class TabWork {
     this.#only = only;
     this.#lock = new WorkLock(`hearsay: ${name} (work) `);
     this.#spaces = spaces;
-    this.#channel = new BroadcastChannel(`hearsay: ${name} (work)`);
+    this.#channel = workChannelOf(name);
     this.#channel.onmessage = ({ data }) => this.#received(data as Report);
     globalThis.addEventListener?.('pagehide', this.#leave);
     globalThis.addEventListener?.('pageshow', this.update);
+    for (const event of FREEZE_EVENTS) globalThis.addEventListener?.(event, this.#noteFreeze, true);
     this.#send({ busy: [], asks: this.#tab });
     void this.#readLocks(new Set());
   }
@@ -173,7 +179,7 @@ export class TabWork {
 
   #send(fields: Omit<Report, 'tab'>): void {
     if (this.#isClosed) return;
-    const report = { ...fields, tab: this.#tab };
+    const report = { ...fields, tab: this.#tab, allowsConversion: !this.#isFrozen };
     this.#lock.hold(this.#tab, report.busy ?? []);
     this.#channel.postMessage(report);
     this.#note(report);
@@ -192,6 +198,8 @@ export class TabWork {
     this.#probe ??= idle(setTimeout(probe, PROBE_MS));
   }
 
+  readonly #noteFreeze = ({ type }: Event): void => void (this.#isFrozen = type === 'freeze');
+
   readonly #leave = (): void => this.#send({ busy: null });
 
   close(): void {
@@ -200,6 +208,7 @@ export class TabWork {
     clearTimeout(this.#probe);
     globalThis.removeEventListener?.('pageshow', this.update);
     globalThis.removeEventListener?.('pagehide', this.#leave);
+    for (const event of FREEZE_EVENTS) globalThis.removeEventListener?.(event, this.#noteFreeze, true);
     this.#channel.close();
   }
 }

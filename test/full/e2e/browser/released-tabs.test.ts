@@ -16,6 +16,7 @@ afterEachTidy();
 
 declare const hearsay: { readonly open: typeof open };
 declare const store: Store;
+declare const estimates: { count: number };
 
 type AnyTab = Pick<Tab, 'evaluate'>;
 
@@ -58,9 +59,15 @@ const write = (page: AnyTab, name: string): Promise<void> =>
     await store.set('names').add(prefix);
   }, name);
 
-/** Overwrites so much that the leader tries to convert the store without waiting for a pause. */
-async function writeUntilOverdue(page: AnyTab, name: string): Promise<void> {
-  for (let i = 0; i < 8; i++) await write(page, name);
+/** Writes until the leader's second attempt to convert the store. Each attempt asks for the quota twice. */
+async function writeUntilRefused(leader: AnyTab, name: string): Promise<void> {
+  await leader.evaluate(() => {
+    const estimate = navigator.storage.estimate.bind(navigator.storage);
+    Object.assign(globalThis, { estimates: { count: 0 } });
+    navigator.storage.estimate = () => estimate().finally(() => estimates.count++);
+  });
+  do await write(leader, name);
+  while (await leader.evaluate(() => estimates.count < 3));
 }
 
 /** Returns the names of the writes that the tab has in full. */
@@ -103,7 +110,7 @@ for (const [version, commit] of Object.entries(RELEASES))
       const leader = await visit();
       const oldFollower = await visit(older);
       await old.close();
-      await writeUntilOverdue(leader, 'b');
+      await writeUntilRefused(leader, 'b');
       await write(oldFollower, 'c');
       await eventually(async () => expect(await namesIn(oldFollower)).toEqual(['a', 'b', 'c']));
       expect(await layoutIn(leader)).toEqual({ version: 2, isLogShort: false });
@@ -186,11 +193,11 @@ const countIn = (tab: RawTab): Promise<number> => tab.evaluate(() => store.count
 const converted = (tab: RawTab): Promise<void> =>
   eventually(async () => expect(await layoutIn(tab)).toEqual({ version: 3, isLogShort: true }));
 
-for (const [version, commit] of Object.entries(RELEASES))
-  test.skipIf(wholeCommand === undefined || !hasCommit(commit))(
+for (const version of ['0.1.0c', '0.2.0'] as const)
+  test.skipIf(wholeCommand === undefined || !hasCommit(RELEASES[version]))(
     `a tab of ${version} that was frozen during the conversion fails, and only its acknowledged writes count`,
     async () => {
-      const tabs = await startTabs(commit);
+      const tabs = await startTabs(RELEASES[version]);
       const [first, old] = [await tabs.visit('current'), await tabs.visit('older')];
       expect(await incrementIn(old)).toBeUndefined();
       await setState(old, 'frozen');
@@ -210,23 +217,26 @@ for (const [version, commit] of Object.entries(RELEASES))
 
 describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
   'beside 0.3.0',
-  { timeout: 60_000 },
+  { timeout: 120_000 },
   () => {
-    test('a write that an older leader makes as it is frozen survives the conversion', async () => {
-      const tabs = await startTabs(RELEASES['0.3.0']);
-      const old = await tabs.visit('older');
-      await write(old, 'a');
-      await old.evaluate(() => document.addEventListener('freeze', () => void store.counter('n').add(1)));
-      await setState(old, 'frozen');
-      const leader = await tabs.visit('current');
-      await converted(leader);
-      await setState(old, 'active');
-      await eventually(async () =>
-        expect(await old.evaluate(() => store.status().failure?.code)).toMatch(/VersionMismatch|FormatTooNew/),
-      );
-      expect(await incrementIn(leader)).toBeUndefined();
-      expect(await countIn(leader)).toBe(2);
-    });
+    test.each(['older', 'current'] as const)(
+      'a frozen %s leader delays the conversion, and no write',
+      async (release) => {
+        const tabs = await startTabs(RELEASES['0.3.0']);
+        const frozen = await tabs.visit(release);
+        await frozen.evaluate(() => document.addEventListener('freeze', () => void store.counter('n').add(1)));
+        await setState(frozen, 'frozen');
+        const leader = await tabs.visit('current');
+        await writeUntilRefused(leader, 'a');
+        expect(await layoutIn(leader)).toMatchObject({ version: 2 });
+        await setState(frozen, 'active');
+        expect(await incrementIn(frozen)).toBeUndefined();
+        expect([await countIn(frozen), await namesIn(frozen)]).toEqual([2, ['a']]);
+        if (release === 'older') await frozen.evaluate(() => store.close());
+        await write(leader, 'b');
+        await converted(leader);
+      },
+    );
 
     test('an upgrade that an unnoticed tab blocks shows as a stall, and loses no write', async () => {
       const tabs = await startTabs(RELEASES['0.3.0']);
@@ -237,12 +247,13 @@ describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
       await incrementIn(other);
       // This removes the record of the hung leader.
       await other.evaluate(() => localStorage.clear());
-      const written = writeUntilOverdue(other, 'a');
+      await write(other, 'a');
       await eventually(async () => expect(await failure()).toMatchObject({ code: 'StorageFailed', isRetrying: true }));
+      const written = incrementIn(other);
       await endHang();
-      await written;
+      expect(await written).toBeUndefined();
       await converted(other);
-      expect([await failure(), await countIn(other), await namesIn(other)]).toEqual([null, 2, ['a']]);
+      expect([await failure(), await countIn(other), await namesIn(other)]).toEqual([null, 3, ['a']]);
     });
 
     test.each([
@@ -258,7 +269,7 @@ describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
       await incrementIn(hung);
       await layoutIn(hung);
       const endHang = await tabs.hang(hung);
-      await writeUntilOverdue(other, 'a');
+      await writeUntilRefused(other, 'a');
       expect(await layoutIn(other)).toMatchObject({ version: 2 });
       await endHang();
       await write(hung, 'b');
