@@ -20,7 +20,7 @@ export const workChannelOf = (name: string): BroadcastChannel => new BroadcastCh
 const blocksLockOf = (name: string): string => `hearsay reads blocks: ${name}`;
 
 /** The followers get as long to take their lock again as a leader gets to answer. */
-const ANSWER = { pollMs: 50, pollCount: 100 } as const;
+const ANSWER = { pollMs: 50, timeoutMs: 5_000 } as const;
 /** The number of frozen tabs is unknown, so each conversion waits this long for their answers. */
 const OBJECTION_MS = 1_000;
 /** In `localStorage`. It names no store, because a tab hangs with all its stores. */
@@ -61,7 +61,7 @@ export async function hasOlderOrHungTabs(name: string): Promise<boolean | undefi
       .catch(() => {
         // The check for another space has stolen it in turn.
       });
-    for (let i = 0; i < ANSWER.pollCount; i++) {
+    for (const endMs = performance.now() + ANSWER.timeoutMs; performance.now() < endMs; ) {
       if (!(await hasUndeclaredTabs(name))) return false;
       await new Promise((resolve) => setTimeout(resolve, ANSWER.pollMs));
     }
