@@ -13,8 +13,9 @@
  * Invariant: a dot with a `d` entry is not in its group.
  */
 import { byteStringAt, copyOf, fromByteString, toByteString, Writer } from './bytes.ts';
+import type { Dot } from './dot.ts';
 import type { Path } from './path.ts';
-import type { DotPaths } from './records.ts';
+import { dotOfKey, type DotPaths, keyOfDot } from './records.ts';
 import type { Key, OrderedStore } from './store.ts';
 import { StoredMap, type ValueCodec } from './stored-map.ts';
 
@@ -73,8 +74,9 @@ export class DotIndex implements DotPaths {
   #isAnyAlone: boolean | undefined;
   /** Groups that differ from the store, by the key of their first dot. */
   #changed = new Map<Key, Uint8Array>();
-  /** The group most recently appended to, and its contents. Dots usually arrive consecutively. */
+  /** The group most recently appended to, its first dot, and its contents. Dots usually arrive consecutively. */
   #last: Key = '';
+  #lastDot: Dot | undefined;
   readonly #growing = new Writer();
 
   /** `space` returns the key prefix for a letter. */
@@ -99,6 +101,7 @@ export class DotIndex implements DotPaths {
   #join(): void {
     const first = this.#last;
     this.#last = '';
+    this.#lastDot = undefined;
     if (first !== '') this.#change(first, this.#growing.finish());
   }
 
@@ -125,8 +128,19 @@ export class DotIndex implements DotPaths {
       this.#join();
       this.#growing.bytes(this.#group(first));
       this.#last = first;
+      // The key of dot 0, which only a corrupt record has, is in a group of its own.
+      if (first.length > 9) this.#lastDot = dotOfKey(first);
     }
     this.#growing.byte(placeOf(key));
+    this.#growing.byteStringBlob(path);
+  }
+
+  /** Like `put`, but it builds no key for a dot in the same group as the last one. */
+  add({ actor, n }: Dot, path: Path): void {
+    const place = actor === this.#lastDot?.actor ? n - this.#lastDot.n : -1;
+    if (n === 0 || place < 0 || place >= GROUP_DOTS || path.length > GROUPED_PATH_MAX)
+      return this.put(keyOfDot(actor, n), path);
+    this.#growing.byte(place);
     this.#growing.byteStringBlob(path);
   }
 

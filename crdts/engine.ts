@@ -37,12 +37,15 @@ import {
   without,
   writeStoredRecord,
 } from './record.ts';
-import { dotOfKey, type Edit, type HeldDot, keyOfDot, keyOfNumber, numberOfKey, Records } from './records.ts';
+import { dotOfKey, type Edit, type HeldDot, keyOfDot, keyOfNumber, numberOfKey, Records, type Run } from './records.ts';
 import { RecordContexts, sumOf } from './record-contexts.ts';
 import { RecordDecoder } from './record-decoder.ts';
+import { recordsIn, RowMap } from './row-map.ts';
+import { runAt } from './run.ts';
 import type { OrderedStore } from './store.ts';
 import { StoredClock } from './stored-clock.ts';
 import { StoredMap, type ValueCodec } from './stored-map.ts';
+import { defaultTime, type Timestamp } from './timestamp.ts';
 import { counterValue } from './types/counter.ts';
 import { type UnsplitCounters, UnsplitRecord } from './unsplit-counters.ts';
 import type { WideContext } from './wide-context.ts';
@@ -88,6 +91,8 @@ export class Engine extends Records {
   readonly store: OrderedStore;
   readonly shard: number;
   readonly counters: LargeCounters;
+  /** Reads whole rows, if the store keeps them together. */
+  readonly wholeRows: RowMap | undefined;
   readonly #observer: EngineObserver;
   readonly #decoder: RecordDecoder;
   readonly #unsplit: UnsplitCounters;
@@ -110,7 +115,7 @@ export class Engine extends Records {
     const space = (letter: string): string => kindPrefix(letter, shard);
     const counters = new LargeCounters(store, space);
     const decoder = new RecordDecoder(counters, (path) => observer.corrupt?.(path));
-    const rows = new StoredMap<StoredRecord>(store, space('r'), {
+    const rows = recordsIn<never>(store, space('r'), {
       encode: (row) => {
         writeStoredRecord(writer.reset(), row);
         return store.isCopying === true ? writer.view() : writer.finish();
@@ -126,10 +131,11 @@ export class Engine extends Records {
     this.#decoder = decoder;
     this.#unsplit = decoder.unsplit;
     this.#readRecords = rows;
+    this.wholeRows = rows instanceof RowMap ? (rows as RowMap) : undefined;
     this.#dotIndex = dots;
     this.#expiries = new StoredMap(store, space('x'), NOTHING);
     this.#empty = new StoredMap(store, space('e'), NOTHING);
-    this.#storedRecords = new StoredMap(store, space('r'), {
+    this.#storedRecords = recordsIn<null>(store, space('r'), {
       encode: () => NO_BYTES,
       decode: (bytes, path) => decoder.checked(bytes, path),
     });
@@ -275,14 +281,42 @@ export class Engine extends Records {
    */
   whole<Result>(edits: readonly Edit[], write: () => Result): Result {
     try {
-      this.#readRecords.readAhead(
-        edits.map(({ path, row }) => [path, row]),
-        (path, row) => this.#checkCounter(path, row, edits),
-      );
+      for (let at = 0; at < edits.length; ) {
+        const run = this.newRowAt(edits, at);
+        const edit = edits[at]!;
+        at += run?.edits.length ?? 1;
+        if (run !== undefined) continue;
+        const row = this.#readRecords.readAhead(edit.path, edit.row);
+        if (row !== undefined) this.#checkCounter(edit.path, row, edits);
+      }
       return write();
     } finally {
       this.#readRecords.forgetAhead();
     }
+  }
+
+  /** Returns the run that begins at this index, if its row is known to have no record. */
+  newRowAt(edits: readonly Edit[], index: number): Run | undefined {
+    const run = runAt(edits, index);
+    return run !== undefined && this.wholeRows?.isNew(run.map) === true ? run : undefined;
+  }
+
+  /** Like `apply` for each edit of a run that `newRowAt` has just returned. Appends their dots to `dots`. */
+  addRow({ map, fields, edits }: Run, nextTime: () => Timestamp, dots: Dot[]): void {
+    const { actor, n: first } = this.nextDot(fields.length);
+    for (let at = 0; at < fields.length; at++) {
+      const { suffix, body, isDefault } = fields[at]!;
+      const { path } = edits[at]!;
+      const n = first + at;
+      const time = isDefault ? defaultTime(nextTime()) : nextTime();
+      const entry: Entry = { actor, n, time, kind: 'live', expires: 0, body };
+      this.wholeRows?.expect(path, map, suffix);
+      this.write(path, EMPTY_RECORD, { entries: [entry], causalContext: null });
+      dots.push({ actor, n });
+    }
+    const last = first + fields.length - 1;
+    this.#storedClock.add(actor, first, last);
+    this.#observer.learned?.(actor, first, last);
   }
 
   /**
@@ -640,6 +674,11 @@ export class Engine extends Records {
     }
     super.put(path, before, after);
     this.#note(path, before, after);
+  }
+
+  protected override index(path: Path, entry: Entry): void {
+    if (entry.kind === 'ghost') super.index(path, entry);
+    else this.#dotIndex.add(entry, path);
   }
 
   #notePrunable(path: Path): void {

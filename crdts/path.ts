@@ -64,7 +64,8 @@ const textPart = (text: string): Path => {
   return writer.finishString();
 };
 
-const checked = (path: Path): Path => {
+/** Throws `PathTooLong`. */
+export const checkedPath = (path: Path): Path => {
   if (path.length <= PATH_BYTES_MAX) return path;
   throw overLimit('PathTooLong', 'Path size in bytes', PATH_BYTES_MAX, 'use shorter names');
 };
@@ -76,15 +77,15 @@ export const keyPrefix = (key: string): Path => fieldPrefix('', key);
  * Appends a type to the prefix of a key or field. The result is a record path for registers, counters and flags, and a
  * container prefix otherwise.
  */
-export const typed = (prefix: Path, type: TypeName): Path => checked(prefix + TYPE_BYTES[type]);
+export const typed = (prefix: Path, type: TypeName): Path => checkedPath(prefix + TYPE_BYTES[type]);
 
 /** Returns the prefix of everything under a map field. If `map` is '', `field` is a key. */
-export const fieldPrefix = (map: Path, field: string): Path => checked(map + textPart(field));
+export const fieldPrefix = (map: Path, field: string): Path => checkedPath(map + textPart(field));
 
 /** Returns the record path of a set element. */
 export function elementPath(set: Path, element: Value): Path {
   writeValue(writer.reset(), element);
-  return checked(set + writer.finishString());
+  return checkedPath(set + writer.finishString());
 }
 
 /**

@@ -24,7 +24,7 @@ import { type Actor, type Dot, NUMBERS_END } from './dot.ts';
 import { HearsayError } from './error.ts';
 import { Lists } from './list-counts.ts';
 import type { Path } from './path.ts';
-import { EMPTY_RECORD, type Entry, join, pushed, type StoredRecord, type SentRecord, without } from './record.ts';
+import { EMPTY_RECORD, type Entry, join, type StoredRecord, type SentRecord, without } from './record.ts';
 import type { Key, OrderedStore } from './store.ts';
 import type { Timestamp } from './timestamp.ts';
 import type { Spans } from './types/counter-links.ts';
@@ -39,6 +39,8 @@ export interface Edit {
   readonly decide: (seen: readonly Entry[], dot: Dot) => Decision | null;
   /** The current row, if the caller has just read it and writes nothing else first. */
   readonly row?: StoredRecord;
+  /** Read it with `runAt`. */
+  readonly run?: Run;
   /** On a member: the timestamp of a value that must lose against one that it keeps. */
   readonly time?: Timestamp;
   /** The edit depends only on the live dots of the writing actor, so `seen` may lack the others. */
@@ -52,6 +54,24 @@ export interface Edit {
   readonly isTombstone?: true;
   /** Set if nobody has entered the value: it is a default, restores the value of that time, or undoes counting (origin.ts). */
   readonly origin?: 'default' | { readonly time: Timestamp } | Spans;
+}
+
+/** A register of a map. */
+export interface RunField {
+  /** Its path after that of the map. */
+  readonly suffix: Path;
+  readonly body: Uint8Array;
+  /** See `Edit.origin`. */
+  readonly isDefault: boolean;
+}
+
+/** See run.ts. */
+export interface Run {
+  /** An outermost map. */
+  readonly map: Path;
+  /** All different. */
+  readonly fields: readonly RunField[];
+  readonly edits: readonly Edit[];
 }
 
 export interface Decision {
@@ -243,36 +263,43 @@ export class Records {
    * nothing.
    */
   apply(edit: Edit, time: Timestamp): Dot | null {
-    const actor = this.actor;
-    if (actor === null) throw needsActor('NoActor');
+    const dot = this.nextDot(1);
+    const { actor } = dot;
     const before = edit.isOwnOnly ? this.readOf(edit.path, [actor]) : this.read(edit.path);
-    const dot = { actor, n: this.clock.max(actor) + 1 };
-    // A peer has falsely claimed events of this actor up to the last possible number.
-    if (dot.n >= NUMBERS_END) throw needsActor('ActorInUse');
     const decision = readStored(edit.path, () => edit.decide(before.entries, dot));
     if (decision === null) return null;
     const { keep, kind, body, expires } = decision;
     // List all fields in order. V8 builds `{ ...dot, … }` through slow transitions that take microseconds each.
     const entry = { actor, n: dot.n, time: edit.time ?? time, kind, expires, body };
-    this.write(edit.path, before, { entries: pushed([...keep], entry), causalContext: before.causalContext });
+    this.write(edit.path, before, {
+      entries: keep.length === 0 ? [entry] : [...keep, entry],
+      causalContext: before.causalContext,
+    });
     this.learn(actor, dot.n, dot.n);
     return dot;
   }
 
   /** Adds one live event of this replica's actor for each value, in a single write. The events replace `replaced`. */
   addAll(path: Path, replaced: DotSet, values: readonly TimedValue[]): Dot[] {
-    const actor = this.actor;
-    if (actor === null) throw needsActor('NoActor');
-    const last = this.clock.max(actor);
-    if (last + values.length >= NUMBERS_END) throw needsActor('ActorInUse');
+    const { actor, n: first } = this.nextDot(values.length);
     const before = this.read(path);
     const kept = before.entries.filter((entry) => !replaced.has(entry.actor, entry.n));
     const added = values.map(
-      ({ time, expires, body }, i): Entry => ({ actor, n: last + 1 + i, time, kind: 'live', expires, body }),
+      ({ time, expires, body }, i): Entry => ({ actor, n: first + i, time, kind: 'live', expires, body }),
     );
     this.write(path, before, { entries: [...kept, ...added], causalContext: before.causalContext });
     for (const { n } of added) this.learn(actor, n, n);
     return added.map(({ n }) => ({ actor, n }));
+  }
+
+  /** Returns the first of the next `count` dots of this replica's actor. */
+  protected nextDot(count: number): Dot {
+    const actor = this.actor;
+    if (actor === null) throw needsActor('NoActor');
+    const last = this.clock.max(actor);
+    // A peer has falsely claimed events of this actor up to the last possible number.
+    if (last + count >= NUMBERS_END) throw needsActor('ActorInUse');
+    return { actor, n: last + 1 };
   }
 
   /**

@@ -1,12 +1,13 @@
 /**
  * The internal fields of a row, and the changes to its other fields as plain data. A store's collection and the HTTP
- * API both write through `editOf`, so they store the same records. src/app/collections/definition.ts describes a row.
+ * API both take their edits from here, so they store the same records. src/app/collections/definition.ts describes a row.
  */
 import { HearsayError } from './error.ts';
 import { elementPath, fieldPrefix, type Path, typed, type TypeName } from './path.ts';
-import type { Edit } from './records.ts';
+import type { Edit, RunField } from './records.ts';
+import { editsOfRun } from './run.ts';
 import { addToCounter } from './types/counter.ts';
-import { removeRecord, setRegister } from './types/register.ts';
+import { encodeValue, removeRecord, setRegister } from './types/register.ts';
 import { turnOff, turnOn } from './types/toggle.ts';
 import type { Value } from './value.ts';
 
@@ -58,6 +59,31 @@ export function editOf(map: Path, { field, type, op, value, isDefault }: RecordE
   if (type === 'register') return op === 'set' ? setRegister(path, value, 0) : removeRecord(path);
   const element = elementPath(path, value);
   return op === 'add' ? turnOn(element, 0) : turnOff(element);
+}
+
+/** The suffixes of registers, by name. Equal suffixes are then one string, which compares at once. */
+const registerSuffixes = new Map<string, Path>();
+const REGISTER_SUFFIXES_MAX = 1_000;
+
+/** Returns a register for `editsOfRun`. Throws like `editOf`. */
+export function runFieldOf(name: string, value: Value, isDefault = false): RunField {
+  let suffix = registerSuffixes.get(name);
+  if (suffix === undefined) {
+    if (registerSuffixes.size >= REGISTER_SUFFIXES_MAX) registerSuffixes.clear();
+    registerSuffixes.set(name, (suffix = suffixOf(name, 'register')));
+  }
+  return { suffix, body: encodeValue(value), isDefault };
+}
+
+/** Returns the edits of a new row: a run of its id and registers, then its counters and sets. Throws like `editOf`. */
+export function editsOfInsert(map: Path, id: string, fields: readonly FieldEdit[]): Edit[] {
+  const registers = [runFieldOf(ID, id)];
+  const others: Edit[] = [];
+  for (const edit of fields) {
+    if (edit.op === 'set') registers.push(runFieldOf(edit.field, edit.value, edit.isDefault));
+    else if (isRecordEdit(edit)) others.push(editOf(map, edit));
+  }
+  return [...editsOfRun(map, registers), ...others];
 }
 
 /** Call for an update of a row that does not exist. A take must not pass for done, so this throws `SoldOut` if there is one. */

@@ -65,6 +65,8 @@ export interface StockRecord {
 
 /** Returns null for any other path. That is quick, because it runs for every counter in a scan. */
 export function stockRecordAt(path: Path): StockRecord | null {
+  // Every change of a record comes here, and the search for the first character of `FIELDS` is quick.
+  if (!path.includes('~')) return null;
   const start = path.lastIndexOf('\0', path.length - 3) + 2;
   if (start === 1 || path[start - 1] !== 'm' || !path.startsWith(MARK, start)) return null;
   const [map, rest] = [path.slice(0, start), path.slice(start + MARK.length)];

@@ -9,6 +9,7 @@
  */
 
 import { HearsayError, overLimit } from './error.ts';
+import type { RowAccess } from './row-access.ts';
 
 /** A string of 1 to `KEY_BYTES_MAX` char codes in 0–255. Keys sort in byte order. */
 export type Key = string;
@@ -32,6 +33,8 @@ export function checkKey(key: Key): void {
 export interface OrderedStore<V = Uint8Array> {
   /** True if `put` copies the value, so that the caller may reuse its memory. */
   readonly isCopying?: boolean;
+  /** Internal. Set by a store that keeps the records of a map together. */
+  readonly rowAccess?: RowAccess | undefined;
   /**
    * Returns the value under `key`, or undefined if the key is absent or invalid. The caller may keep the bytes, but
    * must not modify them.

@@ -25,9 +25,9 @@ interface Ahead<V> {
 
 export class StoredMap<V> implements OrderedStore<V> {
   readonly #store: OrderedStore;
-  readonly #prefix: string;
+  protected readonly prefix: string;
   readonly #end: string;
-  readonly #codec: ValueCodec<V>;
+  protected readonly codec: ValueCodec<V>;
   /**
    * The last key used, and its prefixed form. A write reads its record first, and concatenating and hashing the key is
    * most of a lookup's cost.
@@ -35,19 +35,20 @@ export class StoredMap<V> implements OrderedStore<V> {
   #last: Key = '';
   #lastWhole: Key;
   #ahead = new Map<Key, Ahead<V>>();
+  #aheadBytes = 0;
 
   constructor(store: OrderedStore, prefix: string, codec: ValueCodec<V>) {
     this.#store = store;
-    this.#prefix = prefix;
+    this.prefix = prefix;
     this.#end = endOfKeys(prefix);
-    this.#codec = codec;
+    this.codec = codec;
     this.#lastWhole = prefix;
   }
 
   #whole(key: Key): Key {
     if (key !== this.#last) {
       this.#last = key;
-      this.#lastWhole = this.#prefix + key;
+      this.#lastWhole = this.prefix + key;
     }
     return this.#lastWhole;
   }
@@ -56,7 +57,7 @@ export class StoredMap<V> implements OrderedStore<V> {
     const ahead = this.#ahead.size === 0 ? undefined : this.#ahead.get(key);
     if (ahead === undefined || ahead.isTaken) {
       const bytes = this.#store.get(this.#whole(key));
-      return bytes === undefined ? undefined : this.#codec.decode(bytes, key);
+      return bytes === undefined ? undefined : this.codec.decode(bytes, key);
     }
     ahead.isTaken = true;
     this.#last = key;
@@ -65,45 +66,46 @@ export class StoredMap<V> implements OrderedStore<V> {
   }
 
   /**
-   * Reads these keys in advance, and throws immediately what `get` would throw. Until `forgetAhead`, the next `get` of
-   * each key returns the value read here, so the extra read costs little. A caller that writes one of the keys in the
-   * meantime must `get` it first. `wanted` pairs each key with its value, if already known. `check` is called with each
-   * value found, and may throw.
+   * Reads a key in advance, unless its value is `known`, and throws immediately what `get` would throw. Until
+   * `forgetAhead`, the next `get` of the key returns the value read here, so the extra read costs little. A caller that
+   * writes the key in the meantime must `get` it first.
    */
-  readAhead(wanted: readonly (readonly [Key, V | undefined])[], check: (key: Key, value: V) => void): void {
-    let byteCount = 0;
-    for (const [key, known] of wanted) {
-      const whole = this.#whole(key);
-      if (known !== undefined) {
-        check(key, known);
-        this.#ahead.set(key, { whole, value: known, isTaken: false });
-        continue;
-      }
-      const bytes = this.#store.get(whole);
-      byteCount += bytes?.length ?? 0;
-      const value = bytes === undefined ? undefined : this.#codec.decode(bytes, key);
-      if (value !== undefined) check(key, value);
-      if (byteCount <= AHEAD_BYTES_MAX) this.#ahead.set(key, { whole, value, isTaken: false });
-    }
+  readAhead(key: Key, known?: V): V | undefined {
+    const whole = this.#whole(key);
+    const bytes = known === undefined ? this.#store.get(whole) : undefined;
+    const value = bytes === undefined ? known : this.codec.decode(bytes, key);
+    this.#aheadBytes += bytes?.length ?? 0;
+    if (this.#aheadBytes <= AHEAD_BYTES_MAX) this.#ahead.set(key, { whole, value, isTaken: false });
+    return value;
+  }
+
+  /** True if the next `get` of the key returns what `readAhead` has read. */
+  protected isAhead(key: Key): boolean {
+    return this.#ahead.size > 0 && this.#ahead.get(key)?.isTaken === false;
   }
 
   forgetAhead(): void {
     this.#ahead = new Map();
+    this.#aheadBytes = 0;
   }
 
   put(key: Key, value: V): void {
-    this.#store.put(this.#whole(key), this.#codec.encode(value));
+    this.#store.put(this.#whole(key), this.codec.encode(value));
   }
 
   delete(key: Key): void {
     this.#store.delete(this.#whole(key));
   }
 
+  /** Returns the end of a range in the store below. */
+  protected boundOf(end: Key): Key {
+    return end === '\u0100' ? this.#end : this.prefix + end;
+  }
+
   *range(start: Key, end: Key, options?: RangeOptions): Generator<readonly [Key, V], void> {
-    const until = end === '\u0100' ? this.#end : this.#prefix + end;
-    for (const [prefixed, bytes] of this.#store.range(this.#prefix + start, until, options)) {
-      const key = prefixed.slice(this.#prefix.length);
-      yield [key, this.#codec.decode(bytes, key)];
+    for (const [prefixed, bytes] of this.#store.range(this.prefix + start, this.boundOf(end), options)) {
+      const key = prefixed.slice(this.prefix.length);
+      yield [key, this.codec.decode(bytes, key)];
     }
   }
 }

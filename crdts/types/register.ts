@@ -15,7 +15,7 @@
 import { Reader, refuseUnless, toByteString, Writer } from '../bytes.ts';
 import type { Edit } from '../records.ts';
 import type { Path } from '../path.ts';
-import { type Entry, isExpired, liveEntries, NO_BYTES, ofKind } from '../record.ts';
+import { EMPTY_RECORD, type Entry, isExpired, liveEntries, NO_BYTES, ofKind } from '../record.ts';
 import { checkSize, readValue, type Value, writeValue } from '../value.ts';
 import { isEntered, rankOf, RESTORED } from '../timestamp.ts';
 
@@ -75,7 +75,7 @@ export const setRegister = (path: Path, value: Value, expires: number): Edit =>
 /** The default write, for types without their own rule: replaces all dots seen with one live dot. */
 export const overwrite = (path: Path, body: Uint8Array, expires: number): Edit => ({
   path,
-  decide: () => ({ keep: [], kind: 'live', body, expires }),
+  decide: () => ({ keep: EMPTY_RECORD.entries, kind: 'live', body, expires }),
 });
 
 /** Adds a live dot beside those seen, as a concurrent write would. */

@@ -6,8 +6,8 @@ import type { Edit } from '../../../crdts/records.ts';
 import {
   EDITED_SUFFIX,
   editOf,
+  editsOfInsert,
   type FieldEdit,
-  ID_SUFFIX,
   isId,
   isRecordEdit,
   isStockEdit,
@@ -17,7 +17,6 @@ import {
   suffixOf,
 } from '../../../crdts/row-layout.ts';
 import { StockHandle } from '../../../crdts/stock.ts';
-import { setRegister } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
@@ -278,14 +277,12 @@ export class Collection<F extends Fields> {
     const { id, isProvided } = idToInsert(definition, values);
     const map = this.#table.pathOf(id);
     const fields = insertEdits(definition, map, values);
-    const edits = [
-      setRegister(map + ID_SUFFIX, id, 0),
-      ...fields.filter(isRecordEdit).map((edit) => editOf(map, edit)),
-    ];
+    const edits = editsOfInsert(map, id, fields);
     // An earlier row with this id may have left fields behind.
-    const removals = isProvided ? removalsUnder(this.#host, map) : [];
+    const mayBeUsed = isProvided && this.#table.hub.source.rowAt(map)?.records.length !== 0;
+    const removals = mayBeUsed ? removalsUnder(this.#host, map) : [];
     // The view may still show a row that is deleted in the store.
-    const mayExist = removals.length > 0 || (isProvided && this.#table.exists(id));
+    const mayExist = removals.length > 0 || (mayBeUsed && this.#table.exists(id));
     if (mayExist && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
     checkEdits(this.#parts, id, fields);

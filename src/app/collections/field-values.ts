@@ -1,8 +1,9 @@
 /** The stored values of a row's fields, before validation. They come from its records, or are decoded already. */
 import { readStored } from '../../../crdts/corruption.ts';
 import { isPresent } from '../../../crdts/host.ts';
-import { parsePath, type Path } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import { endOfName, parsePath, type Path, TYPE_BYTES } from '../../../crdts/path.ts';
+import { type Entry, hasLiveEntry } from '../../../crdts/record.ts';
+import type { RowRecords } from '../../../crdts/row-access.ts';
 import { ledgerIn } from '../../../crdts/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
@@ -31,32 +32,41 @@ export const fieldValues = (values: ReadonlyMap<Path, Value | undefined>, all: F
   all,
 });
 
-/** `records` are all those under `map`. Returns undefined if none is present. */
-export function fieldsIn(map: Path, records: Records, nowMs: number): FieldValues | undefined {
-  const present = records.filter((record) => isPresent(record[0], record[1], nowMs));
-  return present.length === 0 ? undefined : new StoredFields(map, records, present, nowMs);
+/** `row` has all records of its map. Returns undefined if none is present. */
+export function fieldsIn(row: RowRecords, nowMs: number): FieldValues | undefined {
+  const present = row.records.map((record, at) => {
+    const entries = record.summary ?? record.entries;
+    const suffix = row.suffixes[at]!;
+    const isRegister = suffix[endOfName(suffix, 0)] === TYPE_BYTES.register;
+    return (isRegister ? hasLiveEntry(entries, nowMs) : isPresent(row.map + suffix, entries, nowMs))
+      ? entries
+      : undefined;
+  });
+  return present.some((entries) => entries !== undefined) ? new StoredFields(row, present, nowMs) : undefined;
 }
 
 /** For fewer records, a linear search is faster than building a Map. */
 const MAPPED_RECORDS_MIN = 24;
 
 class StoredFields implements FieldValues {
-  readonly #map: Path;
-  readonly #records: Records;
-  readonly #present: Records;
-  readonly #byPath: ReadonlyMap<Path, readonly Entry[]> | undefined;
+  readonly #row: RowRecords;
+  /** The dots of each record, or undefined if it is not present. */
+  readonly #present: readonly (readonly Entry[] | undefined)[];
+  readonly #places: ReadonlyMap<Path, number> | undefined;
   readonly #nowMs: number;
 
-  constructor(map: Path, records: Records, present: Records, nowMs: number) {
-    this.#map = map;
-    this.#records = records;
+  constructor(row: RowRecords, present: readonly (readonly Entry[] | undefined)[], nowMs: number) {
+    this.#row = row;
     this.#present = present;
-    this.#byPath = present.length < MAPPED_RECORDS_MIN ? undefined : new Map(present);
+    this.#places =
+      present.length < MAPPED_RECORDS_MIN ? undefined : new Map(row.suffixes.map((each, at) => [each, at]));
     this.#nowMs = nowMs;
   }
 
   has(suffix: Path): boolean {
-    return suffix.endsWith('m') ? ledgerIn(this.#present, this.#map + suffix).exists : this.#at(suffix) !== undefined;
+    if (suffix.at(-1) !== TYPE_BYTES.map) return this.#at(suffix) !== undefined;
+    const present = this.#records().filter((_, at) => this.#present[at] !== undefined);
+    return ledgerIn(present, this.#row.map + suffix).exists;
   }
 
   register(suffix: Path): Value | undefined {
@@ -68,28 +78,33 @@ class StoredFields implements FieldValues {
   }
 
   stock(suffix: Path): number {
-    return Number(ledgerIn(this.#records, this.#map + suffix).amount);
+    return Number(ledgerIn(this.#records(), this.#row.map + suffix).amount);
   }
 
   elements(suffix: Path): Value[] {
-    const inside = this.#present.filter(([path]) => path.startsWith(suffix, this.#map.length));
-    return inside.map(([path]) => parsePath(path).element as Value);
+    const { map, suffixes } = this.#row;
+    const inside = suffixes.filter((each, at) => this.#present[at] !== undefined && each.startsWith(suffix));
+    return inside.map((each) => parsePath(map + each).element as Value);
   }
 
   all(): ReturnType<FieldValues['all']> {
-    const whole = { records: this.#records, isWhole: true, nowMs: this.#nowMs };
-    return Object.fromEntries(fieldsOf(patch(NO_BRANCHES, this.#map.length, whole)));
+    const whole = { records: this.#records(), isWhole: true, nowMs: this.#nowMs };
+    return Object.fromEntries(fieldsOf(patch(NO_BRANCHES, this.#row.map.length, whole)));
+  }
+
+  #records(): Records {
+    const { map, suffixes, records } = this.#row;
+    return records.map((record, at) => [map + suffixes[at]!, record.summary ?? record.entries]);
   }
 
   #at(suffix: Path): readonly Entry[] | undefined {
-    if (this.#byPath !== undefined) return this.#byPath.get(this.#map + suffix);
-    const length = this.#map.length + suffix.length;
-    return this.#present.find((record) => record[0].length === length && record[0].endsWith(suffix))?.[1];
+    const at = this.#places === undefined ? this.#row.suffixes.indexOf(suffix) : (this.#places.get(suffix) ?? -1);
+    return at < 0 ? undefined : this.#present[at];
   }
 
   /** The error must name the record, so that a member can have it repaired. */
   #valueAt<Result>(suffix: Path, read: (entries: readonly Entry[], nowMs: number) => Result): Result | undefined {
     const entries = this.#at(suffix);
-    return entries && readStored(this.#map + suffix, () => read(entries, this.#nowMs));
+    return entries && readStored(this.#row.map + suffix, () => read(entries, this.#nowMs));
   }
 }

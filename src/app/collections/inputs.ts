@@ -91,6 +91,7 @@ const GAP_KINDS_MAX = 32;
 
 /** Fills the keys that `input` lacks and `output` has, so that a nested default is computed once too. */
 function withDefaults(column: Column, input: unknown, output: unknown): unknown {
+  if (input === output) return input;
   const kinds = new Map<string, Place[]>();
   for (const place of gapsOf(input, output, [])) {
     // The same key in all items of an array is one kind.

@@ -11,6 +11,7 @@ import type { Change, RestoreOf } from '../../core/replica/rules/rule.ts';
 import { except } from '../../core/replica/rules/values.ts';
 import type { Column, Definition } from './definition.ts';
 import { recordsOf } from './read-rows.ts';
+import { rowOfRecords } from './row-records.ts';
 import { type AnyRow, RowReader, STORED_AS_REGISTER, type StoredRow } from './rows.ts';
 import type { Issue } from './validation.ts';
 
@@ -39,7 +40,7 @@ export class RowDecoder {
   /** `records` must include the row's id. Throws if one of them is corrupt. */
   decode(id: string, map: Path, records: readonly PathEntries[]): RowState {
     const read = (columns: Definition['columns']): StoredRow =>
-      new RowReader({ columns }).read(id, map, records, undefined) as StoredRow;
+      new RowReader({ columns }).read(id, rowOfRecords(map, records), undefined) as StoredRow;
     const { row, problem, position } = read(this.definition.columns);
     // To a rule, such a register is an unknown field, which another version of the app may write.
     const issues = problem?.issues.filter(({ message }) => message !== STORED_AS_REGISTER) ?? [];

@@ -23,6 +23,7 @@ import { isCorruptIndex, type MemberIndexes, type Usable } from './indexes/membe
 import { planOf, type QueryPlan } from './query-plan.ts';
 import { isMissing, missingFor, snapshotOf } from './relations.ts';
 import { RowBuckets } from './row-buckets.ts';
+import { rowOfRecords } from './row-records.ts';
 import { type AnyRow, RowReader } from './rows.ts';
 import { BINARY } from './sorting.ts';
 import { readingOf } from './validation.ts';
@@ -148,7 +149,7 @@ class JudgedRows {
   }
 
   #decode(id: string, map: Path, records: readonly PathEntries[]): AnyRow | undefined {
-    const stored = this.#decoder.read(id, map, records, undefined);
+    const stored = this.#decoder.read(id, rowOfRecords(map, records), undefined);
     return typeof stored === 'object' ? stored.row : undefined;
   }
 

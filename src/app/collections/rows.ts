@@ -2,10 +2,10 @@
 import { readStored } from '../../../crdts/corruption.ts';
 import type { Path } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
+import type { RowRecords } from '../../../crdts/row-access.ts';
 import { EDITED_SUFFIX, ID, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
-import type { Records } from '../live/tree.ts';
 import type { Column, Shape } from './column.ts';
 import { keyOf } from './equality.ts';
 import { fieldsIn, type FieldValues } from './field-values.ts';
@@ -73,13 +73,13 @@ export class RowReader {
   }
 
   /**
-   * Decodes `records`, which are all those under `map`. Returns `previous` itself if the result equals it, undefined if
+   * Decodes `records`, which are all those of a map. Returns `previous` itself if the result equals it, undefined if
    * there is nothing, and 'leftovers' for the remains of an edit that met a delete.
    */
-  read(id: string, map: Path, records: Records, previous: StoredRow | undefined): StoredRow | 'leftovers' | undefined {
+  read(id: string, records: RowRecords, previous: StoredRow | undefined): StoredRow | 'leftovers' | undefined {
     try {
-      const next = readStored(map, () => {
-        const fields = fieldsIn(map, records, Date.now());
+      const next = readStored(records.map, () => {
+        const fields = fieldsIn(records, Date.now());
         return fields && this.decode(id, fields);
       });
       return typeof next === 'object' ? shared(previous, next) : next;

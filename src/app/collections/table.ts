@@ -5,19 +5,19 @@
  * The table keeps the rows that were asked for by id, and all rows once `all` was called. A row that an indexed query
  * has read is only *lent*: it stays for as long as a query or the app refers to it.
  */
-import { hasPrefix } from '../../../crdts/bytes.ts';
-import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../crdts/path.ts';
-import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import { endOfName, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../crdts/path.ts';
+import { liveEntries } from '../../../crdts/record.ts';
+import type { RowRecords } from '../../../crdts/row-access.ts';
 import { ID_SUFFIX, isId } from '../../../crdts/row-layout.ts';
 import { Cursor, type Hub } from '../live/hub.ts';
 import type { Follow } from '../live/live.ts';
 import { declareCollection } from '../live/row-keys.ts';
-import type { Records } from '../live/tree.ts';
 import type { Definition } from './definition.ts';
 import { Leftovers } from './leftovers.ts';
 import { parentsOf } from './parents.ts';
 import { Readings } from './readings.ts';
 import { missingFor } from './relations.ts';
+import { rowAt, rowsUnder } from './row-records.ts';
 import { type AnyRow, type IsMissing, ORPHANED, RowReader, type StoredRow, warnOfProblem } from './rows.ts';
 
 /** One reader's progress through the changes of a table. */
@@ -196,40 +196,27 @@ export class Table {
   }
 
   #read(id: string, previous: StoredRow | undefined): StoredRow | undefined {
-    const map = this.pathOf(id);
-    return this.#decode(id, map, [...this.hub.source.scan(map, endOfPrefix(map))], previous);
+    return this.#decode(id, rowAt(this.hub.source, this.pathOf(id)), previous);
   }
 
   #load(): void {
     const rows = new Map<string, StoredRow>();
-    let map = '';
-    let records: (readonly [Path, readonly Entry[]])[] = [];
-    const finish = (): void => {
-      const id = records.length === 0 ? undefined : this.idOf(map);
-      const row = id === undefined ? undefined : this.#decode(id, map, records, this.#known(id));
+    for (const records of rowsUnder(this.hub.source, this.prefix)) {
+      const id = this.idOf(records.map);
+      const row = id === undefined ? undefined : this.#decode(id, records, this.#known(id));
       if (row !== undefined) rows.set(row.id, row);
-      records = [];
-    };
-    for (const record of this.hub.source.scan(this.prefix, endOfPrefix(this.prefix))) {
-      const [path] = record;
-      if (map === '' || !hasPrefix(path, map)) {
-        finish();
-        map = path.slice(0, endOfName(path, 0) + 1);
-      }
-      records.push(record);
     }
-    finish();
     for (const id of this.#rows.keys()) if (!rows.has(id)) this.readings.forget(id);
     this.#rows = rows;
     this.#lent.clear();
     this.#isWhole = true;
   }
 
-  #decode(id: string, map: Path, records: Records, previous: StoredRow | undefined): StoredRow | undefined {
-    const row = this.#reader.read(id, map, records, previous);
+  #decode(id: string, records: RowRecords, previous: StoredRow | undefined): StoredRow | undefined {
+    const row = this.#reader.read(id, records, previous);
     if (typeof row !== 'object') this.readings.forget(id);
     if (row === 'leftovers') {
-      this.#leftovers.add(map);
+      this.#leftovers.add(records.map);
       return undefined;
     }
     const isInvalid = row?.problem?.issues.some(({ message }) => message !== ORPHANED) === true;

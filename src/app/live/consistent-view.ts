@@ -132,7 +132,7 @@ export class ConsistentView {
 
   /**
    * Takes a step if one is possible, and returns the paths that it changed, or null if any may have. Call it only
-   * between messages and writes. For the arguments, see `CauseWait.mayShow`.
+   * between messages and writes. For the arguments, see `CauseWait.mayShow`. A loading view may list unchanged paths too.
    */
   takeStep(store: Knowledge, isMidEviction: boolean, mustShow: boolean, nowMs: number): Path[] | null {
     const isIncomplete = this.#isIncomplete;
@@ -153,6 +153,8 @@ export class ConsistentView {
   }
 
   #differs(path: Path, image: readonly Entry[]): boolean {
+    // Nearly every record of a first sync is new and has a value, so reading it again would not pay.
+    if (image.length === 0 && this.wait.isLoading) return true;
     try {
       return !readsSame(path, image, this.#base.entries(path));
     } catch {

@@ -78,7 +78,7 @@ export class Hub {
     }
     for (const path of paths ?? []) this.#log.push(path);
     if (paths === null) for (const cursor of this.#held) cursor.add(null, due);
-    else for (const [cursor, own] of this.#index.match(paths)) cursor.add(own, due);
+    else if (this.#held.size > 0) for (const [cursor, own] of this.#index.match(paths)) cursor.add(own, due);
   }
 
   #step(paths: readonly Path[] | null): void {

@@ -14,6 +14,7 @@ import type { Edit, Engine } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
 import { type Entry, expiryOf } from '../../../crdts/record.ts';
+import type { RowRecords } from '../../../crdts/row-access.ts';
 import { isSummary } from '../../../crdts/types/counter.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
@@ -28,7 +29,7 @@ import { hook } from './record-hooks.ts';
 import { withWhole } from './undo-counters.ts';
 import { awaitsFirstSync, awaitsToken } from './first-sync.ts';
 
-/** `paths` is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
+/** `paths` may have repeats, and is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
 export type StepListener = (paths: readonly Path[] | null) => void;
 
 /** `before` has the records that a local write or batch touched, as the store held them before it. */
@@ -42,8 +43,6 @@ const EXPIRED_MAX = 10_000;
 const BYPASSED_MAX = 10_000;
 
 const NO_PATHS: readonly Path[] = [];
-/** Stands for a record that a write has touched while no listener needed it. */
-const UNREAD: readonly Entry[] = [];
 
 /** What the host of a page's store adds (src/browser/moving-host.ts). */
 interface TabHost {
@@ -70,7 +69,7 @@ export class Source implements Observer {
   readonly #view: ConsistentView;
   readonly #stepListeners = new Set<StepListener>();
   readonly #writeListeners = new Set<WriteListener>();
-  /** The records that the running write has touched. Null outside a write. */
+  /** The records that the running write has touched, if a listener needs them. Null outside a write. */
   #before: Map<Path, readonly Entry[]> | null = null;
   /** The keys that the view is hooked to. They are replaced when the store moves or a mirror is reloaded. */
   #hooked: { readonly keys: object; readonly unhook: () => void } | undefined;
@@ -162,6 +161,16 @@ export class Source implements Observer {
     return (this.#isInRule ? this.#host : this.#view).scan(start, end, reverse);
   }
 
+  /** Returns all records of a map if that is quick, and the view and the store agree on them. Otherwise use `scan`. */
+  rowAt(map: Path): RowRecords | undefined {
+    return this.#view.hasUnreported ? undefined : this.#host.rowAt?.(map);
+  }
+
+  /** Like `rowAt`, for the first records of a range. */
+  pageOfRows(start: Path, end: Path): RowRecords[] | undefined {
+    return this.#view.hasUnreported ? undefined : this.#host.pageOfRows?.(start, end);
+  }
+
   /** The paths that the running write has touched, with repeats. It is one array for the whole write, and null outside one. */
   get touched(): readonly Path[] | null {
     return this.#touched;
@@ -201,8 +210,8 @@ export class Source implements Observer {
   /** Calls `listener` after each local write or batch of this tab, before its step. Returns a function that stops it. */
   onWrite(listener: WriteListener): () => void {
     // The engine has none of the running batch yet.
-    for (const [path, entries] of this.#before ?? [])
-      if (entries === UNREAD) this.#before?.set(path, this.#engine.read(path).entries);
+    for (const path of this.#touched ?? [])
+      if (this.#before?.has(path) === false) this.#before.set(path, this.#engine.read(path).entries);
     this.#writeListeners.add(listener);
     return () => void this.#writeListeners.delete(listener);
   }
@@ -238,12 +247,11 @@ export class Source implements Observer {
         this.#before = this.#touched = null;
         edited = this.#view.endWrite(write !== undefined);
         // A value that was read inside a failed batch shows edits that were never applied.
-        if (write === undefined && what === null && before.size > 0)
-          this.#notify(this.#stepListeners, [...before.keys()]);
+        if (write === undefined && what === null && touched.length > 0) this.#notify(this.#stepListeners, touched);
       }
     }
     if (isOutermost) {
-      const paths = [...before.keys(), ...edited.filter((path) => !before.has(path))];
+      const paths = edited.length === 0 ? touched : [...new Set([...touched, ...edited])];
       this.#notify(this.#writeListeners, before, write);
       if (paths.length > 0) this.#notify(this.#stepListeners, paths);
     }
@@ -262,7 +270,8 @@ export class Source implements Observer {
     for (const { path, isOwnOnly } of what) {
       touched.push(path);
       // A step needs only the paths.
-      if (!before.has(path)) before.set(path, this.#writeListeners.size > 0 ? this.#host.entries(path) : UNREAD);
+      if (this.#writeListeners.size === 0) continue;
+      if (!before.has(path)) before.set(path, this.#host.entries(path));
       if (!isOwnOnly) this.#noteReplaced(path, before);
     }
   }

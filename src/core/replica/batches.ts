@@ -10,6 +10,7 @@
 import type { Path } from '../../../crdts/path.ts';
 import type { StoredRecord } from '../../../crdts/record.ts';
 import { WIDE_DOTS } from '../../../crdts/records.ts';
+import type { RowAccess } from '../../../crdts/row-access.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
 
 /** Changed paths recorded per batch. Beyond this, change feeds walk the dot index instead. */
@@ -66,6 +67,7 @@ function hasMoreLive({ entries }: StoredRecord, other: StoredRecord): boolean {
 /** Wraps a store and marks the open batch as dirty on every write. */
 export class WatchedStore implements OrderedStore {
   readonly isCopying: boolean;
+  readonly rowAccess: RowAccess | undefined;
   readonly #store: OrderedStore;
   readonly #batches: Batches;
 
@@ -73,6 +75,14 @@ export class WatchedStore implements OrderedStore {
     this.isCopying = store.isCopying === true;
     this.#store = store;
     this.#batches = batches;
+    const rows = store.rowAccess;
+    this.rowAccess = rows && {
+      ...rows,
+      put: (map, suffix, record) => {
+        batches.isDirty = true;
+        return rows.put(map, suffix, record);
+      },
+    };
   }
 
   get(key: Key): Uint8Array | undefined {

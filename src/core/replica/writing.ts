@@ -13,7 +13,7 @@ import type { Edit } from '../../../crdts/engine.ts';
 import { deletedNames } from '../../../crdts/deleted-names.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { NO_BYTES, ofKind, pushed, without } from '../../../crdts/record.ts';
-import type { TimedValue } from '../../../crdts/records.ts';
+import type { Run, TimedValue } from '../../../crdts/records.ts';
 import { HybridTime } from '../../../crdts/timestamp.ts';
 import { eventsOf } from '../../../crdts/origin.ts';
 import type { WriterId } from '../cluster/identity.ts';
@@ -66,12 +66,17 @@ export class Writing {
     let dots: Dot[] = [];
     let time: number | undefined;
     const isLeaf = this.#parts.core.role === 'leaf';
-    for (const edit of edits) {
+    for (let at = 0; at < edits.length; at++) {
+      const edit = edits[at]!;
       this.ensureActor();
       // ⚑ refusal-whole: the events of a leaf's batch are recognised by their timestamp.
       if (isLeaf) time ??= this.#time.next(this.#wallMs);
       const count = dots.length;
-      if (edit.origin !== undefined) {
+      const run = this.#parts.core.engine.newRowAt(edits, at);
+      if (run !== undefined) {
+        this.#addRow(run, time, dots);
+        at += run.edits.length - 1;
+      } else if (edit.origin !== undefined) {
         const { core } = this.#parts;
         const events = eventsOf(edit, time ?? this.#time.next(this.#wallMs), () => core.engine.read(edit.path).entries);
         for (const dot of events.flatMap((event) => this.apply(...event) ?? [])) dots = pushed(dots, dot);
@@ -84,6 +89,14 @@ export class Writing {
       if (dots.length === count) this.skippedCount++;
     }
     return dots;
+  }
+
+  #addRow(run: Run, time: number | undefined, dots: Dot[]): void {
+    const { core, history, written } = this.#parts;
+    const wallMs = this.#wallMs;
+    let at = dots.length;
+    (history ?? core.engine).addRow(run, () => time ?? this.#time.next(wallMs), dots);
+    for (const { path } of run.edits) written(path, dots[at++]!);
   }
 
   /** ⚑ refusal-follows: a leaf's delete writes one tombstone for each name of the values that it has seen. */

@@ -16,7 +16,7 @@ export class Context {
   readonly limits: SpacesLimits;
   readonly slotCount: number;
   /** For reading. Write through `put` and `delete`. */
-  readonly store: Pick<OrderedStore, 'get' | 'range'>;
+  readonly store: Pick<OrderedStore, 'get' | 'range' | 'rowAccess'>;
   readonly effects: SpacesEffect[] = [];
   /** Event counters since the start. */
   readonly counts: Record<string, number> = {};

@@ -4,21 +4,22 @@
  * Any replica can cause a commit of the shared store. The buffer keeps this copy's unfinished batch out of that commit.
  * It also lets a copy fail alone, because its half-applied writes can be dropped.
  */
+import type { RowAccess } from '../../../crdts/row-access.ts';
 import { SortedMap } from '../../../crdts/sorted-map.ts';
 import { checkKey, type Key, type OrderedStore, type RangeOptions } from '../../../crdts/store.ts';
 import { endOf } from './keys.ts';
 
 type Entry = readonly [Key, Uint8Array];
-type Reading = Pick<OrderedStore, 'get' | 'range'>;
+type Reading = Pick<OrderedStore, 'get' | 'range' | 'rowAccess'>;
 
 /** Yields the entries of a copy without their prefix. */
-export function* rangeUnder(
-  store: Reading,
+export function* rangeUnder<Value>(
+  store: Pick<OrderedStore<Value>, 'range'>,
   prefix: Key,
   start: Key,
   end: Key,
   options?: RangeOptions,
-): Generator<Entry, void> {
+): Generator<readonly [Key, Value], void> {
   const to = end >= '\u0100' ? endOf(prefix) : prefix + end;
   for (const [key, value] of store.range(prefix + start, to, options)) yield [key.slice(prefix.length), value];
 }
@@ -27,6 +28,7 @@ export class CopyStore implements OrderedStore {
   pendingBytes = 0;
   /** Null until the copy is first stored. */
   prefix: Key | null;
+  readonly rowAccess: RowAccess | undefined;
   readonly #shared: Reading;
   /** Null marks a deleted key. */
   #buffer = new SortedMap<Uint8Array | null>();
@@ -34,6 +36,18 @@ export class CopyStore implements OrderedStore {
   constructor(shared: Reading, prefix: Key | null) {
     this.#shared = shared;
     this.prefix = prefix;
+    this.rowAccess = shared.rowAccess && this.#rowsIn(shared.rowAccess);
+  }
+
+  /** The buffer holds bytes, so whole rows can be read only while it is empty. */
+  #rowsIn(rows: RowAccess): RowAccess {
+    const isFlushed = (): boolean => this.prefix !== null && this.#buffer.size === 0;
+    return {
+      get: (map, willWrite) => (isFlushed() ? rows.get(this.prefix! + map, willWrite) : undefined),
+      put: () => false,
+      range: (start, end, options) =>
+        isFlushed() ? rangeUnder(rows, this.prefix!, start, end, options) : this.range(start, end, options),
+    };
   }
 
   get(key: Key): Uint8Array | undefined {

@@ -1,5 +1,6 @@
 /** The `Storage` of one loaded copy: its buffered view of the member's storage, committed through the driver. */
 import type { HearsayError } from '../../../crdts/error.ts';
+import type { RowAccess } from '../../../crdts/row-access.ts';
 import type { Key, RangeOptions } from '../../../crdts/store.ts';
 import type { CopyParts, CopySummary } from '../../core/spaces/contract.ts';
 import { CopyStore } from '../../core/spaces/copy-store.ts';
@@ -11,6 +12,7 @@ import type { Driver } from './driver.ts';
 
 export class CopyStorage implements Storage {
   readonly keepsCommits = true;
+  readonly rowAccess: RowAccess | undefined;
   readonly #driver: Driver;
   readonly #parts: CopyParts;
   readonly #summary: () => CopySummary;
@@ -26,6 +28,11 @@ export class CopyStorage implements Storage {
     this.#driver = driver;
     this.#parts = parts;
     this.#summary = summary;
+    this.rowAccess = parts.store.rowAccess && {
+      get: (map, willWrite) => this.#readable().rowAccess!.get(map, willWrite),
+      put: () => false,
+      range: (start, end, options) => this.#readable().rowAccess!.range(start, end, options),
+    };
     sharePendingWrites(this, driver.storage);
   }
 

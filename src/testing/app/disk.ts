@@ -1,8 +1,15 @@
-/** A simulated disk for a real store. A commit takes time, and a crash keeps only the commits that have finished. */
+/**
+ * A simulated disk for a real store, in the layout of a data file. A commit takes time, and a crash keeps only the
+ * commits that have finished.
+ */
 import { Engine } from '../../../crdts/engine.ts';
+import type { HearsayError } from '../../../crdts/error.ts';
 import type { Key } from '../../../crdts/store.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
+import { packedSnapshot } from '../../platform/storage/packed/packed-snapshot.ts';
+import { PackedStore } from '../../platform/storage/packed/packed-store.ts';
+import { storageClosed } from '../../platform/storage/refusals.ts';
 import type { Process } from './scheduler.ts';
 
 /** Long enough that a crash can fall between a write and its commit. */
@@ -35,7 +42,7 @@ export class Disk {
 
   /** What is durable. */
   read(): Engine {
-    return new Engine(this.#read());
+    return new Engine(new PackedStore(this.#read()));
   }
 
   #read(): Storage {
@@ -51,7 +58,30 @@ export class Disk {
     this.#user = process;
     this.#begunCount = this.#finishedCount;
     let changes = new Map<Key, Uint8Array | undefined>();
+    const packed = new PackedStore({
+      get: (key) => memory.get(key),
+      range: (start, end, options) => memory.range(start, end, options),
+      put: (key, value) => {
+        memory.put(key, value);
+        changes.set(key, value.slice());
+      },
+      delete: (key) => {
+        memory.delete(key);
+        changes.set(key, undefined);
+      },
+    });
+    let failure: HearsayError | undefined;
+    let isClosed = false;
+    const readable = (): PackedStore => {
+      if (isClosed) throw storageClosed('the simulated disk');
+      return packed;
+    };
+    const writable = (): PackedStore => {
+      if (failure !== undefined) throw failure;
+      return readable();
+    };
     const commit = async (): Promise<void> => {
+      packed.closeBatch();
       const committed = changes;
       changes = new Map();
       const number = ++this.#begunCount;
@@ -66,24 +96,30 @@ export class Disk {
     return {
       kind: 'simulated',
       get pendingBytes() {
-        return memory.pendingBytes;
+        return memory.pendingBytes + packed.heldBytes;
       },
-      get: (key) => memory.get(key),
-      range: (start, end, options) => memory.range(start, end, options),
-      put: (key, value) => {
-        memory.put(key, value);
-        changes.set(key, value.slice());
+      rowAccess: {
+        get: (map, willWrite) => readable().rowAccess.get(map, willWrite),
+        range: (start, end, options) => readable().rowAccess.range(start, end, options),
+        put: (map, suffix, record) => writable().rowAccess.put(map, suffix, record),
       },
-      delete: (key) => {
-        memory.delete(key);
-        changes.set(key, undefined);
-      },
+      get: (key) => readable().get(key),
+      range: (start, end, options) => readable().range(start, end, options),
+      put: (key, value) => writable().put(key, value),
+      delete: (key) => writable().delete(key),
       commit,
-      abandon: (error) => memory.abandon(error),
-      snapshot: () => memory.snapshot(),
+      abandon: (error) => {
+        failure ??= error;
+        packed.forget();
+        memory.abandon(error);
+      },
+      snapshot: () => packedSnapshot(memory.snapshot()),
       close: () =>
         (closing ??= commit()
-          .then(() => memory.close())
+          .then(() => {
+            isClosed = true;
+            return memory.close();
+          })
           .finally(() => (this.#user = undefined))),
     };
   }

@@ -11,18 +11,12 @@
 import { documentsAt } from '../../../../crdts/chunk-path.ts';
 import type { Edit } from '../../../../crdts/engine.ts';
 import type { Host } from '../../../../crdts/host.ts';
-import {
-  endOfName,
-  endOfPrefix,
-  fieldPrefix,
-  keyPrefix,
-  type Path,
-  TYPE_BYTES,
-  typed,
-} from '../../../../crdts/path.ts';
+import { endOfName, endOfPrefix, keyPrefix, type Path, TYPE_BYTES, typed } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
+import type { RunField } from '../../../../crdts/records.ts';
+import { runFieldOf } from '../../../../crdts/row-layout.ts';
+import { editsOfRun } from '../../../../crdts/run.ts';
 import { isStockField } from '../../../../crdts/stock-path.ts';
-import { encodeValue, overwrite } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import type { ExportedItem } from '../../../core/replica/data/exported-item.ts';
@@ -66,14 +60,17 @@ export async function importPlainRows(
     const map = typed(keyPrefix(key), 'map');
     const stored = registersOf(host, map);
     if (stored === undefined || !columns.arePlain(key, names)) return undefined;
-    for (const [at, name] of names.entries()) {
-      const path = typed(fieldPrefix(map, name), 'register');
+    const fields: RunField[] = [];
+    for (let at = 0; at < names.length; at++) {
+      const name = names[at]!;
+      const field = runFieldOf(name, values[at] as Value);
+      const path = map + field.suffix;
       if (isStockField(name) || documentsAt(path) !== null) return undefined;
-      const body = encodeValue(values[at] as Value);
-      const entries = stored.get(path);
-      if (entries !== undefined && registerMatches(entries, body, 0, nowMs)) unchanged++;
-      else edits.push(overwrite(path, body, 0));
+      const entries = stored.size === 0 ? undefined : stored.get(path);
+      if (entries !== undefined && registerMatches(entries, field.body, 0, nowMs)) unchanged++;
+      else fields.push(field);
     }
+    for (const edit of editsOfRun(map, fields)) edits.push(edit);
   }
   await host.batch(() => void host.write(edits));
   return { written: edits.length, unchanged, expired: 0 };

@@ -15,6 +15,7 @@ import type { Lists } from '../../../../crdts/list-counts.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
 import { endOfName, type Path } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../../../crdts/record.ts';
+import { runAt } from '../../../../crdts/run.ts';
 import { defaultTime, restoredTime } from '../../../../crdts/timestamp.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 
@@ -43,8 +44,8 @@ export class Draft {
   readonly #dots: Dot[] = [];
   /** How many edits have been applied to the overlay. */
   #triedCount = 0;
-  /** The start of the other edits' paths, up to the end of the key. */
-  #untried = new Set<Path>();
+  /** The index of the last edit or run of each key, by the start of its paths. */
+  readonly #lastEdits = new Map<Path, number>();
   readonly #records = new Map<Path, readonly Entry[]>();
   /** The paths of `#records`, in order. */
   readonly #paths = new MemoryStore();
@@ -57,8 +58,17 @@ export class Draft {
   }
 
   entries(path: Path): readonly Entry[] {
-    if (this.#untried.has(keyOf(path))) this.#tryAll();
+    if (this.#isUntried(keyOf(path))) this.#tryAll();
     return this.#entries(path);
+  }
+
+  #isUntried(key: Path): boolean {
+    return (this.#lastEdits.get(key) ?? -1) >= this.#triedCount;
+  }
+
+  /** True if the batch has an edit under the key of this path. */
+  touches(path: Path): boolean {
+    return this.#lastEdits.has(keyOf(path));
   }
 
   /** See `Host`. */
@@ -81,7 +91,7 @@ export class Draft {
   /** See `Host`. Writes made during the scan may or may not be visible. */
   *scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
     const key = keyOf(start);
-    if (key === '' || !end.startsWith(key) || this.#untried.has(key)) this.#tryAll();
+    if (key === '' || !end.startsWith(key) || this.#isUntried(key)) this.#tryAll();
     const own = this.#paths.range(start, end, { reverse });
     let next = own.next();
     for (const [path, entries] of this.#base.scan(start, end, reverse)) {
@@ -96,14 +106,18 @@ export class Draft {
 
   /** The edits' dots count up from `first`, if it is given. Throws `BatchTooLarge`, after which the draft is unusable. */
   add(edits: readonly Edit[], first?: Dot): void {
-    let n = first?.n ?? 0;
-    for (const edit of edits) {
-      if (first !== undefined) this.#dots[this.edits.length] = { actor: first.actor, n: n++ };
-      this.edits.push(edit);
-      this.#untried.add(keyOf(edit.path));
-      // Evaluate against an empty record, which gives the size without a read.
-      this.#byteCount += edit.path.length + (edit.decide([], this.#dotOf(this.edits.length))?.body.length ?? 0);
-      if (this.edits.length > this.#max.operations || this.#byteCount > this.#max.bytes) throw tooLarge();
+    for (let at = 0; at < edits.length; ) {
+      const run = runAt(edits, at);
+      this.#lastEdits.set(keyOf(run?.map ?? edits[at]!.path), this.edits.length);
+      for (let field = 0; field < (run?.fields.length ?? 1); field++, at++) {
+        const edit = edits[at]!;
+        if (first !== undefined) this.#dots[this.edits.length] = { actor: first.actor, n: first.n + at };
+        this.edits.push(edit);
+        // Evaluate against an empty record, which gives the size without a read.
+        const written = run?.fields[field] ?? edit.decide([], this.#dotOf(this.edits.length));
+        this.#byteCount += edit.path.length + (written?.body.length ?? 0);
+        if (this.edits.length > this.#max.operations || this.#byteCount > this.#max.bytes) throw tooLarge();
+      }
     }
   }
 
@@ -117,7 +131,6 @@ export class Draft {
       const index = this.#triedCount++;
       this.#try(this.edits[index] as Edit, this.#dots[index] ?? this.#dotOf(index));
     }
-    if (this.#untried.size > 0) this.#untried = new Set();
   }
 
   #try({ path, decide, origin }: Edit, dot: Dot): void {

@@ -11,6 +11,7 @@ import type { BiasOption, TtlOption } from '../../../../crdts/host.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
+import type { RowRecords } from '../../../../crdts/row-access.ts';
 import { Commit } from '../../../runtime/node/group-commit.ts';
 import { type Replicate, Write } from '../../../runtime/node/write.ts';
 import { checkHandleOptions } from '../../../platform/system/checks.ts';
@@ -57,6 +58,8 @@ export type WritingHost = Pick<
 > & {
   readonly context?: SpaceContext | undefined;
   readonly stocks?: SpaceStocks | undefined;
+  rowAt?(map: Path): RowRecords | undefined;
+  pageOfRows?(start: Path, end: Path): RowRecords[] | undefined;
   taking?(attempt: () => unknown): Write;
   /** True for a closed handle of a space. Other handles may still write to the space. */
   readonly isClosed?: boolean;
@@ -129,6 +132,25 @@ export class StoreHost implements Host<Write> {
   *#rows(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
     if (this.context.isDestroyed) return;
     for (const [path, row] of this.#engine.records(start, end, reverse)) yield [path, this.#removed.shown(path, row)];
+  }
+
+  /** Returns all records of an outermost map, or undefined if the caller must use `scan`. */
+  rowAt(map: Path): RowRecords | undefined {
+    return this.#counted(this.#drafting.draft?.touches(map) ? undefined : this.#wholeRows?.rowAt(map));
+  }
+
+  /** Returns the first records of a range by row, or undefined if the caller must use `scan`. */
+  pageOfRows(start: Path, end: Path): RowRecords[] | undefined {
+    return this.#counted(this.#drafting.draft === null ? this.#wholeRows?.page(start, end) : undefined);
+  }
+
+  get #wholeRows(): Engine['wholeRows'] {
+    return this.#removed.size > 0 || this.context.isDestroyed ? undefined : this.#engine.wholeRows;
+  }
+
+  #counted<Found>(found: Found): Found {
+    if (found !== undefined) this.#meter.rangeReads++;
+    return found;
   }
 
   /** An open batch, a delete in progress, a failure and closing all change what is read without a write to the engine. */

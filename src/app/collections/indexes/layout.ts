@@ -17,7 +17,7 @@ import type { HearsayError } from '../../../../crdts/error.ts';
 import { isPresent } from '../../../../crdts/host.ts';
 import { endOfPrefix, keysPrefix, nameAt, parsePath, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
 import { isPosition } from '../../../../crdts/positions.ts';
-import { type Entry, expiryOf } from '../../../../crdts/record.ts';
+import { EMPTY_RECORD, type Entry, expiryOf } from '../../../../crdts/record.ts';
 import { ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
@@ -133,8 +133,12 @@ export class Layout {
   /** Follows `RowReader.decode`. */
   #valuesOf(engine: Engine, map: Path, accept: AcceptDefault): Map<string, unknown> | undefined | typeof IRREGULAR {
     let isExpiring = false;
+    const whole = engine.wholeRows?.rowAt(map);
     const read = (suffix: Path): readonly Entry[] => {
-      const row = engine.read(map + suffix);
+      const row =
+        whole === undefined
+          ? engine.read(map + suffix)
+          : (whole.records[whole.suffixes.indexOf(suffix)] ?? EMPTY_RECORD);
       const entries = row.summary ?? row.entries;
       isExpiring ||= expiryOf(entries) !== 0;
       return entries;
@@ -208,7 +212,11 @@ const encoded = (value: unknown): string => kindOf(value) + (partOf(value, 'asc'
 
 /** Returns a row's entries in one index, or undefined if they cannot describe it. */
 export function entriesIn(index: Index, valueOf: (name: string) => unknown): IndexEntry[] | undefined {
-  const elements = index.set === undefined ? [] : (valueOf(index.set) as readonly unknown[]);
+  if (index.set === undefined) {
+    const entry = entryOf(index, valueOf);
+    return entry && [entry];
+  }
+  const elements = valueOf(index.set) as readonly unknown[];
   const entries = (elements.length === 0 ? [undefined] : elements).map((element) =>
     entryOf(index, (name) => (name === index.set ? element : valueOf(name))),
   );

@@ -3,7 +3,7 @@
  *
  * No peer has a copy of these values, so each starts with a checksum of itself and its key.
  */
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
+import { fromByteString, toByteString, Writer } from '../../../../crdts/bytes.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import { NO_BYTES } from '../../../../crdts/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
@@ -32,9 +32,14 @@ export interface Head {
 /** The stored set cannot be trusted. It never reaches the app. */
 export class CorruptIndex extends Error {}
 
+const writer = new Writer();
+
 function sealed(key: Key, content: string): Uint8Array {
   const sum = hashOf(content, hashOf(key));
-  return fromByteString(String.fromCharCode(sum & 0xff, (sum >> 8) & 0xff, (sum >> 16) & 0xff) + content);
+  writer.reset();
+  for (let i = 0; i < CHECKSUM_BYTES; i++) writer.byte(sum >> (8 * i));
+  writer.byteString(content);
+  return writer.finish();
 }
 
 /** Throws `CorruptIndex`. */
@@ -115,13 +120,16 @@ export class StoredSet {
     const before = stored === undefined ? '' : opened(rowKey, stored);
     const after = packed(entries);
     if (before === after) return;
-    const old = new Map(unpackEntries(before).map(({ index, parts, kinds }) => [this.prefixOf(index) + parts, kinds]));
+    const old =
+      before === ''
+        ? undefined
+        : new Map(unpackEntries(before).map(({ index, parts, kinds }) => [this.prefixOf(index) + parts, kinds]));
     for (const { index, parts, kinds } of entries) {
       const key = this.prefixOf(index) + parts;
-      if (old.get(key) !== kinds) store.put(key, sealed(key, kinds));
-      old.delete(key);
+      if (old?.get(key) !== kinds) store.put(key, sealed(key, kinds));
+      old?.delete(key);
     }
-    for (const key of old.keys()) store.delete(key);
+    for (const key of old?.keys() ?? []) store.delete(key);
     if (after === '') store.delete(rowKey);
     else store.put(rowKey, sealed(rowKey, after));
   }

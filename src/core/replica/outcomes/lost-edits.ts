@@ -42,6 +42,8 @@ export class LostEdits {
   readonly #touched = new Set<Path>();
   readonly #suspected = new Set<Path>();
   readonly #copied = new Map<Path, { readonly dots: Clock; readonly isDue: () => boolean }>();
+  /** False while no row has had a key, which saves a first sync one lookup per row. */
+  #mayHaveKeys: boolean;
   readonly #metLinks = new WeakSet<Link>();
   /** During such a download: the own events that set `~edited`. */
   #early: { readonly dots: Clock; readonly isDelivered: () => boolean } | null = null;
@@ -54,6 +56,7 @@ export class LostEdits {
     this.#startTime = parts.isEphemeral ? 1_000 * Math.floor(parts.now().wallMs) : 0;
     for (const [key] of parts.core.engine.store.range(LOST_ROWS, endOfPrefix(LOST_ROWS)))
       this.#suspected.add(key.slice(LOST_ROWS.length));
+    this.#mayHaveKeys = this.#suspected.size > 0;
   }
 
   /** Call for every change to a record. A follower tab may edit a row after its delete has arrived. */
@@ -76,7 +79,7 @@ export class LostEdits {
       this.#touched.delete(map);
       const flag = this.#early && clockOf(this.#core.engine.storedRecord(map + EDITED_SUFFIX)?.entries ?? []);
       if (flag?.isEmpty === false && this.#outcomes.of(flag) === 'pending') unlessCorrupt(() => this.#holdEarly(flag));
-      if (store.get(LOST_ROWS + map) === undefined) {
+      if (!this.#mayHaveKeys || store.get(LOST_ROWS + map) === undefined) {
         if (unlessCorrupt(() => this.#ownEditsAt(map).length === 0)) continue;
         this.#store(map, []);
       }
@@ -202,6 +205,7 @@ export class LostEdits {
 
   #store(map: Path, edits: readonly LostEdit[] | null): void {
     const { store } = this.#core.engine;
+    this.#mayHaveKeys = true;
     if (edits === null) store.delete(LOST_ROWS + map);
     else store.put(LOST_ROWS + map, encodeLostEdits(edits));
     this.#parts.replica.batches.isDirty = true;

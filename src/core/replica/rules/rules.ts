@@ -151,7 +151,7 @@ export class Rules {
 
   /** Call for every change to a record. */
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
-    this.#reported.delete(path);
+    if (this.#reported.size > 0) this.#reported.delete(path);
     this.restores?.changed(path, before, after);
     if (path[0] !== SYSTEM) this.#usage.changed(path, before.entries, after.entries);
     else if (isNote(path)) this.#hasNotes = true;

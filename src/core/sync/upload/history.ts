@@ -104,6 +104,13 @@ export class History {
     return dot;
   }
 
+  /** Like `Engine.addRow`. A new row replaces nothing. */
+  addRow(...values: Parameters<Core['engine']['addRow']>): void {
+    this.runs.noteWriter();
+    this.#core.engine.addRow(...values);
+    this.#saveStart();
+  }
+
   #keep(path: Path, before: readonly Entry[], { keep, body }: Decision, by: Dot): void {
     const unsent = before.filter((entry) => this.#isUnsent(entry));
     if (unsent.length === 0) return;

@@ -35,7 +35,7 @@ export function shortGroup(group: Uint8Array): Uint8Array {
 /** Returns false if the bytes are not a group. */
 function writeShort(group: Uint8Array): boolean {
   writer.reset().byte(SHORT);
-  for (let at = 0, i = 0; at < group.length; i++) {
+  for (let at = 0, i = 0, likely = 0; at < group.length; i++) {
     const slot = group[at] as number;
     const from = at + 2;
     const to = from + (group[at + 1] ?? 0);
@@ -48,7 +48,9 @@ function writeShort(group: Uint8Array): boolean {
     }
     let end = 0;
     let earlier = 0;
-    for (let j = i - 1; j >= 0 && from + start + end < to; j--) {
+    // The path after the last match mostly names the same field, in the row before. If so, the search ends there.
+    for (let tried = 0; tried < i && from + start + end < to; tried++) {
+      const j = (likely + tried) % i;
       const other = ends[j] as number;
       const endMax = Math.min(to - from - start, other - (starts[j] as number));
       let shared = 0;
@@ -57,6 +59,7 @@ function writeShort(group: Uint8Array): boolean {
       end = shared;
       earlier = j;
     }
+    likely = earlier + 1;
     writer.byte(slot | (earlier << 4));
     writer.byte(start);
     writer.byte(end);

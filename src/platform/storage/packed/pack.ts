@@ -12,12 +12,13 @@
  * returns any bytes unchanged.
  */
 import { Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
+import { type StoredRecord, writeStoredRecord } from '../../../../crdts/record.ts';
 
 export interface Pack {
   /** Sorted. */
   readonly suffixes: string[];
-  /** In the order of `suffixes`. */
-  readonly values: Uint8Array[];
+  /** In the order of `suffixes`. A record that was just written may not be encoded yet. */
+  readonly values: (StoredRecord | Uint8Array)[];
   /** True if the map may also have *loose* records, which are stored under their own keys. */
   hasLoose: boolean;
 }
@@ -30,13 +31,23 @@ const MASKED_BYTES = 24;
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 const writer = new Writer();
+const recordWriter = new Writer();
+/** The suffixes that were last read at each place. The rows of a collection mostly have the same. */
+const lastSuffixes: string[] = [];
+
+/** Returns the bytes that a value of a pack stands for. */
+export function bytesOf(value: StoredRecord | Uint8Array): Uint8Array {
+  if (value instanceof Uint8Array) return value;
+  writeStoredRecord(recordWriter.reset(), value);
+  return recordWriter.finish();
+}
 
 /** Returns a view that is valid until the next call of this function. */
 export function encodePack({ suffixes, values, hasLoose }: Pack): Uint8Array {
   writer.reset().byte(hasLoose ? WITH_LOOSE : WHOLE);
   let before = NO_BYTES;
   for (let i = 0; i < values.length; i++) {
-    const value = values[i] as Uint8Array;
+    const value = bytesOf(values[i]!);
     writer.byteStringBlob(suffixes[i] as string);
     writer.varint(value.length);
     let mask = 0;
@@ -67,7 +78,7 @@ function readPack(bytes: Uint8Array): Pack {
   const pack: Pack = { suffixes: [], values: [], hasLoose: tag === WITH_LOOSE };
   let before = NO_BYTES;
   while (!reader.done) {
-    const suffix = reader.byteStringBlob();
+    const suffix = readSuffix(reader, pack.values.length);
     refuseUnless(pack.values.length === 0 || (pack.suffixes.at(-1) as string) < suffix, 'a pack');
     const length = reader.varint();
     let mask = reader.byte() | (reader.byte() << 8) | (reader.byte() << 16);
@@ -83,6 +94,12 @@ function readPack(bytes: Uint8Array): Pack {
   }
   refuseUnless(pack.hasLoose || pack.values.length > 0, 'a pack');
   return pack;
+}
+
+function readSuffix(reader: Reader, place: number): string {
+  const length = reader.varint();
+  const last = lastSuffixes[place];
+  return (lastSuffixes[place] = last?.length === length ? reader.byteStringLike(last) : reader.byteString(length));
 }
 
 /** Records are views of a shared slab, because an array with its own memory takes a microsecond to allocate. */

@@ -8,6 +8,7 @@ export function packedSnapshot(stored: Snapshot): Snapshot {
   return {
     get: (key) => packed.get(key),
     range: (start, end, options) => packed.range(start, end, options),
+    rowAccess: { ...packed.rowAccess, put: () => false },
     put: (key, value) => stored.put(key, value),
     delete: (key) => stored.delete(key),
     ...(stored.refuseDamaged && { refuseDamaged: stored.refuseDamaged }),

@@ -1,6 +1,6 @@
 /**
  * The layout of a data file from store format 7. It is an ordered store on top of another one. Its callers see one key
- * per record, as before, so fields still merge one by one. Below, a row of a collection costs one entry:
+ * per record, or whole rows through `rowAccess`. Below, a row of a collection costs one entry:
  *
  *     seen      r "tasks/1" m "done" r → …     r "tasks/1" m "id" r → …     r "tasks/1" m "title" r → …
  *     stored    r "tasks/1" m → a pack of all three (pack.ts)
@@ -22,12 +22,14 @@
 import { copyOf, hasPrefix } from '../../../../crdts/bytes.ts';
 import { corruptRecordError } from '../../../../crdts/corruption.ts';
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import { checkKey, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
+import type { StoredRecord } from '../../../../crdts/record.ts';
+import type { RowAccess, RowValues } from '../../../../crdts/row-access.ts';
+import { checkKey, type Key, KEY_BYTES_MAX, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
 import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { type Entry, overlaid, visible } from '../wal/overlay.ts';
 import { longGroup, shortGroup } from './dot-group.ts';
 import { isGroupKey, mapKeyOf, pathOfKey } from './keys.ts';
-import { decodePack, encodePack, type Pack } from './pack.ts';
+import { bytesOf, decodePack, encodePack, type Pack } from './pack.ts';
 
 /** Reading one record decodes its whole pack, and writing one logs it. */
 const PACK_RECORDS_MAX = 32;
@@ -35,6 +37,9 @@ const PACK_RECORDS_MAX = 32;
 const PACK_BYTES_MAX = 1_600;
 /** Leaves room in the pack for the small fields of a row that has a long text. */
 const PACKED_RECORD_BYTES_MAX = 512;
+
+/** About what a record with one dot takes besides its payload. */
+const DOT_BYTES = 22;
 
 const SURVIVORS_MAX = 1_000;
 /** The rows of a full batch, if each has one field beside its id. */
@@ -45,12 +50,18 @@ const UNREADABLE = Uint8Array.of(0xff);
 
 /** A decoded pack. */
 interface Held extends Pack {
-  readonly key: Key;
+  key: Key;
+  /** The result of `sizeOf`, once a write has needed it. */
+  size: number | undefined;
+  /** True if it is in `#recent`. */
+  isRecent: boolean;
   /** If true, the pack has only the record that stands for the unreadable ones. */
   isCorrupt: boolean;
   /** Set if the pack is on a corrupt page. It then counts as corrupt, and has no records. */
   readonly pageError?: HearsayError;
 }
+
+type Found = readonly [Key, RowValues | Uint8Array];
 
 export interface PackedOptions {
   /** The store may have an older format, in which maps have no packs. Only for reading. Default false. */
@@ -63,7 +74,10 @@ export class PackedStore implements OrderedStore {
   readonly #mayBeOlder: boolean;
   #held: Held | undefined;
   #isChanged = false;
-  /** Packs that equal those of the store below, except for `#held`. Each was written or absent, so none hides corruption. */
+  /**
+   * Packs that equal those of the store below, except for `#held`. Each is absent, or was read for a write in this batch.
+   * Other reads are not kept, because they would hide later corruption.
+   */
   #recent = new Map<Key, Held>();
   /** Maps for which `closeBatch` must find out whether they have loose records, each with a key to search from. */
   #unsettled = new Map<Key, Key>();
@@ -80,14 +94,14 @@ export class PackedStore implements OrderedStore {
 
   /** The size of the writes that the store below has not seen yet. */
   get heldBytes(): number {
-    return this.#isChanged && this.#held !== undefined ? this.#held.key.length + bytesOf(this.#held) : 0;
+    return this.#isChanged && this.#held !== undefined ? this.#held.key.length + sizeOf(this.#held) : 0;
   }
 
   get(key: Key): Uint8Array | undefined {
     const held = this.#heldFor(key);
     if (held === undefined) return seen(key, this.#below.get(key));
     const value = held.values[held.suffixes.indexOf(key.slice(held.key.length))];
-    if (value !== undefined || !held.hasLoose) return value;
+    if (value !== undefined || !held.hasLoose) return value && bytesOf(value);
     const loose = key.length > held.key.length ? this.#below.get(key) : undefined;
     if (loose !== undefined || !held.isCorrupt) return loose;
     if (held.pageError !== undefined) throw held.pageError;
@@ -120,6 +134,24 @@ export class PackedStore implements OrderedStore {
     this.#unsettled.set(held.key, `${key}\0`);
   }
 
+  readonly rowAccess: RowAccess = {
+    get: (map, willWrite) => {
+      const held = this.#hold(map);
+      if (held.hasLoose) return undefined;
+      if (willWrite) this.#remember(held);
+      return held;
+    },
+    put: (map, suffix, record) => {
+      if (!isPlain(record) || sizeOfValue(record) > PACKED_RECORD_BYTES_MAX) return false;
+      const held = this.#hold(map);
+      if (held.hasLoose || map.length + suffix.length > KEY_BYTES_MAX) return false;
+      this.#remove(held, suffix);
+      this.#add(held, suffix, record);
+      return true;
+    },
+    range: (start, end, options) => this.#range(start, end, true, options),
+  };
+
   /** Passes all writes to the store below. Call it before every commit. */
   closeBatch(): void {
     if (this.#unsettled.size > 0) {
@@ -127,7 +159,7 @@ export class PackedStore implements OrderedStore {
       this.#unsettled = new Map();
     }
     this.#save();
-    if (this.#recent.size > 0) this.#recent = new Map();
+    if (this.#recent.size > 0) this.#clearRecent();
   }
 
   #settle(held: Held, from: Key): void {
@@ -167,7 +199,13 @@ export class PackedStore implements OrderedStore {
   }
 
   #hold(key: Key): Held {
-    if (this.#held?.key === key) return this.#held;
+    const held = this.#held?.key === key ? this.#held : this.#switchTo(key);
+    // The caller mostly comes back with the same string, and comparing a string with itself takes no time.
+    held.key = key;
+    return held;
+  }
+
+  #switchTo(key: Key): Held {
     const last = this.#held;
     if (last !== undefined && (this.#isChanged || (last.values.length === 0 && !last.hasLoose))) this.#remember(last);
     this.#save();
@@ -175,8 +213,15 @@ export class PackedStore implements OrderedStore {
   }
 
   #remember(held: Held): void {
-    if (this.#recent.size >= RECENT_MAX) this.#recent = new Map();
+    if (held.isRecent) return;
+    if (this.#recent.size >= RECENT_MAX) this.#clearRecent();
     this.#recent.set(held.key, held);
+    held.isRecent = true;
+  }
+
+  #clearRecent(): void {
+    this.#recent = new Map();
+    if (this.#held !== undefined) this.#held.isRecent = false;
   }
 
   #save(): void {
@@ -197,60 +242,63 @@ export class PackedStore implements OrderedStore {
 
   #decode(key: Key, bytes: Uint8Array | undefined): Held {
     const isDoubted = this.#unsettled.size > 0 && this.#unsettled.has(key);
-    if (bytes === undefined)
-      return { key, suffixes: [], values: [], hasLoose: isDoubted || this.#mayBeOlder, isCorrupt: false };
+    if (bytes === undefined) return heldOf(key, [], [], isDoubted || this.#mayBeOlder);
     const pack = decodePack(bytes);
-    if (pack === null) return { key, suffixes: [''], values: [UNREADABLE], hasLoose: true, isCorrupt: true };
-    return {
-      key,
-      suffixes: pack.suffixes,
-      values: pack.values,
-      hasLoose: isDoubted || pack.hasLoose,
-      isCorrupt: false,
-    };
+    if (pack === null) return { ...heldOf(key, [''], [UNREADABLE], true), isCorrupt: true };
+    return heldOf(key, pack.suffixes, pack.values, isDoubted || pack.hasLoose);
   }
 
   /** Handles a pack on a corrupt page. If the unreadable keys end inside the map, the loose records after them stay readable. */
   #withoutPage(key: Key, error: unknown): Held {
     if (!hasCode(error, ['PageDamaged']) || !String(error.facts['end']).startsWith(key)) throw error;
-    return { key, suffixes: [], values: [], hasLoose: true, isCorrupt: true, pageError: error };
+    return { ...heldOf(key, [], [], true), isCorrupt: true, pageError: error };
   }
 
   /** Returns false if the pack lacks the record. */
   #remove(held: Held, suffix: string): boolean {
     const at = held.suffixes.indexOf(suffix);
     if (at < 0) return false;
+    if (held.size !== undefined) held.size -= suffix.length + sizeOfValue(held.values[at]!);
     held.suffixes.splice(at, 1);
     held.values.splice(at, 1);
     held.isCorrupt = false;
     return (this.#isChanged = true);
   }
 
-  #add(held: Held, suffix: string, value: Uint8Array): void {
+  #add(held: Held, suffix: string, value: StoredRecord | Uint8Array): void {
     const { key, suffixes, values } = held;
+    held.size = (held.size ?? sizeOf(held)) + suffix.length + sizeOfValue(value);
     let at = suffixes.length;
     for (; at > 0 && (suffixes[at - 1] as string) > suffix; at--) {
       suffixes[at] = suffixes[at - 1] as string;
-      values[at] = values[at - 1] as Uint8Array;
+      values[at] = values[at - 1]!;
     }
     suffixes[at] = suffix;
     values[at] = value;
     this.#isChanged = true;
     const keptCount = suffixes[0] === '' ? 1 : 0;
-    if (values.length === keptCount || (values.length <= PACK_RECORDS_MAX && bytesOf(held) <= PACK_BYTES_MAX)) return;
+    if (values.length === keptCount || (values.length <= PACK_RECORDS_MAX && held.size <= PACK_BYTES_MAX)) return;
     held.hasLoose = true;
-    while (values.length > keptCount) this.#putBelow(key + (suffixes.pop() as string), values.pop() as Uint8Array);
+    held.size = undefined;
+    while (values.length > keptCount) this.#putBelow(key + (suffixes.pop() as string), bytesOf(values.pop()!));
   }
 
   // ---------------------------------------------------------------- ranges
 
-  range(start: Key, end: Key, { reverse = false, limit = Infinity }: RangeOptions = {}): Iterable<Entry> {
+  range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
+    return this.#range(start, end, false, options) as Iterable<Entry>;
+  }
+
+  /** Without `hasRows`, all values are bytes. */
+  #range(start: Key, end: Key, hasRows: boolean, options: RangeOptions = {}): Iterable<Found> {
+    const { reverse = false, limit = Infinity } = options;
     if (start >= end || limit <= 0) return [];
     const map = mapKeyOf(start);
-    const entries =
-      map !== undefined && hasPrefix(end, map)
-        ? this.#within(this.#hold(map), start, end, reverse, limit)
-        : this.#across(start, end, reverse, limit);
+    const held = map !== undefined && hasPrefix(end, map) ? this.#hold(map) : undefined;
+    if (hasRows && held?.hasLoose === false && isWithin(held, start, end)) return [[held.key, held]];
+    const entries = held
+      ? this.#within(held, start, end, reverse, limit)
+      : this.#across(start, end, reverse, limit, hasRows);
     return limit === Infinity || (Array.isArray(entries) && entries.length <= limit)
       ? entries
       : visible(entries, limit);
@@ -279,7 +327,7 @@ export class PackedStore implements OrderedStore {
     return packed.length === 0 ? loose : overlaid(packed, loose, reverse);
   }
 
-  *#across(start: Key, end: Key, reverse: boolean, limit: number): Generator<Entry, void> {
+  *#across(start: Key, end: Key, reverse: boolean, limit: number, hasRows: boolean): Generator<Found, void> {
     this.#save();
     // If the range starts inside a map, the pack of that map lies before the range.
     const first = mapKeyOf(start);
@@ -298,8 +346,10 @@ export class PackedStore implements OrderedStore {
         }
         const held = key === map ? this.#decode(map, value) : this.#withLoose(map, key);
         if (held.hasLoose) break;
-        for (const record of entriesOf(held, start, end, reverse)) yield record;
-        [whole, map] = [map, undefined];
+        if (hasRows && isWithin(held, start, end)) yield [map, held];
+        else for (const record of entriesOf(held, start, end, reverse)) yield record;
+        whole = map;
+        map = undefined;
       }
       if (map === undefined) break;
       if (map !== whole) yield* this.#ofMap(this.#hold(map), start, end, reverse, limit);
@@ -321,18 +371,37 @@ export class PackedStore implements OrderedStore {
 const seen = (key: Key, stored: Uint8Array | undefined): Uint8Array | undefined =>
   stored !== undefined && isGroupKey(key) ? longGroup(stored) : stored;
 
-function bytesOf({ suffixes, values }: Pack): number {
+function heldOf(key: Key, suffixes: string[], values: Pack['values'], hasLoose: boolean): Held {
+  return { key, suffixes, values, hasLoose, isCorrupt: false, isRecent: false, size: undefined };
+}
+
+/** True for a record that may stay decoded: it has one dot, no clock that could change, and a size that `DOT_BYTES` fits. */
+const isPlain = ({ entries, causalContext, head }: StoredRecord): boolean =>
+  head === undefined &&
+  entries.length === 1 &&
+  entries[0]!.expires === 0 &&
+  (causalContext === null || typeof causalContext === 'number');
+
+const sizeOfValue = (value: StoredRecord | Uint8Array): number =>
+  value instanceof Uint8Array ? value.length : DOT_BYTES + value.entries[0]!.body.length;
+
+function sizeOf({ suffixes, values }: Pack): number {
   let bytes = 0;
-  for (let i = 0; i < values.length; i++) bytes += (suffixes[i] as string).length + (values[i] as Uint8Array).length;
+  for (let i = 0; i < values.length; i++) bytes += suffixes[i]!.length + sizeOfValue(values[i]!);
   return bytes;
 }
 
-function entriesOf({ key, suffixes, values }: Held, start: Key, end: Key, reverse: boolean): Entry[] {
+/** True if the pack has records, and all are in the range. */
+const isWithin = ({ key, suffixes }: Held, start: Key, end: Key): boolean =>
+  suffixes.length > 0 && key >= start && key < end && (end.length <= key.length || key + suffixes.at(-1)! < end);
+
+function entriesOf(held: Held, start: Key, end: Key, reverse: boolean): Entry[] {
+  const { key, suffixes, values } = held;
   const entries: Entry[] = [];
-  const isInside = key >= start && key < end && !hasPrefix(end, key);
+  const isInside = isWithin(held, start, end);
   for (let i = 0; i < values.length; i++) {
     const whole = key + (suffixes[i] as string);
-    if (isInside || (whole >= start && whole < end)) entries.push([whole, values[i] as Uint8Array]);
+    if (isInside || (whole >= start && whole < end)) entries.push([whole, bytesOf(values[i]!)]);
   }
   return reverse ? entries.reverse() : entries;
 }

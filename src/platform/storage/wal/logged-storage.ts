@@ -26,6 +26,7 @@
  *   and of the bytes written.
  */
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import type { RowAccess } from '../../../../crdts/row-access.ts';
 import { checkKey, KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
 import { idle, type Timer } from '../../system/timers.ts';
 import type { Snapshot, Storage } from '../contract.ts';
@@ -133,6 +134,7 @@ interface Group {
 export class LoggedStorage implements Storage {
   readonly kind = 'lmdb';
   readonly isCopying = true;
+  readonly rowAccess: RowAccess | undefined;
   readonly #tree: Tree;
   readonly #files: LogFiles;
   readonly #settings: Omit<LoggedSettings, 'left'>;
@@ -194,7 +196,24 @@ export class LoggedStorage implements Storage {
     };
     this.#packed = tree.isPacked ? new PackedStore(stages) : undefined;
     this.#seen = this.#packed ?? stages;
+    this.rowAccess = this.#packed && this.#guarded(this.#packed.rowAccess);
     if (left !== undefined) this.#goOnWith(left);
+  }
+
+  /** Refuses what `get`, `range` and `put` refuse. */
+  #guarded(rows: RowAccess): RowAccess {
+    const open = (): RowAccess => {
+      if (this.#closing !== undefined) throw this.#closed();
+      return rows;
+    };
+    return {
+      get: (map, willWrite) => open().get(map, willWrite),
+      range: (start, end, options) => open().range(start, end, options),
+      put: (map, suffix, record) => {
+        this.#refuse();
+        return rows.put(map, suffix, record);
+      },
+    };
   }
 
   /** ⚑ log-first: appends to the same file, because both files may hold frames that are not checkpointed. */

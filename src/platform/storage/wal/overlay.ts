@@ -59,7 +59,10 @@ function isBehind({ facts: { start, end } }: HearsayError, key: Key, reverse: bo
 }
 
 /** The first `limit` entries that are not tombstones. */
-export function* visible(entries: Iterable<Entry>, limit: number): Generator<Entry, void> {
+export function* visible<Each extends readonly [Key, unknown]>(
+  entries: Iterable<Each>,
+  limit: number,
+): Generator<Each, void> {
   if (limit <= 0) return;
   let count = 0;
   for (const entry of entries) {

@@ -11,6 +11,7 @@
  * same frame is missing twice in a row, the WAL is corrupt.
  */
 import type { HearsayError } from '../../../../crdts/error.ts';
+import type { RowAccess } from '../../../../crdts/row-access.ts';
 import type { Key, RangeOptions } from '../../../../crdts/store.ts';
 import { soon } from '../../system/timers.ts';
 import type { Snapshot, Storage } from '../contract.ts';
@@ -50,6 +51,7 @@ export function snapshotOf(dir: string, tree: Tree, files: Pick<LogFiles, 'read'
 export class ReadOnlyView implements Storage {
   readonly kind = 'lmdb';
   readonly pendingBytes = 0;
+  readonly rowAccess: RowAccess | undefined;
   readonly #dir: string;
   readonly #tree: Tree;
   readonly #files: LogFiles;
@@ -64,6 +66,13 @@ export class ReadOnlyView implements Storage {
     this.#dir = dir;
     this.#tree = tree;
     this.#files = files;
+    this.rowAccess = tree.isPacked
+      ? {
+          get: (map) => this.#current().rowAccess!.get(map),
+          put: () => false,
+          range: (start, end, options) => this.#current().rowAccess!.range(start, end, options),
+        }
+      : undefined;
     this.refuseDamaged = () => tree.refuseDamaged();
     this.damage = new Promise((resolve) => (tree.whenCorrupt = resolve));
   }

@@ -236,6 +236,8 @@ describe('a corrupt pack', () => {
   test('ends a large delete within its map', async () => {
     const dir = temporaryDir();
     const storage = await openLmdb({ dir });
+    // The test replaces `range`, so reads must go through it.
+    Object.assign(storage, { rowAccess: undefined });
     const store = await openStore({ storage });
     const tags = store.map('b').field('tags').set();
     await store.batch(() => Array.from({ length: 3_000 }, (_, i) => tags.add(i)));
