@@ -75,12 +75,12 @@ export function runFieldOf(name: string, value: Value, isDefault = false): RunFi
   return { suffix, body: encodeValue(value), isDefault };
 }
 
-/** Returns the edits of a new row: a run of its id and registers, then its counters and sets. Throws like `editOf`. */
+/** Returns the edits of a new row: its id, then `fields` in order. The leading registers are a run. Throws like `editOf`. */
 export function editsOfInsert(map: Path, id: string, fields: readonly FieldEdit[]): Edit[] {
   const registers = [runFieldOf(ID, id)];
   const others: Edit[] = [];
   for (const edit of fields) {
-    if (edit.op === 'set') registers.push(runFieldOf(edit.field, edit.value, edit.isDefault));
+    if (edit.op === 'set' && others.length === 0) registers.push(runFieldOf(edit.field, edit.value, edit.isDefault));
     else if (isRecordEdit(edit)) others.push(editOf(map, edit));
   }
   return [...editsOfRun(map, registers), ...others];

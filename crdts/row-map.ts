@@ -110,7 +110,8 @@ export class RowMap<Corrupt extends null = never> extends StoredMap<StoredRecord
         if (--left === 0) return;
         continue;
       }
-      const { suffixes, values } = found;
+      // These may be the store's own arrays, which a write changes.
+      const [suffixes, values] = [found.suffixes.slice(), found.values.slice()];
       for (let i = 0; i < values.length; i++) {
         const at = options.reverse ? values.length - 1 - i : i;
         const field = path + suffixes[at]!;

@@ -33,7 +33,7 @@ export function checkKey(key: Key): void {
 export interface OrderedStore<V = Uint8Array> {
   /** True if `put` copies the value, so that the caller may reuse its memory. */
   readonly isCopying?: boolean;
-  /** Internal. Set by a store that keeps the records of a map together. */
+  /** Internal. Set by a store that keeps the records of a map together. A wrapper that changes keys or values must omit it. */
   readonly rowAccess?: RowAccess | undefined;
   /**
    * Returns the value under `key`, or undefined if the key is absent or invalid. The caller may keep the bytes, but

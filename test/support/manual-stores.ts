@@ -46,8 +46,6 @@ class ManualReplica extends Replica {
     return {
       store: this,
       isLoading: false,
-      rowAt: () => undefined,
-      pageOfRows: () => undefined,
       takeBypassed: () => [],
       isSettled: true,
       get isWriting() {

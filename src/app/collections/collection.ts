@@ -279,7 +279,7 @@ export class Collection<F extends Fields> {
     const fields = insertEdits(definition, map, values);
     const edits = editsOfInsert(map, id, fields);
     // An earlier row with this id may have left fields behind.
-    const mayBeUsed = isProvided && this.#table.hub.source.rowAt(map)?.records.length !== 0;
+    const mayBeUsed = isProvided && this.#table.hub.source.rowAt?.(map)?.records.length !== 0;
     const removals = mayBeUsed ? removalsUnder(this.#host, map) : [];
     // The view may still show a row that is deleted in the store.
     const mayExist = removals.length > 0 || (mayBeUsed && this.#table.exists(id));

@@ -1,4 +1,7 @@
-/** Reads the records of rows from a source: a row at a time where the store offers that, and otherwise one by one. */
+/**
+ * Reads the records of rows from a source: a row at a time where the store offers that, and otherwise one by one. The
+ * source may come from an older copy of the package in this process, and then lacks `rowAt` and `pageOfRows`.
+ */
 import { hasPrefix } from '../../../crdts/bytes.ts';
 import { endOfName, endOfPrefix, type Path } from '../../../crdts/path.ts';
 import type { RowRecords } from '../../../crdts/row-access.ts';
@@ -21,13 +24,13 @@ export function rowOfRecords(map: Path, records: Records): RowRecords {
 }
 
 export const rowAt = (source: Source, map: Path): RowRecords =>
-  source.rowAt(map) ?? rowOfRecords(map, source.scan(map, endOfPrefix(map)));
+  source.rowAt?.(map) ?? rowOfRecords(map, source.scan(map, endOfPrefix(map)));
 
 /** Yields all records of each key and type under a prefix of keys. Do not write records while iterating. */
 export function* rowsUnder(source: Source, prefix: Path): Generator<RowRecords, void> {
   const end = endOfPrefix(prefix);
   for (let start = prefix; ; ) {
-    const page = source.pageOfRows(start, end);
+    const page = source.pageOfRows?.(start, end);
     if (page === undefined) return yield* grouped(source.scan(start, end));
     if (page.length === 0) return;
     yield* page;

@@ -37,8 +37,8 @@ function statusOf(source: Source): Live<LiveStatus> {
       wake();
     };
     const onStatus = ({ hasSynced }: StoreStatus): void => {
-      // The view may still hold back the data of the first sync.
-      if (hasSynced && status?.hasSynced === false) source.caughtUp();
+      // The view may still hold back the data of the first sync. An older copy's source lacks the method.
+      if (hasSynced && status?.hasSynced === false) source.caughtUp?.();
       refresh();
     };
     // The state changes after the event.

@@ -104,7 +104,8 @@ test('a pass waits for a pause in the writes, unless it is overdue', async () =>
   };
   await fill(storage, 3);
   const hasWaited = (): boolean => watchCount > 2;
-  while (!hasWaited()) expect(await segmentKeys()).toEqual(before);
+  do expect(await segmentKeys()).toEqual(before);
+  while (!hasWaited());
   await fill(storage, 4);
   await logShortens();
   neverPauses.mockRestore();
@@ -125,10 +126,11 @@ test('a commit that is not durable at the start of a pass makes the next one due
 
 test('a commit deletes frames only if some have become obsolete', async () => {
   const storage = await converted(newName());
-  vi.spyOn(IDBObjectStore.prototype, 'delete').mockImplementation(() => {
+  const deletes = vi.spyOn(IDBObjectStore.prototype, 'delete').mockImplementation(() => {
     throw new Error('Unexpected delete.');
   });
   await fill(storage, 3, 1);
+  expect(deletes).not.toHaveBeenCalled();
   await storage.close();
 });
 

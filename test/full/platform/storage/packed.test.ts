@@ -236,18 +236,19 @@ describe('a corrupt pack', () => {
   test('ends a large delete within its map', async () => {
     const dir = temporaryDir();
     const storage = await openLmdb({ dir });
-    // The test replaces `range`, so reads must go through it.
-    Object.assign(storage, { rowAccess: undefined });
+    const rows = storage.rowAccess!;
+    const { range } = rows;
+    let isCorrupt = false;
+    // What `PackedStore` throws for a range within a map whose pack is corrupt.
+    vi.spyOn(rows, 'range').mockImplementation((start, end, options) => {
+      if (isCorrupt && start.startsWith(`${mapKey('b')}0tags`)) throw corruptRecordError('0b\0m');
+      return range(start, end, options);
+    });
     const store = await openStore({ storage });
     const tags = store.map('b').field('tags').set();
     await store.batch(() => Array.from({ length: 3_000 }, (_, i) => tags.add(i)));
-    const range = storage.range.bind(storage);
     const removal = tags.clear();
-    // What `PackedStore` throws for a range within a map whose pack is corrupt.
-    storage.range = (start, end, options) => {
-      if (start.startsWith(`${mapKey('b')}0tags`)) throw corruptRecordError('0b\0m');
-      return range(start, end, options);
-    };
+    isCorrupt = true;
     await expect(Promise.resolve(removal)).rejects.toMatchObject({ code: 'RecordDamaged' });
   });
 
