@@ -29,6 +29,9 @@ import type { Key, OrderedStore } from './store.ts';
 import type { Timestamp } from './timestamp.ts';
 import type { Spans } from './types/counter-links.ts';
 
+/** A symbol, because a follower tab of any release sends an edit's other properties to the leader (src/browser/intent.ts). */
+export const RUN: unique symbol = Symbol('run');
+
 /** One operation at one path, as a CRDT type describes it. */
 export interface Edit {
   readonly path: Path;
@@ -40,7 +43,7 @@ export interface Edit {
   /** The current row, if the caller has just read it and writes nothing else first. */
   readonly row?: StoredRecord;
   /** Read it with `runAt`. */
-  readonly run?: Run;
+  readonly [RUN]?: Run;
   /** On a member: the timestamp of a value that must lose against one that it keeps. */
   readonly time?: Timestamp;
   /** The edit depends only on the live dots of the writing actor, so `seen` may lack the others. */

@@ -6,7 +6,7 @@
  * runs, such as a rule or another tab, handles those edits. Code that drops or replaces one of them ends the shortcut.
  */
 import { checkedPath, type Path } from './path.ts';
-import type { Edit, Run, RunField } from './records.ts';
+import { type Edit, RUN, type Run, type RunField } from './records.ts';
 import { overwrite } from './types/register.ts';
 
 /** Returns the edits that overwrite these fields. The first must not be a default. Throws `PathTooLong`. */
@@ -16,7 +16,7 @@ export function editsOfRun(map: Path, fields: readonly RunField[]): readonly Edi
     const { suffix, body, isDefault } = fields[at]!;
     const edit = overwrite(checkedPath(map + suffix), body, 0);
     const { path, decide } = edit;
-    if (at === 0) edits[at] = { path, decide, run: { map, fields, edits } };
+    if (at === 0) edits[at] = { path, decide, [RUN]: { map, fields, edits } };
     else edits[at] = isDefault ? { path, decide, origin: 'default' } : edit;
   }
   return edits;
@@ -24,7 +24,7 @@ export function editsOfRun(map: Path, fields: readonly RunField[]): readonly Edi
 
 /** Returns the run that begins at this index, if all its edits follow unchanged. */
 export function runAt(edits: readonly Edit[], index: number): Run | undefined {
-  const { run } = edits[index]!;
+  const run = edits[index]![RUN];
   if (run === undefined) return undefined;
   for (let at = 0; at < run.edits.length; at++) if (run.edits[at] !== edits[index + at]) return undefined;
   return run;

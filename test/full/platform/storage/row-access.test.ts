@@ -11,6 +11,7 @@ import type { OrderedStore } from '../../../../crdts/store.ts';
 import { defaultTime } from '../../../../crdts/timestamp.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
+import { intentOf } from '../../../../src/browser/intent.ts';
 import { bytesOf } from '../../../../src/platform/storage/packed/pack.ts';
 import { PackedStore } from '../../../../src/platform/storage/packed/packed-store.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
@@ -129,6 +130,11 @@ test('a batch that edits one record twice and more rows than stay decoded loses 
     for (let i = 0; i < 5_100; i++) space.map(`r${i}`).set('a', 1);
   });
   expect(space.map('z').toObject()).toEqual({ n: 111 });
+});
+
+test('a follower tab can send the edits of a run', () => {
+  const intents = editsOfInsert(MAPS[0]!, 'a', []).map(intentOf);
+  expect(structuredClone(intents).map(({ attributes }) => attributes)).toEqual([undefined]);
 });
 
 const TASKS = defineCollection('tasks', { title: '', rank: 0 }, { indexes: [['rank']] });
