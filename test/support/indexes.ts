@@ -19,7 +19,18 @@ export const indexKeysOf = (store: object): string[] =>
 export function reading<Result>(store: object, read: () => Result): { result: Result; rowCount: number } {
   const source = sourceOf(store);
   const scan = source.scan.bind(source);
+  const [rowAt, pageOfRows] = [source.rowAt.bind(source), source.pageOfRows.bind(source)];
   let rowCount = 0;
+  source.rowAt = (map) => {
+    const row = rowAt(map);
+    // Otherwise a scan follows.
+    if (row !== undefined) rowCount++;
+    return row;
+  };
+  source.pageOfRows = (start, end) => {
+    rowCount = Number.POSITIVE_INFINITY;
+    return pageOfRows(start, end);
+  };
   source.scan = (start, end, reverse) => {
     rowCount += start.includes('\0') ? 1 : Number.POSITIVE_INFINITY;
     return scan(start, end, reverse);
@@ -27,6 +38,6 @@ export function reading<Result>(store: object, read: () => Result): { result: Re
   try {
     return { result: read(), rowCount };
   } finally {
-    source.scan = scan;
+    Object.assign(source, { scan, rowAt, pageOfRows });
   }
 }
