@@ -163,9 +163,11 @@ function facts(rows: readonly (readonly [string, string])[]): string[] {
 }
 
 function summary(links: readonly Link[]): string {
-  if (links.length === 0) return 'none connected';
+  // A peer may still refuse a link that is in its handshake.
+  const count = links.filter(({ state }) => state !== 'hello').length;
+  if (count === 0) return 'none connected';
   const equalCount = links.filter(({ state }) => state === 'equal').length;
-  return `${links.length} connected, ${equalCount} of them equal to this node`;
+  return `${count} connected, ${equalCount} of them equal to this node`;
 }
 
 function networkText({ listening, role, peers: { discovery, refusedProofs, swarmConnections } }: Status): string {

@@ -165,8 +165,9 @@ export class Node extends ReplicaView {
     return this.#links.disconnectedMs;
   }
 
+  /** Like `disconnectedMs`, it ignores links that have not passed the handshake. */
   get linkCount(): number {
-    return this.#links.size;
+    return this.#links.establishedCount;
   }
 
   /** False as soon as either side has closed the link. */

@@ -1,5 +1,6 @@
 /** A leaf's status: where its writes are, and since when it has been offline. */
 import { expect, test } from 'vitest';
+import { WebSocketServer } from 'ws';
 import { open, type Store } from '../../../../src/index.ts';
 import type { Config } from '../../../../src/runtime/options/options.ts';
 import type { Node } from '../../../../src/runtime/node/node.ts';
@@ -32,6 +33,26 @@ test('a leaf whose node was replaced is in sync with the new one, and both say s
   expect(leaf.status().leaf).toEqual({ ...saved, offlineSinceMs: expect.any(Number) });
   await leaf.counter('n').add(1);
   expect(leaf.status().leaf).toMatchObject({ onlyHere: 1, savedOn: 0 });
+});
+
+test('connections that fail in the handshake do not restart the time offline', async () => {
+  const member = await openStore({ storage: 'memory', listen: { port: 0 } });
+  const port = member.port as number;
+  const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string] });
+  await leaf.synced();
+  await member.close();
+  await eventually(() => expect(leaf.status().links).toEqual([]));
+  const sinceMs = leaf.status().leaf?.offlineSinceMs;
+  const seen: unknown[] = [];
+  const server = new WebSocketServer({ host: '127.0.0.1', port }).on('connection', (socket) =>
+    socket.once('message', () => {
+      seen.push(leaf.status().leaf?.offlineSinceMs);
+      socket.terminate();
+    }),
+  );
+  later(() => server.close());
+  await eventually(() => expect([seen.length > 1, leaf.status().links]).toEqual([true, []]));
+  expect(new Set([...seen, leaf.status().leaf?.offlineSinceMs])).toEqual(new Set([sinceMs]));
 });
 
 test.each([undefined, 'team:7'])('a leaf that is reopened offline is offline since then (space %s)', async (space) => {

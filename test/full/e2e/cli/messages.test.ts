@@ -104,6 +104,12 @@ describe('the sync state', () => {
   });
 });
 
+test('a link in its handshake does not count as connected', () => {
+  const links = afterKill.links.map((link) => ({ ...link, state: 'hello' as const }));
+  expect(links).not.toEqual([]);
+  expect(statusLines({ ...afterKill, links }).join('\n')).toContain('none connected');
+});
+
 test('membership and reachability have columns that say which is which', () => {
   const members = afterKill.members.map((member) =>
     member.name === 'cem' && member.peer !== null
