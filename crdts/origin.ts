@@ -7,11 +7,23 @@
  */
 import { type Entry, NO_BYTES } from './record.ts';
 import type { Edit } from './records.ts';
-import { defaultTime, restoredTime, type Timestamp } from './timestamp.ts';
+import { defaultTime, isEntered, restoredTime, type Timestamp } from './timestamp.ts';
 import { amountOf, isLink, linkOf, type Spans, spansOf, sumOf } from './types/counter-links.ts';
 
 /** Each link stays until the next reset, and slows reads. Beyond this many, taking back is a plain subtraction. */
 export const LINKS_MAX = 64;
+
+/** No batch has more defaults in a row. This bounds the work that a modified peer can cause. */
+const DEFAULTS_MAX = 10_000;
+
+/** Returns the timestamp of the batch that has an actor's event `n`, or undefined if `entryAt` lacks an event on the way. */
+export function batchTimeAt(n: number, entryAt: (n: number) => Entry | null | undefined): Timestamp | undefined {
+  for (let at = n; at >= Math.max(1, n - DEFAULTS_MAX); at--) {
+    const entry = entryAt(at);
+    if (!entry || isEntered(entry)) return entry?.time;
+  }
+  return undefined;
+}
 
 /** Returns the events of an edit, with their timestamps. `read` returns the record, and `time` is that of the batch. */
 export function eventsOf(edit: Edit, time: Timestamp, read: () => readonly Entry[]): [Edit, Timestamp][] {

@@ -8,6 +8,7 @@
  * A write to the ledger of a stock is judged even without rules (stocks.ts).
  */
 import { Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
+import { batchTimeAt } from '../../../../crdts/origin.ts';
 import { type Path, SYSTEM } from '../../../../crdts/path.ts';
 import type { SentRecord } from '../../../../crdts/record.ts';
 import { WideContext } from '../../../../crdts/wide-context.ts';
@@ -78,8 +79,10 @@ export class LinkGate implements Gate {
   #isOvertaken({ actor, from, records }: Batch, later = NOTHING): boolean {
     const { engine } = this.#parts.core;
     if (!later.intersect(engine.clock).isEmpty) return true;
-    const path = from > 1 ? engine.pathOf(actor, from - 1) : null;
-    const time = path === null ? undefined : engine.storedEntry(path, { actor, n: from - 1 })?.time;
+    const time = batchTimeAt(from - 1, (n) => {
+      const path = engine.pathOf(actor, n);
+      return path === null ? undefined : engine.storedEntry(path, { actor, n });
+    });
     return records.some(({ entries }) =>
       entries.some(
         (each) => each.actor === actor && each.n >= from && (isEntered(each) ? each.time === time : each.n === from),

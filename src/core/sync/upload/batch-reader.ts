@@ -15,9 +15,10 @@
  */
 import { Clock, dotsOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
+import { batchTimeAt } from '../../../../crdts/origin.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import { type Entry, entryOf, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
-import { isEntered } from '../../../../crdts/timestamp.ts';
+import { isEntered, type Timestamp } from '../../../../crdts/timestamp.ts';
 import type { Core } from '../core.ts';
 import type { Link } from '../link.ts';
 import { omitted, type Outbox } from '../outbox.ts';
@@ -173,6 +174,7 @@ export class BatchReader {
     const { dependencies } = this.#history;
     const last = dependencies.of({ actor, n: first })?.to ?? Infinity;
     let n = first;
+    let time: Timestamp | undefined;
     for (; n <= last && this.#later.has(actor, n) && this.#isLacking({ actor, n }); n++) {
       if (n > first && dependencies.of({ actor, n }) !== undefined) break;
       const event = this.#eventAt({ actor, n });
@@ -180,8 +182,13 @@ export class BatchReader {
         if (!this.#mayPass({ actor, n })) return null;
         if (n > (events.at(-1)?.entry.n ?? first) + DROPPED_MAX) break;
         this.dropped.add(actor, n);
-      } else if (events.length > 0 && isEntered(event.entry) && event.entry.time !== events[0]?.entry.time) break;
-      else events.push(event);
+        continue;
+      }
+      // The peer may have the start of the batch, so that the rest begins with a default.
+      if (events.length === 0)
+        time = batchTimeAt(n, (at) => (at === n ? event : this.#eventAt({ actor, n: at }))?.entry);
+      else if (isEntered(event.entry) && event.entry.time !== time) break;
+      events.push(event);
     }
     this.#eventCount += n - first;
     return events;

@@ -316,6 +316,28 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
     for (const node of story.nodes) expect(valuesOf(node, 'child')).toEqual(['new']);
   });
 
+  test.each([1, 2, 3])('if that member has passed on a batch only up to its default %i', (count) => {
+    const story = new Story();
+    story.write(set('parent', 'open'));
+    story.meet(story.b);
+    const deliver = story.delay(story.b, story.a, () => valuesOf(story.a, `default/${count}`).length > 0);
+    const defaults = [1, 2, 3].map((at): Edit => ({ ...set(`default/${at}`, 'x'.repeat(70_000)), origin: 'default' }));
+    story.write(set('parent', 'closed'), ...defaults, set('child', 'new'));
+    story.meet(story.b, 500);
+    expect([valuesOf(story.a, 'parent'), valuesOf(story.a, 'child'), valuesOf(story.b, 'child')]).toEqual([
+      ['closed'],
+      [],
+      ['new'],
+    ]);
+    story.connect(story.leaf, story.a);
+    story.run(6_000);
+    // The rest of the batch waits as one.
+    expect([story.a.count('rules: refused'), valuesOf(story.a, `default/${count + 1}`).length]).toEqual([0, 0]);
+    deliver();
+    story.run(5_000);
+    for (const node of story.nodes) expect(valuesOf(node, 'child')).toEqual(['new']);
+  });
+
   test('if the connection stalls within a batch that is sent as records', () => {
     const story = new Story();
     const leaf = story.node('old', { role: 'leaf', historyBytes: 0 });
