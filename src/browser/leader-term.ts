@@ -21,7 +21,7 @@ import type { StoreHost } from '../api/store/space/store-host.ts';
 import type { ConnectionOptions } from './connection-options.ts';
 import type { Following } from './following.ts';
 import { Leading, type LedStore, memoryIn } from './leading.ts';
-import { hasOlderOrHungTabs } from './older-tabs.ts';
+import { mayHaveOlderTabs } from './older-tabs.ts';
 import { OwnWrites } from './own-writes.ts';
 import { rescued } from './rescue.ts';
 import type * as Seal from './seal.ts';
@@ -133,7 +133,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
         if (parts.isOver() || parts.failure()) throw storeClosed();
         opening.send({ type: 'comes', leader, stall: failureStatusOf(undefined, error) });
       },
-      mayConvert: async () => !((await hasOlderOrHungTabs(parent?.name ?? name)) ?? mayHaveFollowers()),
+      mayConvert: async () => !((await mayHaveOlderTabs(parent?.name ?? name)) ?? mayHaveFollowers()),
       converted: () => void made.leading?.dismissOlderTabs(),
       written: (frames) => {
         made.own?.durable(frames.at(-1)?.number ?? 0);

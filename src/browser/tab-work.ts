@@ -16,7 +16,6 @@ const ANSWER_MS = 2_000;
 export const CRASHED_MS = 300_000;
 /** How often a busy tab is asked whether it still exists. */
 const PROBE_MS = 10_000;
-const FREEZE_EVENTS = ['freeze', 'resume'] as const;
 
 /** One space as this tab has it. See `TabCoordinator`. */
 export interface SpaceWork {
@@ -36,8 +35,8 @@ interface Report {
   readonly answers?: string;
   /** The tab has set a written mark (written-mark.ts). */
   readonly hasMarked?: true;
-  /** False while the tab is frozen. 0.3.0 omits it. See older-tabs.ts. */
-  readonly allowsConversion?: boolean;
+  /** 0.3.0 omits it. See older-tabs.ts. */
+  readonly readsBlocks?: true;
 }
 
 export class TabWork {
@@ -59,7 +58,6 @@ export class TabWork {
   readonly #flushing = new Set<SpaceWork>();
   #askCount = 0;
   #isReportDue = false;
-  #isFrozen = false;
   #isClosed = false;
 
   /** `spaces` returns those that this tab has open. The default space is ''. With `only`, this tab ignores the others. */
@@ -71,7 +69,6 @@ export class TabWork {
     this.#channel.onmessage = ({ data }) => this.#received(data as Report);
     globalThis.addEventListener?.('pagehide', this.#leave);
     globalThis.addEventListener?.('pageshow', this.update);
-    for (const event of FREEZE_EVENTS) globalThis.addEventListener?.(event, this.#noteFreeze, true);
     this.#send({ busy: [], asks: this.#tab });
     void this.#readLocks(new Set());
   }
@@ -179,7 +176,7 @@ export class TabWork {
 
   #send(fields: Omit<Report, 'tab'>): void {
     if (this.#isClosed) return;
-    const report = { ...fields, tab: this.#tab, allowsConversion: !this.#isFrozen };
+    const report: Report = { ...fields, tab: this.#tab, readsBlocks: true };
     this.#lock.hold(this.#tab, report.busy ?? []);
     this.#channel.postMessage(report);
     this.#note(report);
@@ -198,8 +195,6 @@ export class TabWork {
     this.#probe ??= idle(setTimeout(probe, PROBE_MS));
   }
 
-  readonly #noteFreeze = ({ type }: Event): void => void (this.#isFrozen = type === 'freeze');
-
   readonly #leave = (): void => this.#send({ busy: null });
 
   close(): void {
@@ -208,7 +203,6 @@ export class TabWork {
     clearTimeout(this.#probe);
     globalThis.removeEventListener?.('pageshow', this.update);
     globalThis.removeEventListener?.('pagehide', this.#leave);
-    for (const event of FREEZE_EVENTS) globalThis.removeEventListener?.(event, this.#noteFreeze, true);
     this.#channel.close();
   }
 }

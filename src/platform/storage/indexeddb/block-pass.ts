@@ -46,12 +46,14 @@ export interface PassParts {
   readonly durableSizes: () => LogSizes;
   /** See `IndexedDbOptions`. */
   readonly mayConvert: () => Promise<boolean>;
-  /** Makes the database ready for segments. */
-  readonly upgrade: () => Promise<void>;
+  readonly converted: (() => void) | undefined;
   /** Returns true once the storage has failed or is closing. */
   readonly isOver: () => boolean;
-  /** Called when frames have become obsolete. The next frame deletes them. */
-  readonly ended: () => void;
+  /**
+   * Stores the state of the log in a frame without changes. Do not call it while `log.needsFrame`: changed marks must wait
+   * for the commit that they describe.
+   */
+  readonly appendFrame: () => Promise<void>;
 }
 
 export type LogSizes = Pick<RollingLog, 'changedBytes' | 'storeBytes'>;
@@ -142,17 +144,20 @@ export class BlockPass {
   }
 
   async #convert(): Promise<boolean> {
-    const { database, log, mayConvert, upgrade, isOver } = this.#parts;
+    const { database, log, mayConvert, converted, appendFrame, isOver } = this.#parts;
     // The log stays until the first pass ends. A pass that fills the quota would leave no room for commits.
     if ((await database.freeBytes()) < log.storeBytes) return false;
-    if (!(await mayConvert()) || isOver() || !(await succeeds(upgrade()))) return false;
+    if (!(await mayConvert()) || isOver() || log.needsFrame) return false;
     log.useBlocks();
+    // Older code must be locked out before the first segment. Its compaction drops deletes that the segments need.
+    await appendFrame();
+    converted?.();
     return true;
   }
 
   /** Folds some changes, and stores the result in one transaction. */
   async #step(): Promise<boolean> {
-    const { memory, log, durable, durableSizes, isOver, ended } = this.#parts;
+    const { memory, log, durable, durableSizes, isOver, appendFrame } = this.#parts;
     // A transaction that reported a failure may have been committed. Only the very same one is safe in both cases.
     if (!(await this.#store())) return false;
     const pass = (this.#pass ??= { since: durable().frame + 1, start: durableSizes(), next: '' });
@@ -169,7 +174,8 @@ export class BlockPass {
     this.#pass = undefined;
     this.#folded = pass.start;
     log.foldedBefore(pass.since);
-    ended();
+    // The next frame deletes the obsolete ones.
+    if (!log.needsFrame) void appendFrame();
     return true;
   }
 

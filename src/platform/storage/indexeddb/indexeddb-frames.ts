@@ -4,7 +4,7 @@
  *
  * A frame's IndexedDB key is its number. A large frame is split into pieces with fractional keys, and its last piece
  * has the frame's number. For example, frame 7 in three pieces is at 6⅓, 6⅔ and 7. The segments of a large store
- * (segment.ts) are kept in the same way, in an object store of their own.
+ * (segment.ts) are kept in the same way, beside the owner.
  *
  * Browsers freeze background pages. A frozen page never finishes its transactions, which would block the other tabs. So
  * transactions are aborted before a freeze and retried when the page resumes.
@@ -49,15 +49,15 @@ export type ParentStore = Pick<DatabaseOptions, 'name' | 'storeId'>;
 export type StoreId = string | null;
 
 /**
- * Add a version when older code could misread what newer code writes. Version 2 has grouped dot-index entries
- * (crdts/dot-index.ts). A database gets version 3 only when it needs segments.
+ * Version 2 has grouped dot-index entries (crdts/dot-index.ts). For a new format, add a version of the frames instead
+ * (rolling-log.ts). An upgrade of the database waits for every hung tab, cannot be cancelled, and blocks all writes.
  */
-const LOG_VERSION = 2;
-const SEGMENTS_VERSION = 3;
+const VERSION = 2;
 const FRAMES = 'frames';
-const SEGMENTS = 'segments';
 /** The key of the current writer, and the name of the object store that holds it and the store id. */
 const OWNER = 'owner';
+/** Another object store would need an upgrade. The segments have the numeric keys of this one. */
+const SEGMENTS = OWNER;
 const STORE_ID_KEY = 'birth';
 
 /** Chromium stores each value over 64 KiB in a separate file, which takes twice as long and uses the page's thread. */
@@ -74,9 +74,6 @@ type TakeSegments = (segments: readonly Segment[]) => void;
 /** The pause between retries doubles between these. The maximum is how late a page notices that its storage is back. */
 const RETRY_MS = { min: 50, max: 2_000 } as const;
 
-/** An upgrade takes milliseconds. After this long, another tab must have kept its connection. */
-const UPGRADE_MS = 3_000;
-
 /** The IndexedDB database of one store. It reconnects when necessary. */
 export class Database {
   readonly #options: DatabaseOptions;
@@ -91,8 +88,6 @@ export class Database {
   #storeId: StoreId | undefined;
   #connection: IDBDatabase | null = null;
   #hasConnected = false;
-  /** The version of the last connection. */
-  #version = LOG_VERSION;
   /** The highest number among the segments that were read. */
   #lastSegment = 0;
   /** This instance has deleted the frames before this one. */
@@ -179,9 +174,9 @@ export class Database {
   }
 
   async #read(last: number, take: Take, takeSegments?: TakeSegments): Promise<void> {
-    const transaction = this.#begin(await this.#connected(), this.#stores, 'readonly');
+    const transaction = this.#begin(await this.#connected(), [FRAMES, OWNER], 'readonly');
     await this.#checkStoreId(transaction);
-    if (takeSegments && this.hasSegments) {
+    if (takeSegments) {
       const segments: Segment[] = [];
       await readPieces(transaction.objectStore(SEGMENTS), 0, PIECES_A_READ, (number, bytes) =>
         segments.push(new Segment(number, bytes)),
@@ -192,33 +187,10 @@ export class Database {
     await readPieces(transaction.objectStore(FRAMES), last, LARGE_PIECES_A_READ, take);
   }
 
-  /** True once the database has been upgraded, even before the first segment is stored. */
-  get hasSegments(): boolean {
-    return this.#version === SEGMENTS_VERSION;
-  }
-
-  get #stores(): string[] {
-    return this.hasSegments ? [FRAMES, OWNER, SEGMENTS] : [FRAMES, OWNER];
-  }
-
   /** Returns the unused quota. It is infinite if the browser does not say. */
   async freeBytes(): Promise<number> {
     const estimate = await globalThis.navigator?.storage?.estimate?.().catch(() => undefined);
     return (estimate?.quota ?? Infinity) - (estimate?.usage ?? 0);
-  }
-
-  /** Upgrades the database. Releases that cannot read segments refuse it from then on. Calls `blocked` if it takes long. */
-  async allowSegments(blocked: (error: HearsayError) => void): Promise<void> {
-    // This throws if another tab, perhaps an older one, has taken the store.
-    await this.append([]);
-    if (this.hasSegments) return;
-    this.#disconnect();
-    // The request's `blocked` event needs an answer from the other tab, which a hung one does not give.
-    const timer = setTimeout(
-      () => blocked(stalled(this.#options.name, new Error('another tab does not respond'))),
-      UPGRADE_MS,
-    );
-    await this.#connect(SEGMENTS_VERSION).finally(() => clearTimeout(timer));
   }
 
   /** Atomic, and safe to repeat. `lastFrame` is the number of the last durable frame. */
@@ -256,7 +228,7 @@ export class Database {
 
   async #writeOnce(next: number, change: (transaction: IDBTransaction) => void): Promise<void> {
     const { durability = 'strict' } = this.#options;
-    const transaction = this.#begin(await this.#connected(), this.#stores, 'readwrite', { durability });
+    const transaction = this.#begin(await this.#connected(), [FRAMES, OWNER], 'readwrite', { durability });
     const done = completed(transaction);
     const checked = this.#checkOwner(transaction, next);
     const put = async (): Promise<void> => {
@@ -285,9 +257,8 @@ export class Database {
     if (this.#isOwner) throw owner === undefined ? cleared(name) : takenOver(name);
     await this.#checkStoreId(transaction);
     const hasFrom = async (store: string, number: number): Promise<boolean> =>
-      (await answered(transaction.objectStore(store).count(IDBKeyRange.lowerBound(number)))) > 0;
-    if (await hasFrom(FRAMES, next)) throw takenOver(name);
-    if (this.hasSegments && (await hasFrom(SEGMENTS, this.#lastSegment + 1))) throw takenOver(name);
+      (await answered(transaction.objectStore(store).count(IDBKeyRange.bound(number, Infinity)))) > 0;
+    if ((await hasFrom(FRAMES, next)) || (await hasFrom(SEGMENTS, this.#lastSegment + 1))) throw takenOver(name);
     owners.put(this.#owner, OWNER);
   }
 
@@ -342,21 +313,14 @@ export class Database {
   async #connected(): Promise<IDBDatabase> {
     // Promise callbacks still run between the freeze event and the actual freeze.
     while (this.#resumed !== undefined) await this.#resumed;
-    return (
-      this.#connection ??
-      this.#connect(this.#version).catch((error: unknown) => {
-        if (isNamed(error, 'VersionError')) return this.#connect(SEGMENTS_VERSION);
-        throw error;
-      })
-    );
+    return this.#connection ?? this.#connect();
   }
 
-  async #connect(version: number): Promise<IDBDatabase> {
-    const request = indexedDB.open(`hearsay: ${this.#options.name}`, version);
+  async #connect(): Promise<IDBDatabase> {
+    const request = indexedDB.open(`hearsay: ${this.#options.name}`, VERSION);
     let isGone = false;
     let isNew = false;
     request.onupgradeneeded = ({ oldVersion }) => {
-      if (version === SEGMENTS_VERSION) request.result.createObjectStore(SEGMENTS);
       if (oldVersion > 0) return;
       // The store was deleted. Do not leave an empty one in its place.
       if ((isGone = this.#options.mustExist ?? this.#storeId !== undefined)) return request.transaction?.abort();
@@ -384,7 +348,6 @@ export class Database {
     // A commit and a pass may have connected at the same time.
     this.#disconnect();
     this.#connection = connection;
-    this.#version = version;
     // A check before the creation could be outdated by now. After it, `destroy` finds this store if its parent still exists.
     if (isNew && this.#options.parent && (await this.#isGone(this.#options.parent))) {
       this.close();
@@ -458,7 +421,7 @@ function putPieces(store: IDBObjectStore, number: number, bytes: Uint8Array): vo
 async function readPieces(store: IDBObjectStore, last: number, largeCount: number, take: Take): Promise<void> {
   let parts: Uint8Array[] = [];
   for (let from = last, count = largeCount; ; ) {
-    const range = IDBKeyRange.lowerBound(from, true);
+    const range = IDBKeyRange.bound(from, Infinity, true);
     const [keys, pieces] = await Promise.all([
       answered(store.getAllKeys(range, count)),
       answered(store.getAll(range, count) as IDBRequest<ArrayBuffer[]>),

@@ -38,7 +38,7 @@ interface Batch {
   /** The previous value of each key. */
   readonly before: Map<Key, Uint8Array | undefined>;
   bytes: number;
-  /** True for the empty batch that ends a pass. No caller waits for it. */
+  /** True for an empty batch of the pass. No caller of `commit` waits for it. */
   readonly isBackground?: boolean;
 }
 
@@ -111,17 +111,14 @@ export class IndexedDbStorage implements Storage {
       log,
       pauses: this.#pauses,
       mayConvert,
-      upgrade: () => this.#upgrade().then(converted),
+      converted,
       durable: () => ({
         frame: this.last - this.#closed.length,
         undo: [...this.#closed, this.#open].map(({ before }) => before),
       }),
       durableSizes: () => this.#closed[0]?.sizesBefore ?? sizesOf(log),
       isOver: () => this.#failure !== undefined || this.#closing !== undefined,
-      ended: () => {
-        // Changed marks must wait for the commit that they describe.
-        if (!log.needsFrame) void this.#enqueue({ ...newBatch(), isBackground: true });
-      },
+      appendFrame: () => this.#enqueue({ ...newBatch(), isBackground: true }),
     });
   }
 
@@ -138,19 +135,9 @@ export class IndexedDbStorage implements Storage {
     }
   }
 
-  /** Commits wait behind the upgrade, so the storage stalls while that is blocked. */
-  async #upgrade(): Promise<void> {
-    let blocked: HearsayError | undefined;
-    try {
-      await this.#database.allowSegments((error) => this.stall.set((blocked = error)));
-    } finally {
-      if (this.stall.error === blocked) this.stall.set(undefined);
-    }
-  }
-
   /** True if earlier releases refuse the database. */
   get isConverted(): boolean {
-    return this.#database.hasSegments;
+    return this.#log.usesBlocks;
   }
 
   get pendingBytes(): number {

@@ -31,6 +31,8 @@ export interface Frame {
 const VERSION = 1;
 /** The version of frames once the store has split a large counter (crdts/large-counters.ts). Older code refuses them. */
 const SPLIT_VERSION = 2;
+/** The version of frames once the store may have blocks. It may also have split counters. */
+const BLOCKS_VERSION = 3;
 
 /** Smaller logs are not compacted, because they load quickly anyway. */
 const LOG_BYTES_MIN = 256 * 1024;
@@ -88,7 +90,6 @@ export class RollingLog {
   #logBytes = 0;
   #storeBytes = 0;
   #changedBytes = 0;
-  #usesBlocks = false;
   #needsBlocks = false;
   /** The current pass, if any: the number of its first frame and the next key to copy. */
   #pass: { readonly since: number; readonly next: Key } | null = null;
@@ -116,12 +117,12 @@ export class RollingLog {
   }
 
   get usesBlocks(): boolean {
-    return this.#usesBlocks;
+    return this.#version === BLOCKS_VERSION;
   }
 
-  /** Leaves compaction to block-pass.ts from now on. */
+  /** Leaves compaction to block-pass.ts from now on. Older code refuses the next frame. */
   useBlocks(): void {
-    this.#usesBlocks = true;
+    this.#version = BLOCKS_VERSION;
     this.#pass = null;
   }
 
@@ -140,13 +141,13 @@ export class RollingLog {
     const entries = new Writer();
     for (const [key, before] of changes) {
       const value = store.get(key);
-      if (key[0] === 'n') this.#version = SPLIT_VERSION;
+      if (key[0] === 'n') this.#version = Math.max(this.#version, SPLIT_VERSION);
       const growth = sizeOf(key, value) - sizeOf(key, before);
       this.#storeBytes += growth;
       if (growth < 0) this.#changedBytes -= growth;
       write(entries, key, value);
     }
-    if (!this.#usesBlocks && this.#pass === null && this.#logBytes > LOG_BYTES_MIN + LOG_RATIO * this.#storeBytes)
+    if (!this.usesBlocks && this.#pass === null && this.#logBytes > LOG_BYTES_MIN + LOG_RATIO * this.#storeBytes)
       this.#pass = { since: number, next: '' };
     if (this.#pass !== null) this.#goOn(this.#pass, entries, store);
     const head = new Writer();
@@ -198,8 +199,7 @@ export class RollingLog {
       segments.every(({ frame }) => frame < this.next),
       `frame ${this.next} of the log is missing`,
     );
-    if (segments.length > 0) this.useBlocks();
-    else this.#storeBytes = store.replayedBytes;
+    if (segments.length === 0) this.#storeBytes = store.replayedBytes;
   }
 
   /**
@@ -219,7 +219,7 @@ export class RollingLog {
     refuseUnless(number === this.next, `frame ${this.next} of the log is missing`);
     const reader = new Reader(bytes);
     this.#version = reader.varint();
-    refuseUnless(this.#version === VERSION || this.#version === SPLIT_VERSION, 'the version of the log');
+    refuseUnless(this.#version >= VERSION && this.#version <= BLOCKS_VERSION, 'the version of the log');
     this.#needed = reader.varint();
     const [since, next] = [reader.varint(), reader.byteStringBlob()];
     this.#pass = since === 0 ? null : { since, next };

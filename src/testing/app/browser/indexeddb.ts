@@ -64,11 +64,6 @@ export class Databases {
     const version = wanted ?? found?.version ?? 1;
     if (found !== undefined && version < found.version)
       return request.fail(new DOMException('The database has a later version.', 'VersionError'));
-    if (found !== undefined && version > found.version && found.connections.size + found.queue.length > 0) {
-      for (const each of found.connections)
-        each.process.after(0, () => each.onversionchange?.({ newVersion: version }));
-      return void process.after(1, () => this.#open(process, request, name, wanted));
-    }
     const database: Database = found ?? { name, version, tables: new Map(), connections: new Set(), queue: [] };
     const connection = new Connection(this, database, process);
     if (version !== found?.version) {

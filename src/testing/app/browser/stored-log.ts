@@ -20,7 +20,7 @@ export class StoredLog {
     const hasMissedFrames = (frames[0]?.[0] ?? 0) > this.#last + 1;
     if (hasMissedFrames) {
       [this.#log, this.#memory] = [new RollingLog(), new LoadedStore()];
-      this.#memory.loadSegments(Array.from(this.#joined('segments', 0), (each) => new Segment(...each)));
+      this.#memory.loadSegments(Array.from(this.#joined('owner', 0), (each) => new Segment(...each)));
     }
     for (const [number, bytes] of frames) this.#log.load((this.#last = number), bytes, this.#memory);
     return new Engine(this.#memory);
@@ -30,7 +30,7 @@ export class StoredLog {
   *#joined(table: string, last: number): Generator<[number, Uint8Array], void> {
     const rows = (this.#database.tables.get(table)?.rows ?? []) as readonly (readonly [number, ArrayBuffer])[];
     const pieces: Uint8Array[] = [];
-    for (const [key, piece] of rows.filter(([each]) => each > last)) {
+    for (const [key, piece] of rows.filter(([each]) => Number.isFinite(each) && each > last)) {
       pieces.push(new Uint8Array(piece));
       if (Number.isInteger(key)) yield [key, new Uint8Array(Buffer.concat(pieces.splice(0)))];
     }

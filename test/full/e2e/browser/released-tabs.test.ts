@@ -80,14 +80,18 @@ const namesIn = (page: AnyTab): Promise<string[]> =>
     ),
   );
 
-const layoutIn = (page: AnyTab): Promise<{ version: number; isLogShort: boolean }> =>
+const layoutIn = (page: AnyTab): Promise<{ hasBlocks: boolean; isLogShort: boolean }> =>
   page.evaluate(async () => {
     const request = indexedDB.open('hearsay: large');
     await new Promise((resolve) => (request.onsuccess = resolve));
-    const count = request.result.transaction('frames').objectStore('frames').count();
-    await new Promise((resolve) => (count.onsuccess = resolve));
+    const [frameCount, segmentCount] = await Promise.all(
+      ['frames', 'owner'].map((table) => {
+        const count = request.result.transaction(table).objectStore(table).count(IDBKeyRange.bound(0, Infinity));
+        return new Promise<number>((resolve) => (count.onsuccess = () => resolve(count.result)));
+      }),
+    );
     request.result.close();
-    return { version: request.result.version, isLogShort: count.result < 20 };
+    return { hasBlocks: segmentCount! > 0, isLogShort: frameCount! < 20 };
   });
 
 for (const [version, commit] of Object.entries(RELEASES))
@@ -113,20 +117,20 @@ for (const [version, commit] of Object.entries(RELEASES))
       await writeUntilRefused(leader, 'b');
       await write(oldFollower, 'c');
       await eventually(async () => expect(await namesIn(oldFollower)).toEqual(['a', 'b', 'c']));
-      expect(await layoutIn(leader)).toEqual({ version: 2, isLogShort: false });
+      expect(await layoutIn(leader)).toEqual({ hasBlocks: false, isLogShort: false });
 
       await oldFollower.close();
       const follower = await visit();
       await write(follower, 'd');
-      await eventually(async () => expect(await layoutIn(leader)).toEqual({ version: 3, isLogShort: true }));
+      await eventually(async () => expect(await layoutIn(leader)).toEqual({ hasBlocks: true, isLogShort: true }));
       expect(await namesIn(follower)).toEqual(['a', 'b', 'c', 'd']);
-      await visit(older, 'FormatTooNew');
+      await visit(older, 'StorageFailed');
 
       // This starts another pass.
       await write(leader, 'a');
       await profile.kill();
       browser = await profile.start();
-      await visit(older, 'FormatTooNew');
+      await visit(older, 'StorageFailed');
       expect(await namesIn(await visit())).toEqual(['a', 'b', 'c', 'd']);
     },
     120_000,
@@ -191,9 +195,15 @@ const incrementIn = (tab: RawTab): Promise<string | undefined> =>
 const countIn = (tab: RawTab): Promise<number> => tab.evaluate(() => store.counter('n').get());
 
 const converted = (tab: RawTab): Promise<void> =>
-  eventually(async () => expect(await layoutIn(tab)).toEqual({ version: 3, isLogShort: true }));
+  eventually(async () => expect(await layoutIn(tab)).toEqual({ hasBlocks: true, isLogShort: true }));
 
-for (const version of ['0.1.0c', '0.2.0'] as const)
+async function convertUnlessOlder(leader: RawTab, otherRelease: 'older' | 'current'): Promise<void> {
+  if (otherRelease === 'current') return write(leader, 'a').then(() => converted(leader));
+  await writeUntilRefused(leader, 'a');
+  expect(await layoutIn(leader)).toMatchObject({ hasBlocks: false });
+}
+
+for (const version of ['0.1.0b', '0.1.0c', '0.2.0'] as const)
   test.skipIf(wholeCommand === undefined || !hasCommit(RELEASES[version]))(
     `a tab of ${version} that was frozen during the conversion fails, and only its acknowledged writes count`,
     async () => {
@@ -220,15 +230,14 @@ describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
   { timeout: 120_000 },
   () => {
     test.each(['older', 'current'] as const)(
-      'a frozen %s leader delays the conversion, and no write',
+      'a frozen %s leader keeps working, and delays no write',
       async (release) => {
         const tabs = await startTabs(RELEASES['0.3.0']);
         const frozen = await tabs.visit(release);
         await frozen.evaluate(() => document.addEventListener('freeze', () => void store.counter('n').add(1)));
         await setState(frozen, 'frozen');
         const leader = await tabs.visit('current');
-        await writeUntilRefused(leader, 'a');
-        expect(await layoutIn(leader)).toMatchObject({ version: 2 });
+        await convertUnlessOlder(leader, release);
         await setState(frozen, 'active');
         expect(await incrementIn(frozen)).toBeUndefined();
         expect([await countIn(frozen), await namesIn(frozen)]).toEqual([2, ['a']]);
@@ -238,29 +247,29 @@ describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
       },
     );
 
-    test('an upgrade that an unnoticed tab blocks shows as a stall, and loses no write', async () => {
+    test('an unnoticed tab that hangs delays neither the conversion, nor a write, nor a new tab', async () => {
       const tabs = await startTabs(RELEASES['0.3.0']);
       const [hung, other] = [await tabs.visit('older'), await tabs.visit('current')];
-      const failure = (): Promise<unknown> => other.evaluate(() => store.status().failure);
       await incrementIn(hung);
+      await layoutIn(hung);
       const endHang = await tabs.hang(hung);
       await incrementIn(other);
       // This removes the record of the hung leader.
       await other.evaluate(() => localStorage.clear());
       await write(other, 'a');
-      await eventually(async () => expect(await failure()).toMatchObject({ code: 'StorageFailed', isRetrying: true }));
-      const written = incrementIn(other);
-      await endHang();
-      expect(await written).toBeUndefined();
       await converted(other);
-      expect([await failure(), await countIn(other), await namesIn(other)]).toEqual([null, 3, ['a']]);
+      expect(await incrementIn(await tabs.visit('current'))).toBeUndefined();
+      await endHang();
+      expect(['VersionMismatch', 'StorageFailed']).toContain(await incrementIn(hung));
+      expect(await incrementIn(other)).toBeUndefined();
+      expect([await countIn(other), await namesIn(other)]).toEqual([4, ['a']]);
     });
 
     test.each([
       ['older', 'follower'],
       ['older', 'leader'],
       ['current', 'follower'],
-    ] as const)('a hung %s %s delays the conversion, and no write', async (release, role) => {
+    ] as const)('a hung %s %s keeps working, and delays no write', async (release, role) => {
       const tabs = await startTabs(RELEASES['0.3.0']);
       const first = await tabs.visit(role === 'leader' ? release : 'current');
       const second = await tabs.visit(role === 'leader' ? 'current' : release);
@@ -269,14 +278,10 @@ describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
       await incrementIn(hung);
       await layoutIn(hung);
       const endHang = await tabs.hang(hung);
-      await writeUntilRefused(other, 'a');
-      expect(await layoutIn(other)).toMatchObject({ version: 2 });
+      await convertUnlessOlder(other, release);
       await endHang();
       await write(hung, 'b');
       for (const tab of [hung, other]) await eventually(async () => expect(await namesIn(tab)).toEqual(['a', 'b']));
-      if (release === 'older') return;
-      await write(other, 'c');
-      await converted(other);
     });
   },
 );

@@ -12,6 +12,9 @@ import { type IndexedDbStorage, openIndexedDb } from '../../../../src/platform/s
 import { answered, Database } from '../../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import { WritePauses } from '../../../../src/platform/storage/indexeddb/write-pauses.ts';
 
+const SEGMENTS = 'owner';
+const PIECES = IDBKeyRange.bound(0, Infinity);
+
 let count = 0;
 const newName = (): string => `blocks ${++count}`;
 afterEach(() => void vi.restoreAllMocks());
@@ -45,11 +48,15 @@ async function inTable<Result>(
   return act(database.transaction(table, 'readwrite').objectStore(table)).finally(() => database.close());
 }
 
-const versionOf = (name: string): Promise<number> =>
-  inTable(name, 'frames', async (store) => store.transaction.db.version);
+/** The version of the last frame, which is its first byte. */
+const versionOf = (name: string): Promise<number | undefined> =>
+  inTable(name, 'frames', async (store) => {
+    const last = Number((await answered(store.getAllKeys())).at(-1));
+    return new Uint8Array(await answered<ArrayBuffer>(store.get(IDBKeyRange.lowerBound(last - 1, true))))[0];
+  });
 
 async function bytesIn(name: string, table: string): Promise<number> {
-  const values = await inTable(name, table, (store) => answered<ArrayBuffer[]>(store.getAll()));
+  const values = await inTable(name, table, (store) => answered<ArrayBuffer[]>(store.getAll(PIECES)));
   return values.reduce((sum, { byteLength }) => sum + byteLength, 0);
 }
 
@@ -70,8 +77,8 @@ test('a store gets blocks only once it is large and may convert, and its log is 
   let isAllowed = true;
   const storage = await openIndexedDb({ name, mayConvert: async () => isAllowed });
   for (const [keyCount, allowed, version] of [
-    [100, true, 2],
-    [300, false, 2],
+    [100, true, 1],
+    [300, false, 1],
     [100, true, 3],
   ] as const) {
     isAllowed = allowed;
@@ -97,7 +104,7 @@ test('a pass waits for a pause in the writes, unless it is overdue', async () =>
     this.written();
     return watched;
   });
-  const segmentKeys = (): Promise<unknown> => inTable(name, 'segments', (store) => answered(store.getAllKeys()));
+  const segmentKeys = (): Promise<unknown> => inTable(name, SEGMENTS, (store) => answered(store.getAllKeys(PIECES)));
   const before = await segmentKeys();
   const logShortens = async (): Promise<void> => {
     while ((await bytesIn(name, 'frames')) > 100);
@@ -140,7 +147,7 @@ test('deleting the data frees the room of its blocks', async () => {
   for (let i = 0; i < 300; i++) storage.delete(`z${i}`);
   await storage.commit();
   await storage.compact();
-  expect(await bytesIn(name, 'segments')).toBeLessThan(20);
+  expect(await bytesIn(name, SEGMENTS)).toBeLessThan(20);
   await (await reopened(name, storage)).close();
 });
 
@@ -188,20 +195,30 @@ for (const fault of ['is over the quota', 'commits, but reports a failure'])
     }
   });
 
-test('a store whose upgrade is aborted keeps working as a log', async () => {
+test('a connection that stays open delays neither the conversion nor a write', async () => {
+  const name = newName();
+  await (await openIndexedDb({ name })).close();
+  const hung = await answered(indexedDB.open(`hearsay: ${name}`));
+  const storage = await converted(name);
+  expect(await versionOf(name)).toBe(3);
+  hung.close();
+  await (await reopened(name, storage)).close();
+});
+
+test('older releases are locked out before the first segment, and a split counter does not let them in again', async () => {
   const name = newName();
   const storage = await openIndexedDb({ name });
-  const createObjectStore = Reflect.get(IDBDatabase.prototype, 'createObjectStore');
-  vi.spyOn(IDBDatabase.prototype, 'createObjectStore').mockImplementation(function (this: IDBDatabase, table) {
-    const store = createObjectStore.call(this, table);
-    store.transaction.abort();
-    return store;
-  });
   await fill(storage, 1);
+  const versions: unknown[] = [];
+  vi.spyOn(Database.prototype, 'replaceSegments').mockImplementation(async () => {
+    versions.push(await versionOf(name));
+    refuse();
+  });
   await storage.compact();
-  await fill(storage, 2, 1);
-  expect(await versionOf(name)).toBe(2);
-  await (await reopened(name, storage)).close();
+  storage.put('n', Uint8Array.of(1));
+  await storage.commit();
+  expect([...versions, await versionOf(name)]).toEqual([3, 3]);
+  await storage.close();
 });
 
 test('a conversion does not start without room for the blocks', async () => {
@@ -210,21 +227,28 @@ test('a conversion does not start without room for the blocks', async () => {
   vi.spyOn(Database.prototype, 'freeBytes').mockResolvedValue(600_000);
   await fill(storage, 1);
   await storage.compact();
-  expect(await versionOf(name)).toBe(2);
+  expect(await versionOf(name)).toBe(1);
   await storage.close();
 });
 
-test('a takeover at the end of a pass is reported by the next commit', async () => {
+test.each([
+  ['start', 0],
+  ['end', 1],
+] as const)('a takeover at the %s of a conversion is reported by the next commit', async (_, frameCount) => {
   const name = newName();
   const storage = await openIndexedDb({ name });
   await fill(storage, 1);
   const append = Reflect.get(Database.prototype, 'append');
-  vi.spyOn(Database.prototype, 'append').mockImplementation(async function (this: Database, frames) {
-    if (frames.length > 0) throw new HearsayError('StorageLocked', 'taken');
-    return append.call(this, frames);
+  let calls = 0;
+  await new Promise<void>((refused) => {
+    vi.spyOn(Database.prototype, 'append').mockImplementation(async function (this: Database, frames) {
+      if (calls++ < frameCount) return append.call(this, frames);
+      refused();
+      throw new HearsayError('StorageLocked', 'taken');
+    });
+    void storage.compact();
   });
-  await storage.compact();
-  expect(await versionOf(name)).toBe(3);
+  expect((await bytesIn(name, SEGMENTS)) > 0).toBe(frameCount > 0);
   storage.put('late', Uint8Array.of(1));
   await expect(storage.commit()).rejects.toMatchObject({ code: 'StorageLocked' });
   await storage.close();
@@ -236,23 +260,23 @@ test('a tab that opened over the quota cannot write once the owner has replaced 
   const put = vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(refuse);
   const next = await openIndexedDb({ name });
   put.mockRestore();
-  await inTable(name, 'segments', (store) => answered(store.put(new ArrayBuffer(1), 10_000)));
+  await inTable(name, SEGMENTS, (store) => answered(store.put(new ArrayBuffer(1), 10_000)));
   await expect(fill(next, 3, 1)).rejects.toMatchObject({ code: 'StorageLocked' });
   await Promise.all([owner.close(), next.close()]);
 });
 
 test.each<[string, string, (store: IDBObjectStore, keys: IDBValidKey[]) => IDBRequest]>([
-  ['has lost its first segment', 'segments', (store, keys) => store.delete(keys[0]!)],
-  ['has lost a middle segment', 'segments', (store, keys) => store.delete(keys[5]!)],
-  ['has lost its last segment', 'segments', (store, keys) => store.delete(keys.at(-1)!)],
-  ['has lost a piece', 'segments', (store, keys) => store.delete(keys.find((key) => !Number.isInteger(key))!)],
-  ['has lost all segments', 'segments', (store) => store.clear()],
-  ['has a zeroed segment', 'segments', (store, keys) => store.put(new ArrayBuffer(500), keys[5])],
-  ['has lost its log', 'frames', (store) => store.clear()],
+  ['has lost its first segment', SEGMENTS, (store, keys) => store.delete(keys[0]!)],
+  ['has lost a middle segment', SEGMENTS, (store, keys) => store.delete(keys[5]!)],
+  ['has lost its last segment', SEGMENTS, (store, keys) => store.delete(keys.at(-1)!)],
+  ['has lost a piece', SEGMENTS, (store, keys) => store.delete(keys.find((key) => !Number.isInteger(key))!)],
+  ['has lost all segments', SEGMENTS, (store) => store.delete(PIECES)],
+  ['has a zeroed segment', SEGMENTS, (store, keys) => store.put(new ArrayBuffer(500), keys[5])],
+  ['has lost its log', 'frames', (store) => store.delete(PIECES)],
 ])('a store that %s is refused', async (_, table, corrupt) => {
   const name = newName();
   await (await converted(name)).close();
-  await inTable(name, table, async (store) => answered(corrupt(store, await answered(store.getAllKeys()))));
+  await inTable(name, table, async (store) => answered(corrupt(store, await answered(store.getAllKeys(PIECES)))));
   await expect(openIndexedDb({ name })).rejects.toMatchObject({ code: 'StorageFailed', cause: { code: 'Malformed' } });
 });
 
