@@ -99,8 +99,10 @@ export class ManualOrder {
   readonly #table: Table;
   readonly #indexes: Indexes;
   #source: { readonly isIndexed: boolean; readonly neighbours: Neighbours } | undefined;
-  /** The positions given out in the running batch, which the neighbours may not show yet. */
+  /** The positions given out in the running batch. */
   #drafted: string[] = [];
+  /** By the paths of a running batch: the last position at its first append. Asking again would decode each new row. */
+  readonly #ends = new WeakMap<object, string>();
 
   constructor(table: Table, indexes: Indexes) {
     this.#table = table;
@@ -126,7 +128,10 @@ export class ManualOrder {
     if (!this.#table.hub.source.isWriting) this.#drafted = [];
     const neighbours = this.#neighbours(after === undefined);
     if (after === undefined) {
-      const [stored, drafted] = [neighbours.last()?.position ?? '', this.#drafted.at(-1) ?? ''];
+      const batch = this.#table.hub.source.touched ?? [];
+      const stored = this.#ends.get(batch) ?? neighbours.last()?.position ?? '';
+      this.#ends.set(batch, stored);
+      const drafted = this.#drafted.at(-1) ?? '';
       return this.#between(stored > drafted ? stored : drafted, undefined, [id]);
     }
     const left = after === null ? { id: '', position: '' } : this.#table.current(after);

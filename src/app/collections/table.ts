@@ -112,7 +112,7 @@ export class Table {
     return this.#rows.get(id) ?? this.#lent.get(id)?.deref();
   }
 
-  /** Like `get`, but inside a batch it also sees the batch's earlier writes. */
+  /** Like `get`, but inside a batch it leaves the table's rows alone. */
   current(id: string): StoredRow | undefined {
     if (!isId(id)) return undefined;
     return this.hub.source.isWriting ? this.#read(id, this.#known(id)) : this.get(id);

@@ -37,6 +37,8 @@ export class Hub {
   #log: Path[] = [];
   /** The position of the first path in the log. */
   #start = 0;
+  /** By the paths of a running batch, how many of them are noted. */
+  readonly #notedCounts = new WeakMap<readonly Path[], number>();
 
   constructor(source: Source) {
     this.source = source;
@@ -63,10 +65,15 @@ export class Hub {
     this.#held.delete(cursor);
   }
 
-  /** Notes what a write rule reads ahead of the next step. It wakes nobody: that step does. */
+  /** Notes what a write rule or a running batch reads ahead of the next step. It wakes nobody: that step does. */
   noteBypassed(): void {
     const paths = this.source.takeBypassed();
     if (paths?.length !== 0) this.#note(paths);
+    const { touched } = this.source;
+    if (!touched) return;
+    const count = this.#notedCounts.get(touched) ?? 0;
+    this.#notedCounts.set(touched, touched.length);
+    if (count < touched.length) this.#note(touched.slice(count));
   }
 
   #note(changed: readonly Path[] | null, due?: Set<() => void>): void {

@@ -24,7 +24,7 @@ import { type Finder, isSelected } from '../query.ts';
 import { dependsOnEmpty, type QueryPlan } from '../query-plan.ts';
 import { type ValidRow, valueIn } from '../row-list.ts';
 import type { AnyRow, StoredRow } from '../rows.ts';
-import type { Table } from '../table.ts';
+import type { Table, TableCursor } from '../table.ts';
 import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit } from './fit.ts';
 import { hasSameDefaults } from './keeper.ts';
@@ -47,10 +47,10 @@ interface Usable {
 /** The rows by id, as the view shows them. */
 type Exceptions = Map<string, StoredRow | undefined>;
 
-/** The exceptions of a running batch, and how many of its paths they reflect. */
+/** The exceptions of a running batch, and the changes that they do not reflect yet. */
 interface InBatch {
   readonly exceptions: Exceptions | undefined;
-  pathCount: number;
+  readonly cursor: TableCursor;
 }
 
 export class Indexes {
@@ -149,21 +149,22 @@ export class Indexes {
 
   /** Returns undefined if there are too many. */
   #exceptions(observed: Observed, stored: StoredSet): Exceptions | undefined {
-    const { touched } = this.#table.hub.source;
+    const table = this.#table;
+    const { touched } = table.hub.source;
     if (touched === null) return this.#exceptionsOfStore(observed, stored);
-    // Nothing else changes during a batch, so each of its queries adds only the rows written since the last.
+    // Nothing else changes during a batch, so each of its queries adds only the rows that have changed since the last.
     let batch = this.#batches.get(touched);
     if (batch === undefined) {
-      batch = { exceptions: this.#exceptionsOfStore(observed, stored), pathCount: 0 };
+      batch = { exceptions: this.#exceptionsOfStore(observed, stored), cursor: table.cursor() };
       this.#batches.set(touched, batch);
     }
-    const { prefix } = this.#layout!;
-    const { exceptions } = batch;
-    for (; exceptions !== undefined && batch.pathCount < touched.length; batch.pathCount++) {
-      const path = touched[batch.pathCount] as Path;
-      const id = path.startsWith(prefix) ? idOfName(nameIn(path, prefix)) : undefined;
-      if (id !== undefined) exceptions.set(id, this.#table.lend(id));
-    }
+    const { exceptions, cursor } = batch;
+    if (exceptions === undefined) return undefined;
+    const written = (): string[] =>
+      touched.flatMap((path) => (path.startsWith(table.prefix) && table.idOf(path)) || []);
+    cursor.pull((ids) => {
+      for (const id of ids ?? new Set([...exceptions.keys(), ...written()])) exceptions.set(id, table.lend(id));
+    });
     return exceptions;
   }
 

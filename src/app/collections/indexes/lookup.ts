@@ -1,6 +1,6 @@
 /**
- * Finds the rows that have a value in a reference or a unique field. Unlike a query, it decodes no rows, also finds
- * orphans, and sees the earlier writes of a running batch.
+ * Finds the rows that have a value in a reference or a unique field. Unlike a query, it decodes no rows, and also
+ * finds orphans.
  *
  * The index gives *candidates*, and so do the rows whose entries may be out of date (finder.ts). Each candidate's field
  * is then read. Without an index, the candidates of all values are collected once and kept up to date, so that a loop

@@ -105,10 +105,10 @@ const story = fc.record({
   rows: fc.array(write, { minLength: 25, maxLength: 25 }),
   steps: fc.array(
     fc.tuple(
-      fc.constantFrom('open', 'batch', 'indexed', 'indexed', 'unseen'),
+      fc.constantFrom('open', 'batch', 'batch with reads', 'failed batch', 'indexed', 'indexed', 'unseen'),
       fc.array(write, { minLength: 1, maxLength: 4 }),
     ),
-    { minLength: 8, maxLength: 8 },
+    { minLength: 11, maxLength: 11 },
   ),
 });
 type Write = typeof write extends fc.Arbitrary<infer T> ? T : never;
@@ -298,6 +298,31 @@ test('relations, searches and unique fields equal a plain evaluation over arrays
           expect(live.get(), `new value ${at}`).toEqual(meaning(all));
         followed.read(all);
       };
+      const checkInBatch = (): void => {
+        const all = shownIn(model);
+        const followed = valuesOf(store, kept);
+        for (const [at, [live, meaning]] of followed.values.entries())
+          expect(live.get(), `value ${at} in a batch`).toEqual(meaning(all));
+        followed.read(all);
+      };
+      const batchWithReads = (writes: Write[]): void =>
+        void store.batch(() => {
+          const before = [...heard];
+          for (const each of writes) {
+            apply(each);
+            checkInBatch();
+          }
+          expect(heard).toEqual(before);
+        });
+      const failedBatch = (writes: Write[]): void => {
+        const before = structuredClone(model);
+        const compose = (): never => {
+          batchWithReads(writes);
+          throw new Error('cancelled');
+        };
+        expect(() => store.batch(compose)).toThrow('cancelled');
+        Object.assign(model, before);
+      };
       rows.forEach(apply);
       check();
       for (const [kind, writes] of steps) {
@@ -308,6 +333,8 @@ test('relations, searches and unique fields equal a plain evaluation over arrays
           for (const each of writes) apply({ ...each, isRaw: true });
           await store.flush();
         } else if (kind === 'batch') void store.batch(() => writes.forEach(apply));
+        else if (kind === 'batch with reads') batchWithReads(writes);
+        else if (kind === 'failed batch') failedBatch(writes);
         else writes.forEach(apply);
         if (kind === 'indexed') await indexed(store);
         check();

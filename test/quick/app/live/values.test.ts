@@ -123,6 +123,16 @@ test('a batch that fails leaves no trace in a value that was first read inside i
   expect(value.get()).toBeUndefined();
 });
 
+test('a value that was read before a batch shows each of its writes, and notifies only at its end', async () => {
+  const store = await openStore();
+  const value = live(store.counter('n'));
+  const seen = record(value);
+  await store.batch(() => {
+    for (let turn = 0; turn < 3; turn++) void store.counter('n').add(value.get() + 1);
+  });
+  expect(seen).toEqual([0, 7]);
+});
+
 test('a value disappears when it expires', async () => {
   const store = await openStore();
   const seen = record(live(store.register('r')));
