@@ -26,8 +26,6 @@ export class MovingHost implements WritingHost {
   limit: Write['limit'];
   /** Refuses a write by throwing. */
   guard = (): void => {};
-  /** See `TabStatus.isBehind`. Live values read it. */
-  isBehindLeader = (): boolean => false;
   /** Above 0 while a batch is being composed. */
   batchDepth = 0;
 

@@ -185,7 +185,7 @@ export class TabCoordinator {
       isDestroyed,
       termination: this.#termination,
     });
-    this.host.isBehindLeader = () => this.#status.isBehind;
+    this.host.context.isBehindLeader = () => this.#status.isBehind;
     const shared = {
       tab: this.#tab,
       statusChanged: this.statusChanged,

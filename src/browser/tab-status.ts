@@ -7,14 +7,11 @@
  */
 import type { Store } from '../api/store/store.ts';
 import type { StoreStatus } from '../api/types/status.ts';
-import { LEAF_SPACE_KEY } from '../core/cluster/identity.ts';
+import { LEAF_SPACE_KEY, UNSYNCED_KEY } from '../core/cluster/identity.ts';
 import { storeClosed } from '../platform/storage/refusals.ts';
 import type { Mirror } from './mirror.ts';
 import type { Order } from './tabs.ts';
 import type { Termination } from './termination.ts';
-
-/** See api/store/features/has-synced.ts, which a page loads only on demand. */
-const UNSYNCED_KEY = 'h\0\0i';
 
 export interface TabStatusParts {
   /** Returns the store if it is open in this tab. */

@@ -44,11 +44,6 @@ const BYPASSED_MAX = 10_000;
 
 const NO_PATHS: readonly Path[] = [];
 
-/** What the host of a page's store adds (src/browser/moving-host.ts). */
-interface TabHost {
-  readonly isBehindLeader?: () => boolean;
-}
-
 export const hostOf = (owner: object): WritingHost => (owner as { host: WritingHost }).host;
 
 /** Returns the source of a store, or of one of its views or handles. Throws `InvalidOption` for anything else. */
@@ -387,7 +382,7 @@ export class Source implements Observer {
     const status = this.store.status();
     if (awaitsToken(status)) this.#firstDataMs = nowMs;
     // The data may be on the device already, so the state of the connection does not matter.
-    if (status.failure === null && (this.#host as TabHost).isBehindLeader?.()) return true;
+    if (status.failure === null && this.#host.context?.isBehindLeader?.()) return true;
     return awaitsFirstSync(status, nowMs - (this.#firstDataMs ?? 0));
   }
 

@@ -61,6 +61,8 @@ export const COPY_NAME_KEY = 'mname';
 
 /** In the store of a leaf that holds a named space: its name, empty if lost. The letter raises the format, so older builds refuse the store. */
 export const LEAF_SPACE_KEY = 'Pb';
+/** Present until a leaf's copy of a named space has first caught up with a member. */
+export const UNSYNCED_KEY = 'h\0\0i';
 
 /** The status and addresses that this node wants to advertise. */
 type Intent = Pick<MemberEntry, 'status' | 'addresses'>;

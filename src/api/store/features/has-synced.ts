@@ -5,10 +5,9 @@
  *
  * The key marks the copies that have *not* synced, so one of an earlier release counts as synced once it has met a member.
  */
+import { UNSYNCED_KEY } from '../../../core/cluster/identity.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Feature } from './feature.ts';
-
-const UNSYNCED_KEY = 'h\0\0i';
 
 /** `isLost` returns true while the user has no right to the space. Its data is then evicted, and must be synced anew. */
 export function hasSynced(space: LocalSpace, isNew: boolean, isLost: () => boolean): Feature {

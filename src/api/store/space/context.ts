@@ -86,6 +86,8 @@ export class SpaceContext {
   observed: Observed | undefined;
   /** If true, every read finds nothing. */
   isDestroyed = false;
+  /** In a page: true while this tab lacks data that the leader tab has reported as synced. */
+  isBehindLeader: (() => boolean) | undefined;
 
   constructor(notes: LeafBookkeeping) {
     this.notes = notes;
