@@ -24,6 +24,7 @@ import { documents } from './apps/documents.ts';
 import { fetch } from './sync/fetch.ts';
 import { files } from './apps/files.ts';
 import type { Effort, Group } from './harness/harness.ts';
+import { baseline } from './comparisons/baseline.ts';
 import { growth } from './storage/growth.ts';
 import { importing } from './tools/import.ts';
 import { inspect } from './tools/inspect.ts';
@@ -88,6 +89,7 @@ const GROUPS: readonly Group[] = [
   yjs,
   pages,
   reload,
+  baseline,
   simulator,
   startup,
   bundle,

@@ -57,6 +57,7 @@ const START = `
   globalThis.app = { first, insert, edit };`;
 
 const BATCH_ROWS = 1_000;
+const SINGLE_WRITES = 100;
 /** A page is idle if its tasks take less than this share of an interval. */
 const IDLE = { intervalMs: 500, share: 0.02 } as const;
 
@@ -112,11 +113,13 @@ async function* measured(
     rounds,
     onEach((page) => reloaded(page, count)),
   );
+  const single = await inTurns(rounds, onEach(singleWrites));
   const rows = `${count} ${how === 'edit' ? 'edited rows' : 'rows'}`;
   yield* compared({ name: `page: ${how} ${count} rows`, unit: 'ms' }, 'writeMs', first);
   yield* compared({ name: `page: reload right after writing ${rows}`, unit: 'ms' }, 'ms', first);
   yield* compared({ name: `page: reload to the first 50 of ${rows}`, unit: 'ms' }, 'ms', later);
   yield* compared({ name: `page: memory after a reload, ${rows}`, unit: 'MB' }, 'mb', later);
+  yield* compared({ name: `page: one write among ${rows}`, unit: 'ms' }, 'ms', single);
 }
 
 function* compared(
@@ -155,6 +158,16 @@ async function written(page: Page, how: 'insert' | 'edit', count: number): Promi
     await page.evaluate(([method, json]) => app[method](JSON.parse(json)), [how, JSON.stringify(rows)] as const);
   }
   return performance.now() - startMs;
+}
+
+/** Edits one row after the other, and returns the mean time until an edit is durable. */
+async function singleWrites(page: Page): Promise<Figures> {
+  await page.bringToFront();
+  return page.evaluate(async (count) => {
+    const startMs = performance.now();
+    for (let i = 0; i < count; i++) await app.edit([{ id: `r${i}`, title: `Edited at ${startMs}` }]);
+    return { ms: (performance.now() - startMs) / count };
+  }, SINGLE_WRITES);
 }
 
 async function idle(page: Page): Promise<void> {

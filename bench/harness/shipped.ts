@@ -8,7 +8,6 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Hearsay from '../../src/index.ts';
-import type { Figures } from './harness.ts';
 import { BASELINE_DIR } from './references.ts';
 
 /** The variable that tells a child process which checkout to load. */
@@ -21,7 +20,7 @@ export function shipped<Module>(entryPoint: string): Promise<Module> {
 }
 
 /** The child processes of `measure` load the baseline. Returns no figures if there is none. */
-export async function onBaseline(measure: () => Promise<Figures>): Promise<Figures> {
+export async function onBaseline<Value>(measure: () => Promise<Record<string, Value>>): Promise<Record<string, Value>> {
   if (BASELINE_DIR === undefined) return {};
   process.env[CHECKOUT] = BASELINE_DIR;
   try {

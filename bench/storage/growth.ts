@@ -19,9 +19,9 @@ import {
   withDirectory,
 } from '../harness/harness.ts';
 import { anonymousBytes, fillNew, load, PEER, start, synced } from '../harness/peer.ts';
-import { insert, ROW_TASKS, reopen } from '../apps/row-tasks.ts';
+import { insert, ROW_TASKS, readAll, reopen } from '../apps/row-tasks.ts';
 import { firstSync, megabytesIn } from '../apps/rows.ts';
-import { open } from '../harness/shipped.ts';
+import { onBaseline, open } from '../harness/shipped.ts';
 
 const GROWTH = import.meta.url;
 const FACTOR = 10;
@@ -63,12 +63,15 @@ async function* run({ isQuick, sizes }: Effort): AsyncGenerator<Row> {
     const size = workload.sizeOf(sizes.records ?? (isQuick ? 2_000 : 100_000));
     const small = await withDirectory((dir) => workload.measure(dir, size));
     const large = await withDirectory((dir) => workload.measure(dir, FACTOR * size));
+    const baseline = await onBaseline(() => withDirectory((dir) => workload.measure(dir, FACTOR * size)));
     for (const [step, figures] of Object.entries(large)) {
       for (const { figure, label, unit, atMost } of FIGURES.filter((each) => each.figure in figures)) {
         const name = `${step} ${FACTOR * size} ${workload.unit}: ${label}`;
         const isBounded = step === 'streaming' && figure === 'memoryMb';
         const limit = { atMost: isBounded ? STREAMING_MEMORY_FACTOR_MAX : atMost };
         yield rowOf({ name, unit, limit }, figure, figures, [`with ${size}:`, small[step] ?? {}]);
+        if (baseline[step])
+          yield rowOf({ name: `${name}, beside the baseline`, unit }, figure, figures, ['baseline', baseline[step]]);
       }
     }
   }
@@ -89,6 +92,7 @@ async function measureRows(dir: string, count: number): Promise<Steps> {
       return { ms: closedMs, dataMb: megabytesIn(dir) };
     }),
     'reopening to 50 of': await watched(async () => ({ ms: (await inChild(ROW_TASKS, reopen, dir, count)).reopenMs })),
+    'reading all': await watched(async () => ({ ms: (await inChild(ROW_TASKS, readAll, dir, count)).readMs })),
     'first sync of': await watched(async () => {
       const { syncMs, syncMb } = await firstSync(dir, count, true);
       return { ms: syncMs, dataMb: syncMb };

@@ -127,7 +127,7 @@ async function* formatRows(way: Way, count: number, rounds: number): AsyncGenera
 const lmdbWrites = (way: Way, count: number, shape: Shape, reference: Reference): Promise<Figures> =>
   withDirectory((dir) => inChild(WRITES, writeLmdb, dir, way, count, shape, reference));
 
-const ourWrites = (way: Way, count: number, shape: Shape): Promise<Figures> =>
+export const ourWrites = (way: Way, count: number, shape: Shape): Promise<Figures> =>
   withDirectory((dir) => inChild(WRITES, writeOurs, dir, way, count, shape));
 
 /** Another store that makes the same writes. */
