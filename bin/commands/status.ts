@@ -163,8 +163,8 @@ function facts(rows: readonly (readonly [string, string])[]): string[] {
 }
 
 function summary(links: readonly Link[]): string {
-  // A peer may still refuse a link that is in its handshake.
-  const count = links.filter(({ state }) => state !== 'hello').length;
+  // A peer may still refuse a link in an earlier state.
+  const count = links.filter(({ state }) => state === 'syncing' || state === 'equal').length;
   if (count === 0) return 'none connected';
   const equalCount = links.filter(({ state }) => state === 'equal').length;
   return `${count} connected, ${equalCount} of them equal to this node`;

@@ -101,8 +101,8 @@ export class Leading {
     storage.committing = (marks) => {
       const number = parts.own.committing(storage.last + 1);
       if (number !== undefined) this.#orders.mark(parts.tab, number);
-      const { linkCount, disconnectedMs = marks.get(LAST_CONNECTED) } = parts.node;
-      marks.set(LAST_CONNECTED, linkCount > 0 ? Date.now() : disconnectedMs);
+      const { hasMember, disconnectedMs = marks.get(LAST_CONNECTED) } = parts.node;
+      marks.set(LAST_CONNECTED, hasMember ? Date.now() : disconnectedMs);
     };
     this.#last = parts.storage.last;
     this.#channel = leaderChannel(parts.name, (message) => this.#received(message));
@@ -310,10 +310,9 @@ export class Leading {
 
   /** Saves the time of the last contact with a member, for the next run, which may be offline for a long time. */
   #remember(): void {
-    const { node, store, storage } = this.#parts;
-    const { leaf } = store.status();
+    const { node, storage } = this.#parts;
     const { marks } = storage;
-    if (leaf === undefined || leaf.offlineSinceMs !== null || node.linkCount === 0) return;
+    if (!node.hasMember) return;
     // Pending writes are committed by the node, together with its clock and this mark.
     if (storage.pendingBytes > 0 || Date.now() - (marks.get(LAST_CONNECTED) ?? 0) < LAST_CONNECTED_PRECISION_MS) return;
     marks.set(LAST_CONNECTED, Date.now());

@@ -40,30 +40,18 @@ export class Links {
   readonly #parts: LinksParts;
   readonly #open = new Map<LinkId, Connection>();
   readonly #identified = new Map<LinkId, ConnectOptions['identified']>();
-  /** The links whose peer has passed the handshake. */
-  readonly #established = new Set<LinkId>();
   /** All connections, including closing ones that have been removed from `#open`. */
   readonly #connections = new Set<Connection>();
   #lastLink = 0;
   #isReceiving = true;
-  #disconnectedMs: number | undefined;
   #arrivedMs = 0;
 
   constructor(parts: LinksParts) {
     this.#parts = parts;
   }
 
-  get establishedCount(): number {
-    return this.#established.size;
-  }
-
   has(link: LinkId): boolean {
     return this.#open.has(link);
-  }
-
-  /** See `Node.disconnectedMs`. */
-  get disconnectedMs(): number | undefined {
-    return this.#established.size === 0 ? this.#disconnectedMs : undefined;
   }
 
   /** When the current message arrived, on the monotonic clock. Recorded only if tracing is on. */
@@ -95,15 +83,10 @@ export class Links {
       this.#connections.delete(connection);
       this.#identified.delete(link);
       logger.info({ remote: connection.remote, link, code, reason }, 'disconnected');
-      this.#noteEnd(link);
       if (this.#open.delete(link)) run(() => replica.disconnect(link, now()));
     };
     run(() => replica.connect(link, now(), isDialer, proven, expected));
     return link;
-  }
-
-  #noteEnd(link: LinkId): void {
-    if (this.#established.delete(link)) this.#disconnectedMs = Date.now();
   }
 
   /** Drops the message if the link is closed. */
@@ -114,7 +97,6 @@ export class Links {
 
   /** Tells the caller of `add` who the peer is. */
   identified(effect: Identified): void {
-    if (this.#open.has(effect.link)) this.#established.add(effect.link);
     this.#identified.get(effect.link)?.(effect.node, effect);
   }
 
@@ -122,7 +104,6 @@ export class Links {
   close(link: LinkId, code: string, reason: string): void {
     const connection = this.#open.get(link);
     this.#open.delete(link);
-    this.#noteEnd(link);
     connection?.close(code, reason);
   }
 

@@ -107,6 +107,8 @@ export class Node extends ReplicaView {
   readonly #links: Links;
   readonly #timer = new TickTimer(() => this.#run(() => this.#replica.tick(now())));
   #isMovedQueued = false;
+  #hadMember = false;
+  #disconnectedMs: number | undefined;
 
   constructor({ storage, replica, logger, events, spans }: NodeOptions) {
     super(replica, now);
@@ -159,15 +161,18 @@ export class Node extends ReplicaView {
   }
 
   /**
-   * The wall-clock time at which the last connection ended. Undefined while connected and before the first connection.
+   * The wall-clock time at which the last working link to a member ended. Undefined while there is one, and before the
+   * first. A link that is refused does not count.
    */
   get disconnectedMs(): number | undefined {
-    return this.#links.disconnectedMs;
+    this.#noteContact();
+    return this.#disconnectedMs;
   }
 
-  /** Like `disconnectedMs`, it ignores links that have not passed the handshake. */
-  get linkCount(): number {
-    return this.#links.establishedCount;
+  #noteContact(): void {
+    const { hasMember } = this;
+    if (hasMember !== this.#hadMember) this.#disconnectedMs = hasMember ? undefined : Date.now();
+    this.#hadMember = hasMember;
   }
 
   /** False as soon as either side has closed the link. */
@@ -499,6 +504,7 @@ export class Node extends ReplicaView {
     soon(() => {
       this.#isMovedQueued = false;
       this.#updateUnsent();
+      this.#noteContact();
       this.#events.moved();
     });
   }

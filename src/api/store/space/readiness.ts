@@ -35,8 +35,6 @@ export class Readiness {
   #hasReachedMember = false;
   #isReady = false;
   #end: HearsayError | undefined;
-  /** When this object first noticed that no member is connected. */
-  #missedMs: number | undefined;
   readonly #readyWaiters = new Waiters<symbol>();
   /** Keyed by the sync mark taken at the time of each call. */
   readonly #syncWaiters = new Waiters<{ isReached(): boolean }>();
@@ -60,9 +58,7 @@ export class Readiness {
         onlyHere === 0 && counts && peer?.eventsToSend === 0 && !this.#node.isLacking(node),
     );
     const isOffline = !hasMember(links);
-    // The connection to a lost member may take another moment to close.
-    this.#missedMs = isOffline && this.#hasReachedMember ? (this.#missedMs ?? Date.now()) : undefined;
-    const sinceMs = this.#node.disconnectedMs ?? this.#missedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
+    const sinceMs = this.#node.disconnectedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
     const waitingFor = onlyHere === 0 ? [] : this.#node.awaitedMembers();
     return {
       onlyHere,

@@ -1,6 +1,8 @@
 /** A leaf's status: where its writes are, and since when it has been offline. */
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
-import { WebSocketServer } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
 import { open, type Store } from '../../../../src/index.ts';
 import type { Config } from '../../../../src/runtime/options/options.ts';
 import type { Node } from '../../../../src/runtime/node/node.ts';
@@ -35,22 +37,34 @@ test('a leaf whose node was replaced is in sync with the new one, and both say s
   expect(leaf.status().leaf).toMatchObject({ onlyHere: 1, savedOn: 0 });
 });
 
-test('connections that fail in the handshake do not restart the time offline', async () => {
+test('connections that end in the handshake do not restart the time offline', async () => {
   const member = await openStore({ storage: 'memory', listen: { port: 0 } });
-  const port = member.port as number;
-  const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string] });
-  await leaf.synced();
-  await member.close();
-  await eventually(() => expect(leaf.status().links).toEqual([]));
-  const sinceMs = leaf.status().leaf?.offlineSinceMs;
   const seen: unknown[] = [];
-  const server = new WebSocketServer({ host: '127.0.0.1', port }).on('connection', (socket) =>
-    socket.once('message', () => {
+  let isRefusing = false;
+  const proxy = new WebSocketServer({ host: '127.0.0.1', port: 0 }).on('connection', (near) => {
+    const far = new WebSocket(`ws://127.0.0.1:${member.port}/v1/sync`, near.protocol || undefined);
+    near.pause();
+    near.on('message', (data) => isRefusing || far.send(data)).on('close', () => far.terminate());
+    far.on('open', () => near.resume()).on('error', () => near.terminate());
+    far.on('message', (data) => {
+      near.send(data);
+      if (!isRefusing) return;
+      // A member sends its hello before it refuses a leaf.
       seen.push(leaf.status().leaf?.offlineSinceMs);
-      socket.terminate();
-    }),
-  );
-  later(() => server.close());
+      near.close();
+    });
+  });
+  later(() => proxy.close());
+  await once(proxy, 'listening');
+  const join = [`ws://127.0.0.1:${(proxy.address() as AddressInfo).port}`];
+  const leaf = await openStore({ storage: 'memory', role: 'leaf', join });
+  await leaf.synced();
+  isRefusing = true;
+  for (const client of proxy.clients) client.terminate();
+  await leaf.counter('n').add(1);
+  await eventually(() => expect(leaf.status().sync).toBe('cut off'));
+  const sinceMs = leaf.status().leaf?.offlineSinceMs;
+  seen.length = 0;
   await eventually(() => expect([seen.length > 1, leaf.status().links]).toEqual([true, []]));
   expect(new Set([...seen, leaf.status().leaf?.offlineSinceMs])).toEqual(new Set([sinceMs]));
 });
@@ -77,7 +91,7 @@ test.each([undefined, 'team:7'])('a leaf that is reopened offline is offline sin
   expect(offline.status().leaf?.offlineSinceMs).toBe(leaf?.offlineSinceMs);
 });
 
-test('the offline time starts when a connection is lost, even before it closes, and not in the previous run', () => {
+test('the offline time starts when a connection is lost, and not in the previous run', () => {
   const member = { link: 1, role: 'member', state: 'equal', node: 'a' };
   let links: unknown[] = [];
   const node = {
@@ -99,7 +113,6 @@ test('the offline time starts when a connection is lost, even before it closes, 
   expect(readiness.leaf().offlineSinceMs).toBeNull();
   const lostMs = Date.now();
   links = [];
-  const since = readiness.leaf().offlineSinceMs;
-  expect(since).toBeGreaterThanOrEqual(lostMs);
-  expect(readiness.leaf().offlineSinceMs).toBe(since);
+  Object.assign(node, { disconnectedMs: lostMs });
+  expect(readiness.leaf().offlineSinceMs).toBe(lostMs);
 });

@@ -104,8 +104,8 @@ describe('the sync state', () => {
   });
 });
 
-test('a link in its handshake does not count as connected', () => {
-  const links = afterKill.links.map((link) => ({ ...link, state: 'hello' as const }));
+test.each(['hello', 'comparing'] as const)('a link in the state %s does not count as connected', (state) => {
+  const links = afterKill.links.map((link) => ({ ...link, state }));
   expect(links).not.toEqual([]);
   expect(statusLines({ ...afterKill, links }).join('\n')).toContain('none connected');
 });
