@@ -112,7 +112,7 @@ export class Table {
     return this.#rows.get(id) ?? this.#lent.get(id)?.deref();
   }
 
-  /** Like `get`, but inside a batch it leaves the table's rows alone. */
+  /** Like `get`, but inside a batch it decodes only this row, not all that the batch has changed. */
   current(id: string): StoredRow | undefined {
     if (!isId(id)) return undefined;
     return this.hub.source.isWriting ? this.#read(id, this.#known(id)) : this.get(id);

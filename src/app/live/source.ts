@@ -17,6 +17,7 @@ import { type Entry, expiryOf } from '../../../crdts/record.ts';
 import type { RowRecords } from '../../../crdts/row-access.ts';
 import { isSummary } from '../../../crdts/types/counter.ts';
 import type { Write } from '../../runtime/node/write.ts';
+import { UNSYNCED_KEY } from '../../core/cluster/identity.ts';
 import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
 import { provideLive } from '../../api/store/features/imported.ts';
 import type { Observed, Observer, SpaceContext } from '../../api/store/space/context.ts';
@@ -72,6 +73,8 @@ export class Source implements Observer {
   #isReadOnly = false;
   #touched: Path[] | null = null;
   #isMidEviction = false;
+  /** At the last step, this copy of a space had never synced. */
+  #isUnsynced = false;
   /** A mirror has applied frames, and its clock does not show them yet. */
   #isMirrorBusy = false;
   /** While an empty store waits for its first data: the time at which it began. */
@@ -93,7 +96,7 @@ export class Source implements Observer {
     this.#host = hostOf(store);
     this.#view = new ConsistentView(this.#host);
     store.on('closing', () => this.#close());
-    store.on('caughtUp', () => this.caughtUp());
+    store.on('caughtUp', () => this.#advance(this.#view.hasUnreported));
     const { state, leaf } = store.status();
     this.isLeaf = leaf !== undefined;
     if (state !== 'open') this.#state = state === 'failed' ? 'failed' : 'closed';
@@ -292,11 +295,6 @@ export class Source implements Observer {
     this.#schedule();
   }
 
-  /** Shows all that has arrived. The view is loading if some of it lacks a cause. */
-  caughtUp(): void {
-    this.#advance(this.#view.hasUnreported);
-  }
-
   withdrawn(edits: readonly Edit[]): void {
     // An image cannot give back an edit.
     if (edits.some(({ path }) => this.#view.hasImage(path))) this.#view.reset();
@@ -348,10 +346,14 @@ export class Source implements Observer {
     const nowMs = performance.now();
     const isFirst = this.#firstDataMs !== undefined;
     this.#isMidEviction = this.#unlessFailed(() => isEvictionPending(engine)) ?? false;
+    const wasUnsynced = this.#isUnsynced;
+    this.#isUnsynced = this.isLeaf && this.#unlessFailed(() => engine.store.get(UNSYNCED_KEY)) !== undefined;
+    // The status is about to report `hasSynced`, so the data of that sync must show.
+    const hasJustSynced = wasUnsynced && !this.#isUnsynced && this.#view.hasUnreported;
     const shown = this.#view.takeStep(
       engine,
       this.#isMidEviction,
-      mustShow || isFirst || this.#state === 'failed',
+      mustShow || isFirst || hasJustSynced || this.#state === 'failed',
       nowMs,
     );
     if (isFirst && !this.#awaitsFirstData(shown, nowMs)) this.#firstDataMs = undefined;

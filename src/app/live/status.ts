@@ -36,17 +36,12 @@ function statusOf(source: Source): Live<LiveStatus> {
       isFresh = false;
       wake();
     };
-    const onStatus = ({ hasSynced }: StoreStatus): void => {
-      // The view may still hold back the data of the first sync. An older copy's source lacks the method.
-      if (hasSynced && status?.hasSynced === false) source.caughtUp?.();
-      refresh();
-    };
     // The state changes after the event.
     const onClosing = (): void => queueMicrotask(() => void store.close().then(refresh, refresh));
-    store.on('status', onStatus).on('closing', onClosing);
+    store.on('status', refresh).on('closing', onClosing);
     const stop = source.onStep(wake);
     return () => {
-      store.off('status', onStatus).off('closing', onClosing);
+      store.off('status', refresh).off('closing', onClosing);
       stop();
       isFresh = false;
     };

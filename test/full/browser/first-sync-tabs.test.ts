@@ -140,6 +140,22 @@ test('queryAcross is not complete in a follower that still reads the rows', asyn
   expect(counts).toEqual([1]);
 });
 
+test.each(['leader', 'follower'] as const)(
+  'a %s without subscribers shows the rows once it has synced',
+  async (role) => {
+    const { proxy, [role]: tab } = await setUp('team');
+    await until(() => {
+      poll(FIRST_CONTACT_MS);
+      return !liveStatus(tab).get().isLoading;
+    });
+    vi.spyOn(CauseWait.prototype, 'mayShow').mockImplementation((_store, _isMidEviction, mustShow) => mustShow);
+    const count = collection(tab, tasks).count();
+    const shown = new Promise((resolve) => tab.on('status', ({ hasSynced }) => hasSynced && resolve(count.get())));
+    proxy.mend();
+    expect(await shown).toBe(1);
+  },
+);
+
 test.each(['leader', 'follower'] as const)('queryAcross is not complete while the view of a %s waits', async (role) => {
   const { proxy, ...tabs } = await setUp('team');
   const counts = completeCounts(tabs[role]);

@@ -24,6 +24,8 @@ export function hasSynced(space: LocalSpace, isNew: boolean, isLost: () => boole
   const unmark = (): void => {
     isMarked = false;
     node.keepAll(() => storage.delete(UNSYNCED_KEY));
+    // Live values look for the key in their next step.
+    space.context.observer?.pathsChanged([]);
     // Other tabs get the data with its commit, and must not be told earlier.
     const report = (): void => {
       isReported = !isMarked;
