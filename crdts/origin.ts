@@ -13,14 +13,15 @@ import { amountOf, isLink, linkOf, type Spans, spansOf, sumOf } from './types/co
 /** Each link stays until the next reset, and slows reads. Beyond this many, taking back is a plain subtraction. */
 export const LINKS_MAX = 64;
 
-/** No batch has more defaults in a row. This bounds the work that a modified peer can cause. */
-const DEFAULTS_MAX = 10_000;
+/** How far to look back. No batch has more defaults in a row. After many missing events, the batch is probably gone. */
+const LOOK_BACK = { eventsMax: 10_000, missingMax: 16 } as const;
 
-/** Returns the timestamp of the batch that has an actor's event `n`, or undefined if `entryAt` lacks an event on the way. */
+/** Returns the timestamp of the batch that has an actor's event `n`. If `entryAt` lacks events, it may be an earlier one. */
 export function batchTimeAt(n: number, entryAt: (n: number) => Entry | null | undefined): Timestamp | undefined {
-  for (let at = n; at >= Math.max(1, n - DEFAULTS_MAX); at--) {
+  for (let at = n, missingCount = 0; at >= Math.max(1, n - LOOK_BACK.eventsMax); at--) {
     const entry = entryAt(at);
-    if (!entry || isEntered(entry)) return entry?.time;
+    if (entry && isEntered(entry)) return entry.time;
+    if (!entry && ++missingCount > LOOK_BACK.missingMax) break;
   }
   return undefined;
 }

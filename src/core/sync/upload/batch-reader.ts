@@ -210,11 +210,12 @@ export class BatchReader {
     return entry === undefined ? null : { path, entry, replaced: null };
   }
 
-  /** Returns undefined if the dot is not held. Reads the dot index ahead. */
+  /** Returns undefined if the dot is not held. Reads the dot index ahead, in the caller's direction. */
   #pathOf({ actor, n }: Dot): Path | undefined {
     if (!this.#indexed.has(actor, n)) {
       const page = new Clock();
-      page.add(actor, n, n + PAGE_DOTS - 1);
+      const from = this.#indexed.has(actor, n + 1) ? Math.max(1, n - PAGE_DOTS + 1) : n;
+      page.add(actor, from, from + PAGE_DOTS - 1);
       this.#indexed.addAll(page);
       for (const held of this.#core.engine.walk(page, PAGE_DOTS)) this.#paths.set(actor + held.n, held.path);
     }

@@ -316,7 +316,12 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
     for (const node of story.nodes) expect(valuesOf(node, 'child')).toEqual(['new']);
   });
 
-  test.each([1, 2, 3])('if that member has passed on a batch only up to its default %i', (count) => {
+  test.each([
+    [1, 'kept'],
+    [2, 'kept'],
+    [3, 'kept'],
+    [3, 'overwritten'],
+  ])('if that member has passed on a batch only up to its default %i, which is %s', (count, fate) => {
     const story = new Story();
     story.write(set('parent', 'open'));
     story.meet(story.b);
@@ -329,6 +334,7 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
       [],
       ['new'],
     ]);
+    if (fate === 'overwritten') story.a.data.register(`default/${count}`).set('theirs');
     story.connect(story.leaf, story.a);
     story.run(6_000);
     // The rest of the batch waits as one.
