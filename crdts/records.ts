@@ -30,7 +30,7 @@ import type { Timestamp } from './timestamp.ts';
 import type { Spans } from './types/counter-links.ts';
 
 /** A symbol, because a follower tab of any release sends an edit's other properties to the leader (src/browser/intent.ts). */
-export const RUN: unique symbol = Symbol('run');
+export const RUN: unique symbol = Symbol.for('hearsay.run.1');
 
 /** One operation at one path, as a CRDT type describes it. */
 export interface Edit {
