@@ -3,8 +3,7 @@
  *
  * An answer is passed on after the mirror has caught up with it, so that the caller's reads show the result.
  */
-import type { HearsayError } from '../../crdts/error.ts';
-import { isCleared } from '../platform/storage/indexeddb/indexeddb-frames.ts';
+import { type HearsayError, hasCode } from '../../crdts/error.ts';
 import type { ConnectionOptions } from './connection-options.ts';
 import type { Electing } from './election.ts';
 import type { Following } from './following.ts';
@@ -95,7 +94,9 @@ export class LeaderListener {
   }
 
   #catchUp({ mirror }: Elsewhere): void {
-    // The leader's next message triggers a retry.
-    mirror.catchUp().catch((error: unknown) => isCleared(error) && this.#parts.fail(error));
+    // After any other error, the leader's next message triggers a retry.
+    mirror
+      .catchUp()
+      .catch((error: HearsayError) => hasCode(error, ['StorageCleared', 'FormatTooNew']) && this.#parts.fail(error));
   }
 }

@@ -7,6 +7,7 @@
  */
 import type { Clock } from '../../crdts/clock.ts';
 import { decodeStoredRecord, Engine } from '../../crdts/engine.ts';
+import { hasCode } from '../../crdts/error.ts';
 import { KEYS_END } from '../../crdts/key-layout.ts';
 import { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
@@ -120,11 +121,16 @@ export class Mirror {
   }
 
   /**
-   * Applies frames from the leader, in order. Returns false if an earlier frame is missing: call `catchUp` to read it.
+   * Applies frames from the leader, in order. Returns false if an earlier frame is missing, or one is too new: call `catchUp`.
    */
   take(frames: readonly Pick<Frame, 'number' | 'bytes'>[]): boolean {
     if (this.#reading !== undefined || (frames[0]?.number ?? 0) > this.#log.next) return false;
-    for (const { number, bytes } of frames) if (number === this.#log.next) this.#load(number, bytes);
+    try {
+      for (const { number, bytes } of frames) if (number === this.#log.next) this.#load(number, bytes);
+    } catch (error) {
+      if (hasCode(error, ['FormatTooNew'])) return false;
+      throw error;
+    }
     this.#notify();
     return true;
   }
@@ -134,7 +140,7 @@ export class Mirror {
     this.#log.load(number, bytes, this.#memory);
   }
 
-  /** Reads the missing frames from the database. Throws `StorageFailed` or `StorageCleared`. */
+  /** Reads the missing frames from the database. Throws `StorageFailed`, `StorageCleared` or `FormatTooNew`. */
   catchUp(): Promise<void> {
     // A read that is already in progress may show an older state, so request another.
     this.#isBehind = true;

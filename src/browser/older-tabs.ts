@@ -6,7 +6,8 @@
  * - A hung leader that has been replaced holds no lock, so the tab that replaces it records the time.
  * - A frozen tab waits for no lock. Chromium still delivers its messages, so it answers a request for its work (tab-work.ts).
  *
- * Known limit: a frozen tab of 0.2.0 or earlier is not found. The leader makes it fail after the conversion (leading.ts).
+ * Known limit: a frozen tab of 0.2.0 or earlier is not found, nor a former leader that hangs for over an hour. The leader
+ * makes such a tab fail after the conversion (leading.ts).
  */
 import { soon } from '../platform/system/timers.ts';
 

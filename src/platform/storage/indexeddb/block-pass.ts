@@ -46,7 +46,8 @@ export interface PassParts {
   readonly durableSizes: () => LogSizes;
   /** See `IndexedDbOptions`. */
   readonly mayConvert: () => Promise<boolean>;
-  readonly converted: (() => void) | undefined;
+  /** Called once earlier releases refuse the stored log. */
+  readonly converted: () => void;
   /** Returns true once the storage has failed or is closing. */
   readonly isOver: () => boolean;
   /**
@@ -98,7 +99,7 @@ export class BlockPass {
     const { log, isOver } = this.#parts;
     if (isOver() || log.changedBytes < this.#retryAt) return false;
     if (this.#pass !== undefined) return true;
-    if (!log.usesBlocks) return log.storeBytes >= STORE_BYTES_MIN;
+    if (!log.usesBlocks) return log.storeBytes >= STORE_BYTES_MIN && !log.needsFrame;
     return this.#backlogBytes > this.#dueBytes;
   }
 
@@ -147,11 +148,13 @@ export class BlockPass {
     const { database, log, mayConvert, converted, appendFrame, isOver } = this.#parts;
     // The log stays until the first pass ends. A pass that fills the quota would leave no room for commits.
     if ((await database.freeBytes()) < log.storeBytes) return false;
-    if (!(await mayConvert()) || isOver() || log.needsFrame) return false;
+    if (!(await mayConvert()) || isOver()) return false;
+    // The pass is due again after the next commit.
+    if (log.needsFrame) return true;
     log.useBlocks();
     // Older code must be locked out before the first segment. Its compaction drops deletes that the segments need.
     await appendFrame();
-    converted?.();
+    converted();
     return true;
   }
 

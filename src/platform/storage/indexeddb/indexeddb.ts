@@ -87,6 +87,7 @@ export class IndexedDbStorage implements Storage {
   /** Closed batches that are being written or are queued, oldest first. */
   #closed: Closed[] = [];
   #isWriting = false;
+  #isConverted: boolean;
   #last: Promise<void> = Promise.resolve();
   #failure: HearsayError | undefined;
   #closing: Promise<void> | undefined;
@@ -105,13 +106,17 @@ export class IndexedDbStorage implements Storage {
     this.damage = corruption;
     this.stall = new Stall(database.giveUp);
     this.#written = written;
+    this.#isConverted = log.usesBlocks;
     this.#pass = new BlockPass({
       database,
       memory,
       log,
       pauses: this.#pauses,
       mayConvert,
-      converted,
+      converted: () => {
+        this.#isConverted = true;
+        converted?.();
+      },
       durable: () => ({
         frame: this.last - this.#closed.length,
         undo: [...this.#closed, this.#open].map(({ before }) => before),
@@ -122,7 +127,7 @@ export class IndexedDbStorage implements Storage {
     });
   }
 
-  /** Runs the pass of a large store at once, if it is due. Resolves when it has ended or cannot proceed. */
+  /** For tests: runs a pass that is due at once. Resolves when it has ended or paused, after a takeover only with the next commit. */
   compact(): Promise<void> {
     return this.#compact({ isUrgent: true });
   }
@@ -137,7 +142,7 @@ export class IndexedDbStorage implements Storage {
 
   /** True if earlier releases refuse the database. */
   get isConverted(): boolean {
-    return this.#log.usesBlocks;
+    return this.#isConverted;
   }
 
   get pendingBytes(): number {

@@ -18,6 +18,7 @@
  * last commit.
  */
 import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
+import { HearsayError } from '../../../../crdts/error.ts';
 import { KEY_BYTES_MAX, type Key, type OrderedStore } from '../../../../crdts/store.ts';
 import type { LoadedStore } from './loaded-store.ts';
 
@@ -213,13 +214,15 @@ export class RollingLog {
     );
   }
 
-  /** Reads the head of a frame. Returns a reader at its first entry. */
+  /** Reads the head of a frame. Returns a reader at its first entry. Throws `Malformed` or `FormatTooNew`. */
   #begin(number: number, bytes: Uint8Array): Reader {
     if (this.#sizes.length === 0) this.#from = number;
     refuseUnless(number === this.next, `frame ${this.next} of the log is missing`);
     const reader = new Reader(bytes);
     this.#version = reader.varint();
-    refuseUnless(this.#version >= VERSION && this.#version <= BLOCKS_VERSION, 'the version of the log');
+    if (this.#version > BLOCKS_VERSION)
+      throw new HearsayError('FormatTooNew', 'A newer version of this app has written the store. Reload the page.');
+    refuseUnless(this.#version >= VERSION, 'the version of the log');
     this.#needed = reader.varint();
     const [since, next] = [reader.varint(), reader.byteStringBlob()];
     this.#pass = since === 0 ? null : { since, next };

@@ -221,6 +221,31 @@ test('older releases are locked out before the first segment, and a split counte
   await storage.close();
 });
 
+test('a changed mark delays the conversion only until its commit', async () => {
+  const name = newName();
+  const storage = await openIndexedDb({ name });
+  await fill(storage, 1);
+  storage.marks.set('tab', 1);
+  await storage.compact();
+  expect(await versionOf(name)).toBe(1);
+  await storage.commit();
+  await storage.compact();
+  expect(await versionOf(name)).toBe(3);
+  await storage.close();
+});
+
+test('a frame of a later version is reported as too new, not as corrupt', async () => {
+  const name = newName();
+  const mirror = new Mirror({ name }, () => {});
+  await mirror.catchUp();
+  const bytes = Uint8Array.of(4);
+  await inTable(name, 'frames', (store) => answered(store.put(bytes.buffer, 1)));
+  expect(mirror.take([{ number: 1, bytes }])).toBe(false);
+  await expect(mirror.catchUp()).rejects.toMatchObject({ code: 'FormatTooNew' });
+  await expect(openIndexedDb({ name })).rejects.toMatchObject({ code: 'FormatTooNew' });
+  mirror.close();
+});
+
 test('a conversion does not start without room for the blocks', async () => {
   const name = newName();
   const storage = await openIndexedDb({ name });
@@ -249,6 +274,7 @@ test.each([
     void storage.compact();
   });
   expect((await bytesIn(name, SEGMENTS)) > 0).toBe(frameCount > 0);
+  expect(storage.isConverted).toBe(frameCount > 0);
   storage.put('late', Uint8Array.of(1));
   await expect(storage.commit()).rejects.toMatchObject({ code: 'StorageLocked' });
   await storage.close();
