@@ -211,6 +211,13 @@ export class Clock implements DotSet {
     return this.minus(this.minus(other));
   }
 
+  /** Whether a dot is in both. Unlike `intersect`, it costs little if either clock is small. */
+  overlaps(other: Clock): boolean {
+    for (const actor of (other.#actorCount < this.#actorCount ? other : this).actors())
+      if (overlap(this.boundsOf(actor), other.boundsOf(actor))) return true;
+    return false;
+  }
+
   contains(other: Clock): boolean {
     if (other.#actorCount > this.#actorCount) return false;
     if (other.#missed !== null && !this.#hasAllOf(other, other.#missed)) return false;
@@ -378,6 +385,13 @@ export function roughlyMinus(all: Clock, known: Clock): Clock {
  * At least 1.
  */
 const PIECES_MAX = 16;
+
+function overlap(one: readonly number[], other: readonly number[]): boolean {
+  if (one.length > other.length) return overlap(other, one);
+  for (let i = 0; i < one.length; i += 2)
+    if ((other[firstEndingAtOrAfter(other, one[i] as number)] ?? Infinity) <= (one[i + 1] as number)) return true;
+  return false;
+}
 
 /** Returns the intervals of `all` minus `less`. */
 function difference(all: readonly number[], less: readonly number[]): Intervals {

@@ -82,7 +82,7 @@ export class Replica extends Handles<void> {
     known.write(writer);
     mine.watermarks.write(writer);
     // Dropped tombstones cannot convey their deletes, so send the list of dots still held instead.
-    const isBelowWatermark = !mine.watermarks.intersect(missing).isEmpty;
+    const isBelowWatermark = mine.watermarks.overlaps(missing);
     writer.byte(isBelowWatermark ? 1 : 0);
     if (isBelowWatermark) this.#heldIn(known).write(writer);
     writeRecords(

@@ -257,7 +257,7 @@ export class LeafTrust implements Trust {
     // deliver the deletes together with the dots that they removed.
     for (const node of holders.listed()) {
       const clock = node === identity.node ? undefined : this.#core.clockOf(node);
-      if (clock !== undefined && !clock.ahead.intersect(target).isEmpty) return true;
+      if (clock !== undefined && clock.ahead.overlaps(target)) return true;
     }
     return false;
   }

@@ -118,7 +118,7 @@ export class Outbox {
     const { engine } = this.#core;
     const { behind } = this.#link.peer;
     const { tombstones, mayHideReset, liveCount } = row.head;
-    if (!tombstones.intersect(behind).isEmpty || isBelow(behind, engine.watermarks) || engine.isWidened) return row;
+    if (tombstones.overlaps(behind) || isBelow(behind, engine.watermarks) || engine.isWidened) return row;
     if (mayHideReset && engine.ownCausalContextOf(row) !== null) return row;
     const live = behind.actorCount > liveCount ? row.entries : [...behind.actors()].flatMap((each) => row.liveOf(each));
     const actors = new Set(live.filter(({ actor, n }) => behind.has(actor, n)).map(({ actor }) => actor));

@@ -48,7 +48,7 @@ export class PeerClock implements DotSet {
 
   /** Whether the peer has every dot of `noted`, which must be a subset of the local clock. */
   hasAll(noted: Clock): boolean {
-    return this.behind.intersect(noted).isEmpty;
+    return !this.behind.overlaps(noted);
   }
 
   /** Like `hasAll`, for any dots. A leaf's clock lacks some of its own writes after it has added a prefix. */

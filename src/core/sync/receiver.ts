@@ -428,7 +428,7 @@ export class Receiver {
     if (this.#link.peer.ahead.isEmpty) return false;
     const { holders, identity, memberLinks } = this.#core;
     const lacking = [...memberLinks].filter(
-      ({ isReady, peer }) => isReady && peer.ahead.intersect(this.#link.peer.ahead).isEmpty,
+      ({ isReady, peer }) => isReady && !peer.ahead.overlaps(this.#link.peer.ahead),
     );
     return [...holders.listed()].some(
       (node) => node !== identity.node && !lacking.some(({ info }) => info?.node === node),

@@ -156,11 +156,13 @@ describe('a clock, compared with a set of dots', () => {
     );
   });
 
-  test('[clock] minus, intersect, contains and equals match the set operations', () => {
+  test('[clock] minus, intersect, overlaps, contains and equals match the set operations', () => {
     fc.assert(
       fc.property(clocks, clocks, (a, b) => {
         const [setA, setB] = [modelOf(a), modelOf(b)];
         expect(modelOf(a.minus(b))).toEqual(new Set([...setA].filter((dot) => !setB.has(dot))));
+        expect(a.overlaps(b)).toBe([...setA].some((dot) => setB.has(dot)));
+        expect(a.minus(b).overlaps(b)).toBe(false);
         expect(modelOf(a.intersect(b))).toEqual(new Set([...setA].filter((dot) => setB.has(dot))));
         expect(a.contains(b)).toBe([...setB].every((dot) => setA.has(dot)));
         expect(a.equals(b)).toBe(setA.size === setB.size && [...setA].every((dot) => setB.has(dot)));

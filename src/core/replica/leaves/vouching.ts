@@ -57,7 +57,7 @@ export class Vouching {
     if (link.info?.role !== 'leaf') return false;
     const { node } = link.info;
     const record = this.#recordOf(node);
-    if (record.intersect(decodeClock(dots)).isEmpty) return false;
+    if (!record.overlaps(decodeClock(dots))) return false;
     this.#core.space?.demand();
     // The leaf has heard of a node that is unknown here. It may be a member that the leaf has written to.
     const unseen = link.peer.ahead.minus(engine.clock);

@@ -236,7 +236,7 @@ export class Parking implements ParkingHooks {
       case 'upload':
       case 'told':
         if (link.mayHaveChanges || (message.type === 'begin' && message.slow)) return true;
-        return !readClock(link, message.told).intersect(this.#core.engine.clock).isEmpty;
+        return readClock(link, message.told).overlaps(this.#core.engine.clock);
       default:
         return true;
     }
@@ -294,8 +294,7 @@ export class Parking implements ParkingHooks {
 
   /** Like `learned`, for the dots that a round has completed. */
   completed(gained: Clock, source: Link | null): void {
-    for (const { link } of this.busy)
-      if (link !== source && !link.peer.ahead.intersect(gained).isEmpty) this.wake(link);
+    for (const { link } of this.busy) if (link !== source && link.peer.ahead.overlaps(gained)) this.wake(link);
     // These may be deletes whose tombstones never came here. Any leaf may hold what they removed.
     if (isBelow(gained, this.#core.engine.watermarks))
       for (const link of this.#core.links.values())

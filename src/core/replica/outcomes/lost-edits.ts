@@ -198,7 +198,7 @@ export class LostEdits {
     const hasDelivered = (link: Link): boolean => {
       if (!link.isReady) return false;
       if (!awaited.has(link)) awaited.set(link, link.toCome.clone());
-      return link.toCome.intersect(awaited.get(link) as Clock).isEmpty;
+      return !link.toCome.overlaps(awaited.get(link) as Clock);
     };
     return () => [...this.#core.memberLinks].filter(hasDelivered).length > 0;
   }

@@ -66,7 +66,7 @@ export class Outcomes {
     const marks = new Map<string, (durable: number) => boolean>();
     const hasDecided = (member: string): boolean => {
       const peer = this.#core.clockOf(member);
-      if (!peer?.contains(dots) || !refusals.unsettledAt(peer).intersect(dots).isEmpty) return false;
+      if (!peer?.contains(dots) || refusals.unsettledAt(peer).overlaps(dots)) return false;
       const mark = marks.get(member) ?? refusals.mark(member);
       marks.set(member, mark);
       return mark(durable());
@@ -116,8 +116,8 @@ export class Outcomes {
   /** Returns why these events can never be confirmed, if that is known. */
   failureOf(dots: Clock): WriteFailure | undefined {
     const { refused, withheld, horizons } = this.#stored;
-    if (!dots.intersect(refused).isEmpty) return { type: 'refused', ...this.#parts.refusals.causeOf(dots) };
-    if (!dots.intersect(withheld).isEmpty) return { type: 'withheld' };
+    if (dots.overlaps(refused)) return { type: 'refused', ...this.#parts.refusals.causeOf(dots) };
+    if (dots.overlaps(withheld)) return { type: 'withheld' };
     const { runs, unjudged } = this.#parts.history ?? {};
     if (unjudged?.among(dots).isEmpty === false) return { type: 'forgotten' };
     const isBefore = (horizon: Dot): boolean =>

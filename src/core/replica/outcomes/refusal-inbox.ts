@@ -110,7 +110,7 @@ export class RefusalInbox {
 
   /** Returns why one of these events was refused, if that was recently and in this run. */
   causeOf(dots: Clock): Cause | undefined {
-    return this.#causes.findLast((each) => !each.dots.intersect(dots).isEmpty)?.cause;
+    return this.#causes.findLast((each) => each.dots.overlaps(dots))?.cause;
   }
 
   /** Removes the previous batch if this one continues it, and returns the two as one. */

@@ -78,7 +78,7 @@ export class LinkGate implements Gate {
   /** Whether another member has passed on the start of this batch, or a later one. The rules then see the wrong state. */
   #isOvertaken({ actor, from, records }: Batch, later = NOTHING): boolean {
     const { engine } = this.#parts.core;
-    if (!later.intersect(engine.clock).isEmpty) return true;
+    if (later.overlaps(engine.clock)) return true;
     const time = batchTimeAt(from - 1, (n) => {
       const path = engine.pathOf(actor, n);
       return path === null ? undefined : engine.storedEntry(path, { actor, n });

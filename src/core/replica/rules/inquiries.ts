@@ -34,7 +34,7 @@ export class Inquiries {
     const { holders, identity, memberLinks, space } = this.#core;
     space?.demand();
     const lacksThem = (link: Link): boolean =>
-      link.isReady && link.peer.ahead.intersect(events).isEmpty && this.#hasAnswered(link, inquiry);
+      link.isReady && !link.peer.ahead.overlaps(events) && this.#hasAnswered(link, inquiry);
     return [...holders.listed()].filter(
       (node) => node !== identity.node && ![...memberLinks].some((link) => link.info?.node === node && lacksThem(link)),
     );

@@ -103,7 +103,7 @@ export class Unsettled {
     const isAway = (node: string): boolean =>
       node !== identity.node && holders.listed().has(node) && !links.some(({ info }) => info?.node === node);
     return (
-      links.some(({ peer }) => !peer.ahead.intersect(events).isEmpty) ||
+      links.some(({ peer }) => peer.ahead.overlaps(events)) ||
       [...events.actors()].some((actor) => isAway(identity.nodeOf(actor) ?? ''))
     );
   }
