@@ -227,7 +227,8 @@ export function problemsOf(status: Status, quote: Quote = asIs): string[] {
     );
   }
   if (peers.discovery !== null && peers.discovery.warning !== null) found.push(quote(peers.discovery.warning));
-  return found;
+  // An address from `join` may also be that of a known member.
+  return [...new Set(found)];
 }
 
 /** Returns one line if the node has noticed a problem with wall clocks, and none otherwise. */
