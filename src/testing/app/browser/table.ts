@@ -16,6 +16,10 @@ const isBelow = (a: Key, b: Key, isOpen = false): boolean => compare(a, b) < (is
 
 /** Stands for `IDBKeyRange`. */
 export const KEY_RANGES = {
+  lowerBound:
+    (low: Key, isOpen?: boolean): Range =>
+    (key) =>
+      isBelow(low, key, isOpen),
   upperBound:
     (high: Key, isOpen?: boolean): Range =>
     (key) =>
