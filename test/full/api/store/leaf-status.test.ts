@@ -59,11 +59,13 @@ test('connections that end in the handshake do not restart the time offline', as
   const join = [`ws://127.0.0.1:${(proxy.address() as AddressInfo).port}`];
   const leaf = await openStore({ storage: 'memory', role: 'leaf', join });
   await leaf.synced();
+  const cutMs = Date.now();
   isRefusing = true;
   for (const client of proxy.clients) client.terminate();
   await leaf.counter('n').add(1);
   await eventually(() => expect(leaf.status().sync).toBe('cut off'));
   const sinceMs = leaf.status().leaf?.offlineSinceMs;
+  expect(sinceMs).toBeGreaterThanOrEqual(cutMs);
   seen.length = 0;
   await eventually(() => expect([seen.length > 1, leaf.status().links]).toEqual([true, []]));
   expect(new Set([...seen, leaf.status().leaf?.offlineSinceMs])).toEqual(new Set([sinceMs]));
