@@ -218,8 +218,8 @@ export class BodyReader {
   }
 
   /**
-   * Throws `BodyNotJson` (wrong content type), `BodyTooLarge`, or `Overloaded` (shared limit reached). `proceed` sends
-   * 100 Continue to a client that expects it.
+   * Throws `BodyNotJson` (wrong content type), `BodyTooLarge`, `Overloaded` (shared limit reached), or `InvalidRequest`
+   * (the client has disconnected). `proceed` sends 100 Continue to a client that expects it.
    */
   async read(request: IncomingMessage, user: string, proceed: () => void, bytesMax = BODY_BYTES_MAX): Promise<RawBody> {
     const type = request.headers['content-type'] ?? '';
@@ -254,7 +254,9 @@ export class BodyReader {
         else refuse();
       };
       const claim = this.#room.claim(user, refuse);
-      const unwatch = finished(request, { writable: false }, end);
+      const unwatch = finished(request, { writable: false }, (error) =>
+        end(error && invalidRequest('The connection closed before the body was read.')),
+      );
       request.on('data', receive);
     });
   }

@@ -546,6 +546,20 @@ describe('watching', () => {
   });
 });
 
+test('a client that disconnects within its body is not logged as an error of the node', async () => {
+  const logger = { debug: vi.fn(), error: vi.fn() };
+  const own = await startApi({ logger });
+  onTestFinished(() => own.close());
+  const socket = connect(own.port, '127.0.0.1');
+  const headers = ['host: localhost', 'content-type: application/json', 'content-length: 11', 'expect: 100-continue'];
+  socket.write(`PUT /v1/keys/k HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n`);
+  expect(String(await once(socket, 'data'))).toContain('100 Continue');
+  socket.destroy();
+  await eventually(() => expect(logger.debug).toHaveBeenCalled());
+  expect(logger.debug).toHaveBeenCalledWith(expect.objectContaining({ code: 'InvalidRequest' }), 'request completed');
+  expect(logger.error).not.toHaveBeenCalled();
+});
+
 const upgrade = (headers: Readonly<Record<string, string>>): IncomingMessage =>
   ({ headers, socket: { localAddress: '127.0.0.1' } }) as unknown as IncomingMessage;
 
