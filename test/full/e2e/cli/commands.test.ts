@@ -742,7 +742,8 @@ describe('start', () => {
     expect(JSON.parse((await first.line()) ?? '')).toMatchObject({ event: 'ready' });
     await start('--dir', newDir(), ...leaf);
     while (!/"tooMany":[1-9]/.test((await run(['status', '--json', '--url', member.url])).out)) await pause();
-    while (!(await run(['status', '--url', member.url])).out.includes('1 connected')) await pause();
+    while ((await run(['status', '--url', member.url])).out.includes('none connected')) await pause();
+    expect((await run(['status', '--url', member.url])).out).toContain('1 connected');
   });
 
   test.skipIf(lanProblem !== undefined)(
