@@ -90,7 +90,7 @@ export function elementPath(set: Path, element: Value): Path {
 
 /**
  * Returns the exclusive end of the range of paths that start with `prefix`, which may be a whole path. This works
- * because no part, type or text continues with 0xff.
+ * because no part, type or text continues with 0xff. Other keys of a store may, so use `endOfKeys` for them.
  */
 export const endOfPrefix = (prefix: Path): Path => `${prefix}\xff`;
 

@@ -10,8 +10,8 @@
  */
 import { decodeUtf8, encodeUtf8 } from '../../crdts/bytes.ts';
 import type { Clock } from '../../crdts/clock.ts';
-import { endOfPrefix } from '../../crdts/path.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
+import { endOfKeys } from '../../crdts/stored-map.ts';
 import type { Chain, Totals } from '../../crdts/types/counter.ts';
 import { type Addition, clockOfRuns, toRuns } from './order-results.ts';
 import type { DotRuns } from './tabs.ts';
@@ -33,7 +33,7 @@ export class Cancelled {
 
   constructor(store?: OrderedStore) {
     this.#store = store;
-    for (const [key, bytes] of store?.range(CANCELLED, endOfPrefix(CANCELLED)) ?? [])
+    for (const [key, bytes] of store?.range(CANCELLED, endOfKeys(CANCELLED)) ?? [])
       this.#chains.set(key, unitsOf(JSON.parse(decodeUtf8(bytes)) as DotRuns[]));
   }
 

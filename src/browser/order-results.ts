@@ -13,8 +13,9 @@
 import { Clock, clockOf, dotsOf } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import { keyOfNumber } from '../../crdts/engine.ts';
-import { endOfPrefix, type Path } from '../../crdts/path.ts';
+import type { Path } from '../../crdts/path.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
+import { endOfKeys } from '../../crdts/stored-map.ts';
 import { defaultTime } from '../../crdts/timestamp.ts';
 import { batchNumberOf, editIndexOf } from '../api/store/space/provisional.ts';
 import type { Write } from '../runtime/node/write.ts';
@@ -67,7 +68,7 @@ export class OrderResults {
     this.#store = store;
     this.#prefix = `${RESULTS}${tab} `;
     this.#mark = mark;
-    for (const [, bytes] of store.range(this.#prefix, endOfPrefix(this.#prefix)))
+    for (const [, bytes] of store.range(this.#prefix, endOfKeys(this.#prefix)))
       this.#index(JSON.parse(decoder.decode(bytes)) as OrderResult);
   }
 
@@ -149,7 +150,7 @@ export class OrderResults {
 
 /** Returns the keys of the results of all other tabs. */
 export function resultKeysExcept(store: OrderedStore, tabs: readonly string[]): Key[] {
-  const keys = Array.from(store.range(RESULTS, endOfPrefix(RESULTS)), ([key]) => key);
+  const keys = Array.from(store.range(RESULTS, endOfKeys(RESULTS)), ([key]) => key);
   return keys.filter((key) => !tabs.includes(key.slice(RESULTS.length, key.indexOf(' '))));
 }
 

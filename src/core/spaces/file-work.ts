@@ -7,9 +7,10 @@
  * restored from a backup, or written by an earlier release.
  */
 import { encodeUtf8, toByteString } from '../../../crdts/bytes.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/path.ts';
 import type { StoredRecord } from '../../../crdts/record.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
+import { endOfKeys } from '../../../crdts/stored-map.ts';
 import { FILE_CONTENTS, FILE_HEADERS } from '../replica/data/expiry.ts';
 import { describedBytesOf } from '../inspect/record-bytes.ts';
 
@@ -21,7 +22,7 @@ const HEADER_RECORDS = `r\0\0${FILE_HEADERS}`;
 export function storedFileDueMs(store: Pick<OrderedStore, 'get' | 'range'>): number | undefined {
   const stored = store.get(DUE_KEY);
   if (stored !== undefined) return Math.max(0, Number(toByteString(stored)) || 0);
-  for (const _ of store.range(HEADER_RECORDS, endOfPrefix(HEADER_RECORDS), { limit: 1 })) return 0;
+  for (const _ of store.range(HEADER_RECORDS, endOfKeys(HEADER_RECORDS), { limit: 1 })) return 0;
   return undefined;
 }
 

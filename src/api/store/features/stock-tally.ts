@@ -3,8 +3,8 @@
  * reviews its stocks, so the last result of each is stored.
  */
 import { Writer } from '../../../../crdts/bytes.ts';
-import { endOfPrefix } from '../../../../crdts/path.ts';
 import type { Key } from '../../../../crdts/store.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import type { Keeper } from '../../../core/replica/stock/keeper.ts';
 import type { StockStatus } from '../../../core/replica/stock/reviews.ts';
 import { readChecksummed, withChecksum } from '../../../core/sync/checksummed.ts';
@@ -25,7 +25,7 @@ export class StockTally {
 
   constructor(node: Node) {
     this.#node = node;
-    for (const [key, value] of node.subject().engine.store.range(TALLIES, endOfPrefix(TALLIES))) {
+    for (const [key, value] of node.subject().engine.store.range(TALLIES, endOfKeys(TALLIES))) {
       const status = readChecksummed(value, (reader) => ({
         overdrawn: reader.varint(),
         unpaid: reader.varint(),

@@ -7,8 +7,9 @@
 import { decodeUtf8 } from '../../../../crdts/bytes.ts';
 import { clockOf } from '../../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/dot.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import type { Path } from '../../../../crdts/path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 
 const LINEAGES: Key = 'h\0\0n';
@@ -86,7 +87,7 @@ export function adoptLineages(node: Node, notes: readonly UndoLineage[]): void {
 
 /** Call before the store connects. */
 export function adoptStoredLineages(node: Node, store: OrderedStore): void {
-  const stored = Array.from(store.range(LINEAGES, endOfPrefix(LINEAGES)), ([key, bytes]) => ({
+  const stored = Array.from(store.range(LINEAGES, endOfKeys(LINEAGES)), ([key, bytes]) => ({
     key,
     notes: notesIn(bytes),
   }));

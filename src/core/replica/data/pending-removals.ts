@@ -10,9 +10,10 @@ import type { RemovalId } from '../../protocol/terms.ts';
 import { Reader, Writer } from '../../../../crdts/bytes.ts';
 import { Clock } from '../../../../crdts/clock.ts';
 import { type Engine, keyOfNumber, numberOfKey } from '../../../../crdts/engine.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import type { Path } from '../../../../crdts/path.ts';
 import type { Entry, StoredRecord } from '../../../../crdts/record.ts';
 import { isLedgerPath } from '../../../../crdts/stock-path.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 
 export interface PendingRemoval {
   /** Everything under this prefix is removed. */
@@ -35,7 +36,7 @@ export class PendingRemovals {
     this.#engine = engine;
     const { store, shard } = engine;
     this.#keys = `p${String.fromCharCode(shard >> 8, shard & 0xff)}`;
-    for (const [key, value] of store.range(this.#keys, endOfPrefix(this.#keys))) {
+    for (const [key, value] of store.range(this.#keys, endOfKeys(this.#keys))) {
       this.#lastId = numberOfKey(key.slice(this.#keys.length));
       this.#notes.set(this.#lastId, decodeRemoval(value));
     }

@@ -20,6 +20,7 @@ import { isCorruptionError } from '../../../../crdts/engine.ts';
 import { endOfName, endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { batchOf, dotOfId, timeOf } from '../../cluster/notices.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -54,7 +55,7 @@ export class LostEdits {
     this.#refusals = refusals;
     this.#outcomes = outcomes;
     this.#startTime = parts.isEphemeral ? 1_000 * Math.floor(parts.now().wallMs) : 0;
-    for (const [key] of parts.core.engine.store.range(LOST_ROWS, endOfPrefix(LOST_ROWS)))
+    for (const [key] of parts.core.engine.store.range(LOST_ROWS, endOfKeys(LOST_ROWS)))
       this.#suspected.add(key.slice(LOST_ROWS.length));
     this.#mayHaveKeys = this.#suspected.size > 0;
   }

@@ -10,9 +10,9 @@
 import { Writer } from '../../../../crdts/bytes.ts';
 import { Clock } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
-import { endOfPrefix } from '../../../../crdts/path.ts';
 import { ofKind, type SentRecord } from '../../../../crdts/record.ts';
 import type { Key } from '../../../../crdts/store.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -33,7 +33,7 @@ export class Unsettled {
   constructor(core: Core, linksTo: (node: string) => readonly Link[]) {
     this.#core = core;
     this.#linksTo = linksTo;
-    for (const [key, value] of core.engine.store.range(UNSETTLED, endOfPrefix(UNSETTLED))) {
+    for (const [key, value] of core.engine.store.range(UNSETTLED, endOfKeys(UNSETTLED))) {
       const state = readChecksummed(value, (reader) => ({ dots: Clock.read(reader), awaited: Clock.read(reader) }));
       // The next sweep deletes a corrupt entry.
       this.#leaves.set(key.slice(UNSETTLED.length), state ?? { dots: new Clock(), awaited: new Clock() });

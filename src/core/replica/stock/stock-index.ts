@@ -7,10 +7,11 @@
  *
  * Without the list, finding the stocks would take a scan of all records.
  */
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import type { Path } from '../../../../crdts/path.ts';
 import { NO_BYTES } from '../../../../crdts/record.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { Writer } from '../../../../crdts/bytes.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 
 /** In the key space of a replica's own state (sync/key-spaces.ts). Earlier releases ignore these keys. */
@@ -31,7 +32,7 @@ export class StockIndex {
     this.#store = store;
     this.isUsed = this.page('', 1).length > 0;
     if (this.isUsed)
-      for (const [key] of store.range(FENCED, endOfPrefix(FENCED))) this.#fenced.add(key.slice(FENCED.length));
+      for (const [key] of store.range(FENCED, endOfKeys(FENCED))) this.#fenced.add(key.slice(FENCED.length));
   }
 
   /** Returns true if the stock was not listed. */
@@ -49,7 +50,7 @@ export class StockIndex {
 
   /** Returns up to `limit` stocks after `after`, in path order. */
   page(after: Path, limit: number): Path[] {
-    const keys = this.#store.range(`${LISTED_STOCKS}${after}\0`, endOfPrefix(LISTED_STOCKS), { limit });
+    const keys = this.#store.range(`${LISTED_STOCKS}${after}\0`, endOfKeys(LISTED_STOCKS), { limit });
     return Array.from(keys, ([key]) => key.slice(LISTED_STOCKS.length));
   }
 

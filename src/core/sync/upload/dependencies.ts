@@ -17,9 +17,9 @@ import { Writer } from '../../../../crdts/bytes.ts';
 import { Clock } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit } from '../../../../crdts/engine.ts';
-import { endOfPrefix } from '../../../../crdts/path.ts';
 import { dotOfKey, keyOfDot } from '../../../../crdts/records.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { readChecksummed, withChecksum } from '../checksummed.ts';
 import type { OwnRuns } from './own-runs.ts';
 
@@ -43,7 +43,7 @@ export class Dependencies {
     this.#store = store;
     this.#runs = runs;
     this.#inDoubt = inDoubt;
-    for (const [key, value] of store.range(DEPENDENCIES, endOfPrefix(DEPENDENCIES)))
+    for (const [key, value] of store.range(DEPENDENCIES, endOfKeys(DEPENDENCIES)))
       this.#all.set(
         key,
         readChecksummed(value, (reader) => ({ to: reader.varint(), earlier: Clock.read(reader) })),

@@ -16,10 +16,11 @@ import { Clock, clockOf, dotsOf } from '../../../../crdts/clock.ts';
 import { crc32 } from '../../../../crdts/crc32.ts';
 import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import type { Decision, Edit } from '../../../../crdts/engine.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
+import { type Path, SYSTEM } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES, readStoredRecord, without, writeStoredRecord } from '../../../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../../../crdts/records.ts';
 import type { Key } from '../../../../crdts/store.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import type { Timestamp } from '../../../../crdts/timestamp.ts';
 import { NODES } from '../../cluster/node-record.ts';
 import { readChecksummed } from '../checksummed.ts';
@@ -85,7 +86,7 @@ export class History {
     this.dependencies = new Dependencies(store, this.runs, (dots) => this.#inDoubt(dots));
     this.unjudged = new Unjudged(core.engine, this.runs);
     [this.#start, this.#overflow] = readChecksummed(store.get(START), readPositions) ?? [null, null];
-    for (const [key, value] of store.range(SPARED, endOfPrefix(SPARED)))
+    for (const [key, value] of store.range(SPARED, endOfKeys(SPARED)))
       readChecksummed(value, (reader) => this.#spare(reader.byteStringBlob(), dotAt(key), Clock.read(reader)));
   }
 
@@ -253,7 +254,7 @@ export class History {
     const later = runs.allFrom(position);
     for (const actor of [...later.actors()].sort()) {
       this.#deleteRange(from, keyAt(REPLACED, { actor, n: actor === position.actor ? position.n : 0 }));
-      from = endOfPrefix(REPLACED + actor);
+      from = endOfKeys(REPLACED + actor);
     }
     this.#deleteRange(from, SPARED);
     for (const path of this.#spared.keys()) this.#forgetSpared(path, isOld);
