@@ -11,7 +11,7 @@
  */
 import { hex } from '../protocol/terms.ts';
 import { PATHS_END } from '../../../crdts/engine.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/path.ts';
 import { bucketOf, Fingerprint, PATH_BUCKETS } from '../repair/fingerprint.ts';
 import type { BucketDigests, PageOptions, RecordDigest, RecordDigests } from './reports.ts';
 import { clockHash } from './clocks.ts';
@@ -45,7 +45,7 @@ export function* recordDigests(
   const items: RecordDigest[] = [];
   let scanned = 0;
   let last: Path | null = null;
-  for (const [path, row] of engine.records(after === undefined ? '' : endOfPrefix(pathOfToken(after)), PATHS_END)) {
+  for (const [path, row] of engine.records(after === undefined ? '' : `${pathOfToken(after)}\0`, PATHS_END)) {
     if (last !== null && (items.length === limit || scanned === SCANNED_MAX))
       return { items, scanned, next: pathToken(last) };
     last = path;

@@ -12,7 +12,8 @@ import { MemoryStore } from '../../../../crdts/memory.ts';
 import { keyPrefix, parsePath } from '../../../../crdts/path.ts';
 import { PATHS_END } from '../../../../crdts/engine.ts';
 import { EMPTY_RECORD, type Entry } from '../../../../crdts/record.ts';
-import { encodeValue } from '../../../../crdts/types/register.ts';
+import { encodeValue, setRegister } from '../../../../crdts/types/register.ts';
+import { OPERATIONS } from '../../../../src/core/cluster/grants.ts';
 import { clockReport } from '../../../../src/core/inspect/clocks.ts';
 import { contentsOf } from '../../../../src/core/inspect/contents.ts';
 import { differences } from '../../../../src/core/inspect/differences.ts';
@@ -398,6 +399,17 @@ test('[CLOCK] the report names every actor with its node, on pages of any size',
   expect(report.hash).toBe(a.replica.status(world.now()).clock);
   expect(items.reduce((sum, { events }) => sum + events, 0)).toBe(report.events);
   expect(items.every(({ isEnded, ranges }) => !isEnded && ranges.length === 1)).toBe(true);
+});
+
+test('[DIGEST] pages include a system record whose path continues that of the previous one', () => {
+  const world = new World();
+  const node = world.node('kitchen');
+  const edits = ['order-1', 'order-10'].map((id) => setRegister(OPERATIONS + id, id, 0));
+  node.replica.write(edits, world.now());
+  const buckets = new Set(Array(256).keys());
+  const listed = (limit: number) =>
+    pages((after) => finished(recordDigests(subjectOf(world, node), buckets, { after, limit })));
+  expect(listed(1)).toEqual(listed(100));
 });
 
 test('[DIGEST] two replicas differ in the bucket of the record that one of them has lost, and in no other', () => {
