@@ -202,6 +202,10 @@ const isInMesh = ({ node, members }: Look, count: number): boolean => {
   return current.length === count && current.every((member) => member.node === node || member.link === 'equal');
 };
 
+/** While nodes write, their links are all equal only by chance. */
+const isLinked = ({ members }: Look, count: number): boolean =>
+  members.filter(({ isCurrent, link }) => isCurrent && (link === 'equal' || link === 'syncing')).length === count - 1;
+
 const holdsForDown = (look: Look, name: string): boolean =>
   look.members.some((member) => member.name === name && member.state === 'down');
 
@@ -367,18 +371,24 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
     await cluster.lan.setAddress(c.name, '10.77.0.103');
     await c.start();
     const isBackAt = (address: string) => (looks: readonly Look[]) =>
-      looks.every((look) => isInMesh(look, 3) && addressesIn(look, c.name).includes(`http://${address}:${PORT}`));
-    const started = await cluster.whenAll(PATIENCE_MS, isBackAt('10.77.0.103'));
+      looks.every((look) => isLinked(look, 3) && addressesIn(look, c.name).includes(`http://${address}:${PORT}`));
+    const whenBackAt = async (address: string): Promise<number> => {
+      const ms = await cluster.whenAll(PATIENCE_MS, isBackAt(address));
+      await cluster.acknowledges(30);
+      const written = [...cluster.acknowledged];
+      await expect.poll(() => c.call('lacks', written), { timeout: PATIENCE_MS }).toEqual([]);
+      await cluster.rest();
+      await cluster.expectEqual(SECONDS_MS);
+      await cluster.whenAll(PATIENCE_MS, (looks) => looks.every((look) => isInMesh(look, 3)));
+      return ms;
+    };
+    const started = await whenBackAt('10.77.0.103');
+    await cluster.write('quorum', [a, b]);
     // While it runs: DHCP gave it another one.
     await cluster.lan.setAddress(c.name, '10.77.0.203');
-    const moved = await cluster.whenAll(PATIENCE_MS, isBackAt('10.77.0.203'));
-    await cluster.acknowledges(30);
-    await cluster.rest();
-    await cluster.expectEqual(SECONDS_MS);
+    const moved = await whenBackAt('10.77.0.203');
     expect(ids(await cluster.looks())).toBe(before);
-    told(
-      `another address: in the mesh ${Math.round(started)} ms after the start, ${Math.round(moved)} ms after the move`,
-    );
+    told(`another address: linked ${Math.round(started)} ms after the start, ${Math.round(moved)} ms after the move`);
   });
 
   test('[LAN] a wiped disk comes back as a new member, and the old one is removed', async () => {
