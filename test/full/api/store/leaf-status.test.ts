@@ -8,6 +8,7 @@ import type { Config } from '../../../../src/runtime/options/options.ts';
 import type { Node } from '../../../../src/runtime/node/node.ts';
 import { Readiness } from '../../../../src/api/store/space/readiness.ts';
 import { eventually } from '../../../support/eventually.ts';
+import { openLeaf, openProxied } from '../../../support/files.ts';
 import { openCluster } from '../../../support/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
@@ -69,6 +70,20 @@ test('connections that end in the handshake do not restart the time offline', as
   seen.length = 0;
   await eventually(() => expect([seen.length > 1, leaf.status().links]).toEqual([true, []]));
   expect(new Set([...seen, leaf.status().leaf?.offlineSinceMs])).toEqual(new Set([sinceMs]));
+});
+
+test('the offline time starts when a silent connection is given up, before it has closed', async () => {
+  const { proxy } = await openProxied();
+  const leaf = await openLeaf(proxy.url);
+  const frozenMs = Date.now();
+  proxy.freeze();
+  const sinceMs = await new Promise((resolve) =>
+    leaf.on('status', ({ sync, leaf }) => sync === 'cut off' && resolve(leaf?.offlineSinceMs)),
+  );
+  expect(sinceMs).toBeGreaterThanOrEqual(frozenMs);
+  proxy.cut();
+  await eventually(() => expect(proxy.openCount).toBe(0));
+  expect(leaf.status().leaf?.offlineSinceMs).toBe(sinceMs);
 });
 
 test.each([undefined, 'team:7'])('a leaf that is reopened offline is offline since then (space %s)', async (space) => {
