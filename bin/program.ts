@@ -2,7 +2,7 @@
  * The command tree: names, options and help. The implementations are in commands/ and are loaded on demand, so that
  * `hearsay get` does not wait for a database and a logger to load.
  */
-import { Command } from 'commander';
+import type { Command } from 'commander';
 import { harmless } from './controls.ts';
 import { defineAgreement } from './definitions/agreement.ts';
 import { defineApp } from './definitions/app.ts';
@@ -20,6 +20,7 @@ import { defineSpaces } from './definitions/spaces.ts';
 import { defineStock } from './definitions/stock.ts';
 import { defineWhy } from './definitions/inspect.ts';
 import { jsonError } from './failure.ts';
+import { StrictCommand } from './strict-command.ts';
 
 const EXIT_CODES = `
 Exit codes:
@@ -37,7 +38,7 @@ const NO_SPACE = 'this command does not apply to one space, so it takes no --spa
 
 /** With `isJson`, errors are printed as JSON. */
 export function createProgram(version: string, isJson = false): Command {
-  const program = new Command('hearsay')
+  const program = new StrictCommand('hearsay')
     .description('A replicated key-value store. Every node accepts reads and writes, and all replicas converge.')
     .version(version)
     // Subcommands inherit this: they throw errors, and only hearsay.ts sets the exit code for them.

@@ -69,6 +69,11 @@ export async function importValues(file: string, options: ImportOptions): Promis
     throw usageFailure('--skip and --format export cannot be combined with the options for CSV and JSON.');
   const input = await openInput(file);
   try {
+    if (skip !== undefined && format === undefined && input.kind === 'other' && /\.[ct]sv$/i.test(file))
+      throw usageFailure(
+        '--skip applies only to exports.',
+        'If lines precede the header of a CSV file, use --header-line.',
+      );
     if (isTable || (!isExport && input.kind === 'other')) return await importTable(file, await readAll(input), options);
     const warnings = !isExport && input.kind === 'items' ? [GUESSED] : undefined;
     if (warnings !== undefined && !options.json) note(GUESSED);
@@ -161,7 +166,7 @@ async function importExport(
   const printSummary = (): void => {
     progress.end();
     // Report progress, so that the user can resume instead of starting over.
-    if (doneCount > 0) note(`The first ${count(doneCount)} lines were imported. To resume, use --skip ${doneCount}`);
+    if (doneCount > skip) note(`The first ${count(doneCount)} lines were imported. To resume, use --skip ${doneCount}`);
   };
   const interrupt = (): void => {
     printSummary();

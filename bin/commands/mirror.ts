@@ -6,6 +6,7 @@ import { createLogger, type LogLevel } from '../logging.ts';
 import { oneLine } from '../output.ts';
 import { stopSignals } from '../platform.ts';
 import { collectionsIn } from '../rules-file.ts';
+import { wildcardHint } from '../wildcards.ts';
 
 export interface MirrorCommandOptions extends NodeAddress {
   readonly to: string;
@@ -26,6 +27,9 @@ export async function runMirror(options: MirrorCommandOptions): Promise<void> {
   const { collections: file, collection: names = [], type = [], logLevel, json, ...rest } = options;
   const types = Object.fromEntries(type.map(typeOf));
   const collections = [...(file === undefined ? [] : await collectionsIn(file)), ...names];
+  const logger = json === true ? createLogger(logLevel, false) : createLogger(logLevel);
+  const hint = wildcardHint(options.spaces ?? '', '--spaces');
+  if (hint !== undefined) logger.warn({}, hint);
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();
   for (const signal of stopSignals()) process.once(signal, stop);
@@ -35,7 +39,7 @@ export async function runMirror(options: MirrorCommandOptions): Promise<void> {
       collections,
       types,
       signal: stopping.signal,
-      logger: json === true ? createLogger(logLevel, false) : createLogger(logLevel),
+      logger,
     });
   } finally {
     for (const signal of stopSignals()) process.off(signal, stop);
