@@ -54,6 +54,7 @@ import {
   planOfSum,
   type QueryOptions,
   type QueryPlan,
+  whereIn,
 } from './query-plan.ts';
 import { Readings } from './readings.ts';
 import { isRemote, type Remote, RemoteCollection } from './remote-collection.ts';
@@ -134,7 +135,7 @@ export class Collection<F extends Fields> {
   readonly query = <I extends Include = Nothing>(
     options: QueryOptions<F> & Including<I> = {},
   ): Query<RowWith<F, I>> => {
-    warnOfUndefined(this.definition, options.where);
+    warnOfUndefined(this.definition, whereIn(options));
     return this.#values.get(`query ${keyOfQuery(options)}`, () => {
       const { include, ...rest } = options;
       const sorted = this.#sorted(planOf(this.definition, rest as QueryOptions<Fields>));
@@ -155,7 +156,7 @@ export class Collection<F extends Fields> {
 
   /** Returns the live number of matching rows. Equal options give the same object. Throws `InvalidOption`. */
   readonly count = (options: CountOptions<F> = {}): Live<number> => {
-    warnOfUndefined(this.definition, options.where);
+    warnOfUndefined(this.definition, whereIn(options));
     return this.#values.get(`count ${keyOfQuery(options)}`, () => {
       const plan = planOfCount(this.definition, options as CountOptions<Fields>);
       return liveCount(this.#table, plan, this.#indexes.finderOf(plan, 'ids'));
@@ -167,7 +168,7 @@ export class Collection<F extends Fields> {
    * rounded once to a number, so it is the same on every device. Equal options give the same object. Throws `InvalidOption`.
    */
   readonly sum = (name: NumberName<F>, options: CountOptions<F> = {}): Live<number> => {
-    warnOfUndefined(this.definition, options.where);
+    warnOfUndefined(this.definition, whereIn(options));
     return this.#values.get(`sum ${keyOfQuery([name, options])}`, () => {
       const plan = planOfSum(this.definition, name, options as CountOptions<Fields>);
       return liveSum(this.#table, plan, this.#indexes.finderOf(plan, 'ids'), name);
@@ -179,7 +180,7 @@ export class Collection<F extends Fields> {
     { include, ...options }: QueryOptions<F> & Including<I>,
     countMax: number,
   ): Live<LoadedRows<RowWith<F, I>>> {
-    warnOfUndefined(this.definition, options.where);
+    warnOfUndefined(this.definition, whereIn(options));
     const plan = planOf(this.definition, options as QueryOptions<Fields>);
     const rows = liveLoadedRows(this.#sorted({ ...plan, limit: plan.limit + 1 }), plan, countMax);
     return (this.includes(include)?.within(rows) ?? rows) as Live<LoadedRows<RowWith<F, I>>>;
@@ -192,7 +193,7 @@ export class Collection<F extends Fields> {
 
   /** Internal: use `queryAcross`. */
   sorted(options: QueryOptions<F>): Sorted {
-    warnOfUndefined(this.definition, options.where);
+    warnOfUndefined(this.definition, whereIn(options));
     return this.#sorted(planOf(this.definition, options as QueryOptions<Fields>));
   }
 

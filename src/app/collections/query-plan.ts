@@ -76,6 +76,12 @@ export interface QueryPlan {
   readonly locale: string;
 }
 
+/** Throws `InvalidOption` for a function in place of the options, which would match every row. */
+export function whereIn<Where>(options: { readonly where?: Where }): Where | undefined {
+  if (typeof options === 'function') throw invalidOption('Pass a function as the option where: { where: (row) => … }.');
+  return options.where;
+}
+
 /** Throws `InvalidOption`. */
 export function planOf(definition: Definition, options: QueryOptions<Fields>): QueryPlan {
   // A fixed default locale, so that every device and a rendering server agree.
@@ -97,6 +103,7 @@ export function planOf(definition: Definition, options: QueryOptions<Fields>): Q
   if (!(limit >= 0) || Math.floor(limit) !== limit) throw invalidOption('limit must be an integer, 0 or more.');
   const compareValues = orderOfValues(locale);
   const hasFunction = typeof where === 'function';
+  if (hasFunction && where.constructor.name === 'AsyncFunction') throw invalidOption('where must not be async.');
   const conditions = [
     ...filtersOf(definition, hasFunction ? {} : where || {}),
     ...boundsOf(definition, range ?? {}, compareValues),

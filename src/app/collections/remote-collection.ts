@@ -29,6 +29,7 @@ import {
   planOfPage,
   planOfSum,
   type QueryOptions,
+  whereIn,
 } from './query-plan.ts';
 import { canHave } from './remote-parents.ts';
 import { RemoteRelations } from './remote-relations.ts';
@@ -104,7 +105,7 @@ export class RemoteCollection<F extends Fields> {
     query: QueryOptions<F> & Including<I> = {},
     options?: ListOptions,
   ): Promise<readonly RowWith<F, I>[]> => {
-    warnOfUndefined(this.definition, query.where);
+    warnOfUndefined(this.definition, whereIn(query));
     const { include = {}, ...rest } = query;
     const [plan, includes] = [
       planOf(this.definition, rest as QueryOptions<Fields>),
@@ -134,7 +135,7 @@ export class RemoteCollection<F extends Fields> {
 
   /** Returns the number of matching rows. It reads like `query`, but no rows if an index decides the filter. */
   readonly count = async (query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
-    warnOfUndefined(this.definition, query.where);
+    warnOfUndefined(this.definition, whereIn(query));
     const plan = planOfCount(this.definition, query as CountOptions<Fields>);
     let count = 0;
     await this.#table.forEach(this.#rows, plan, options, () => count++);
@@ -143,7 +144,7 @@ export class RemoteCollection<F extends Fields> {
 
   /** Returns the sum of a field over the matching rows, as `Collection.sum` does. It reads like `count`. */
   readonly sum = async (name: NumberName<F>, query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
-    warnOfUndefined(this.definition, query.where);
+    warnOfUndefined(this.definition, whereIn(query));
     const plan = planOfSum(this.definition, name, query as CountOptions<Fields>);
     const sum = new ExactSum();
     await this.#table.forEach(this.#rows, plan, options, ({ row }) => sum.add(row[name]));

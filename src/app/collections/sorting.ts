@@ -32,6 +32,7 @@ export function sortsOf(definition: Shape, option: string, orderBy: OrderBy<Fiel
   const isOne = !Array.isArray(orderBy) || orderBy[1] === 'asc' || orderBy[1] === 'desc';
   return ((isOne ? [orderBy] : orderBy) as readonly Sort<Fields>[]).map((sort) => {
     const [name, direction] = (Array.isArray(sort) ? sort : [sort, 'asc']) as Sorts[number];
+    if (typeof name === 'object') throw invalidOption(`${option} takes fields, or pairs such as ['title', 'desc'].`);
     checkName(definition, option, name);
     if (direction !== 'asc' && direction !== 'desc')
       throw invalidOption(`${option} has a direction other than 'asc' or 'desc'.`);

@@ -89,6 +89,15 @@ test('an array, an object or an instance still equals the value of a field that 
   expect(count({ where: { any: { operator: 'not', operand: 1 } } } as never).get()).toBe(0);
 });
 
+test('a function that would match every row throws, and so does an order as an object', async () => {
+  const { query, count, sum } = await openTasks();
+  for (const read of [query, count, (options: never) => sum('size', options)]) {
+    expect(() => read((() => false) as never)).toThrow('Pass a function as the option where');
+    expect(() => read({ where: async () => false } as never)).toThrow('where must not be async');
+  }
+  expect(() => query({ orderBy: { size: 'desc' } } as never)).toThrow("['title', 'desc']");
+});
+
 test('a filter that is not supported throws', async () => {
   const { query, sum } = await openTasks();
   for (const where of [
