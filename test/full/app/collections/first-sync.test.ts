@@ -11,7 +11,7 @@ const notes = defineCollection('notes', { title: field<string>(), body: field<st
 
 /** Counts the intervals that `minus` and `intersect` walk. A spy would keep all clocks in memory. */
 async function intervalsWalkedBy(work: () => Promise<void>): Promise<number> {
-  const { minus } = Clock.prototype;
+  const minus = Reflect.get(Clock.prototype, 'minus');
   let count = 0;
   Clock.prototype.minus = function (other) {
     count += this.intervalCount;
@@ -31,6 +31,7 @@ test('a first sync of edited rows does not subtract whole clocks after each mess
     const leaf = await openLeaf(member.address);
     expect(collection(leaf, notes).get(ids.at(-1) as string)?.title).toBe('second');
   });
+  expect(count).toBeGreaterThan(0);
   // It takes about 4 per row at any size. Intersecting after each message takes over 200 here.
   expect(count / ids.length).toBeLessThan(40);
 });

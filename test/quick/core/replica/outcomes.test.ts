@@ -4,7 +4,7 @@ import { Clock, clockOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit } from '../../../../crdts/engine.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
-import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/path.ts';
+import { keyPrefix, typed } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
 import { takeBack } from '../../../../crdts/restore.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
@@ -20,7 +20,7 @@ import {
   refusalsIn,
   RUNS_MAX,
 } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
-import { WITHHELD } from '../../../../src/core/replica/outcomes/withholding.ts';
+import { WITHHELD, WITHHELD_END } from '../../../../src/core/replica/outcomes/withholding.ts';
 import { encodeClock } from '../../../../src/core/sync/wire-clock.ts';
 import { type Sent, type WireNode, World } from '../../../support/wire.ts';
 
@@ -593,5 +593,5 @@ test('the delete of a conflict is withheld as one write', () => {
   expect(story.write(removeRecord(pathOf('a/1')))).toHaveLength(2);
   story.leaf.replica.regrant(ONLY_B, story.now());
   story.meetOften(story.a);
-  expect([...story.leaf.store.range(WITHHELD, endOfPrefix(WITHHELD))]).toHaveLength(1);
+  expect([...story.leaf.store.range(WITHHELD, WITHHELD_END)]).toHaveLength(1);
 });
