@@ -1,8 +1,8 @@
 /**
  * Commander takes any word as an option's value. With an unset variable, `--prefix $PREFIX --dry-run` would then write,
- * under the prefix "--dry-run". So a value must not be one of the command's own options, unless it follows a `=`.
+ * under the prefix "--dry-run". So a value must not be one of the command's own long options, unless it follows a `=`.
  */
-import { Command, type Option, type ParseOptionsResult } from 'commander';
+import { Command, type ParseOptionsResult } from 'commander';
 
 export class StrictCommand extends Command {
   override createCommand(name?: string): Command {
@@ -11,20 +11,16 @@ export class StrictCommand extends Command {
 
   override parseOptions(words: string[]): ParseOptionsResult {
     for (let at = 0; at < words.length && words[at] !== '--'; at++) {
-      const option = this.#optionNamed(words[at] as string);
+      const option = this.options.find(({ long, short }) => [long, short].includes(words[at]));
       if (option?.required !== true) continue;
       const value = words[++at] ?? '';
-      const next = this.#optionNamed(value.replace(/=.*/s, ''));
-      if (next !== undefined && value.startsWith('--'))
+      const next = value.replace(/=.*/s, '');
+      if (next === '--help' || this.options.some(({ long }) => long === next))
         this.error(
-          `error: option '${option.flags}' has no value before ${next.long}. If that is the value, write ${option.long}=${next.long}`,
+          `error: option '${option.flags}' has no value before ${next}. If that is the value, write ${option.long}=${value}`,
           { code: 'commander.optionMissingArgument' },
         );
     }
     return super.parseOptions(words);
-  }
-
-  #optionNamed(word: string): Option | undefined {
-    return this.options.find(({ long, short }) => word === long || word === short);
   }
 }

@@ -166,7 +166,8 @@ async function importExport(
   const printSummary = (): void => {
     progress.end();
     // Report progress, so that the user can resume instead of starting over.
-    if (doneCount > skip) note(`The first ${count(doneCount)} lines were imported. To resume, use --skip ${doneCount}`);
+    const done = skip > 0 ? 'skipped or imported' : 'imported';
+    if (doneCount > skip) note(`The first ${count(doneCount)} lines were ${done}. To resume, use --skip ${doneCount}`);
   };
   const interrupt = (): void => {
     printSummary();
@@ -280,7 +281,7 @@ function itemOf(line: string, at: number): Item | Failure {
 const cutOff = (at: number, cause: Failure): Failure =>
   new Failure(EXIT.failed, 'InvalidItem', `The file is truncated in the middle of line ${at}.`, {
     cause,
-    hint: 'All earlier lines were imported. Copy the file again and repeat the import; values that are up to date are skipped.',
+    hint: 'All earlier lines were imported, unless you skipped them. Copy the file again and repeat the import; values that are up to date are skipped.',
   });
 
 /** 1 for the header of an export, -1 for its end line, else 0. It never fails, so it also works on lines that are skipped. */
@@ -300,7 +301,7 @@ const truncated = (lineCount: number): Failure =>
     'InvalidItem',
     `The export is truncated: none of the ${count(lineCount)} lines read is its end line.`,
     {
-      hint: 'Those lines were imported. Copy or export the file again and repeat the import. If you shortened it on purpose, remove its first line.',
+      hint: 'Those lines were imported, unless you skipped them. Copy or export the file again and repeat the import. If you shortened it on purpose, remove its first line.',
     },
   );
 

@@ -28,7 +28,8 @@ export async function runMirror(options: MirrorCommandOptions): Promise<void> {
   const types = Object.fromEntries(type.map(typeOf));
   const collections = [...(file === undefined ? [] : await collectionsIn(file)), ...names];
   const logger = json === true ? createLogger(logLevel, false) : createLogger(logLevel);
-  const hint = wildcardHint(options.spaces ?? '', '--spaces');
+  const { spaces = '' } = options;
+  const hint = wildcardHint(spaces, /^[*%]/.test(spaces) ? "--spaces ''" : '--spaces');
   if (hint !== undefined) logger.warn({}, hint);
   const stopping = new AbortController();
   const stop = (): void => stopping.abort();

@@ -180,7 +180,7 @@ export class Collection<F extends Fields> {
     { include, ...options }: QueryOptions<F> & Including<I>,
     countMax: number,
   ): Live<LoadedRows<RowWith<F, I>>> {
-    warnOfUndefined(this.definition, whereIn(options));
+    warnOfUndefined(this.definition, options.where);
     const plan = planOf(this.definition, options as QueryOptions<Fields>);
     const rows = liveLoadedRows(this.#sorted({ ...plan, limit: plan.limit + 1 }), plan, countMax);
     return (this.includes(include)?.within(rows) ?? rows) as Live<LoadedRows<RowWith<F, I>>>;

@@ -1,7 +1,7 @@
 /** The option `include` of a query: what it adds to each row, and the types that follow. includes.ts keeps the values live. */
 import type { Definition, Reference } from './definition.ts';
 import type { Fields, Flat, Row } from './fields.ts';
-import { type CountOptions, planOf, planOfCount, type QueryOptions, type QueryPlan } from './query-plan.ts';
+import { type CountOptions, planOf, planOfCount, type QueryOptions, type QueryPlan, whereIn } from './query-plan.ts';
 import { invalidOption } from './sorting.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
 
@@ -77,7 +77,7 @@ export function plansOfInclude(own: Definition, include: Include): IncludePlan[]
     const [unknown] =
       kind === 'parent' ? Object.keys(rest) : kind === 'children' ? [rest.after && 'after'] : [inner && 'include'];
     if (unknown !== undefined) throw invalidOption(`${kind}() has no option ${unknown}.`);
-    warnOfUndefined(definition, rest.where);
+    warnOfUndefined(definition, whereIn(options as QueryOptions<Fields>));
     return {
       name,
       kind,

@@ -18,6 +18,7 @@ async function imported(name: string, ...flags: string[]) {
 test('an option is the value of another one only after an equals sign', async () => {
   const err = expect.stringContaining('has no value before --dry-run');
   expect(await imported('a.csv', '--prefix', '--dry-run')).toEqual({ code: 2, err, keys: [] });
+  expect(await imported('a.csv', '--prefix', '--help')).toMatchObject({ code: 2, keys: [] });
   expect(await imported('a.csv', '--prefix=--dry-run')).toMatchObject({ code: 0, keys: ['--dry-runa'] });
   expect(await imported('a.csv', '--prefix', '--other/')).toMatchObject({ code: 0, keys: ['--other/a'] });
 });

@@ -5,6 +5,7 @@ import { renderToString } from 'react-dom/server';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import {
+  childCount,
   collection,
   counter,
   defineCollection,
@@ -95,6 +96,8 @@ test('a function that would match every row throws, and so does an order as an o
     expect(() => read((() => false) as never)).toThrow('Pass a function as the option where');
     expect(() => read({ where: async () => false } as never)).toThrow('where must not be async');
   }
+  const include = { notes: childCount(defineCollection('notes', { text: '' }), (() => false) as never) };
+  expect(() => query({ include })).toThrow('Pass a function as the option where');
   expect(() => query({ orderBy: { size: 'desc' } } as never)).toThrow("['title', 'desc']");
 });
 
