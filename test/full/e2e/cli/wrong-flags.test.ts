@@ -24,7 +24,7 @@ test('an option is the value of another one only after an equals sign', async ()
 });
 
 test('--skip for a CSV file names the right option, and reports no imported lines', async () => {
-  const [hint, noProgress] = [expect.stringContaining('--header-line'), expect.not.stringContaining('were imported')];
+  const [hint, noProgress] = [expect.stringContaining('--header-line'), expect.not.stringContaining('To resume')];
   expect(await imported('a.csv', '--skip', '1')).toEqual({ code: 2, err: hint, keys: [] });
   expect(await imported('a.txt', '--skip', '1')).toEqual({ code: 1, err: noProgress, keys: [] });
 });
