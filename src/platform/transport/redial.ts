@@ -68,19 +68,21 @@ const isRedundant = (code: string): boolean => code === 'SelfConnection' || code
 /** This leaf closed the link to change its prefixes, or the holders of its space have changed. That is not a failure. */
 const isIntentionalClose = (code: string): boolean => code === 'PrefixesChanged' || code === 'HoldersChanged';
 
-/** The failure count that gives the highest ceiling. */
-const FAILURES_AT_MAX_DELAY = 7;
+/** The penalty that gives the highest ceiling. */
+const PENALTY_OF_REFUSAL = 7;
 
 export interface Redial {
   /** Consecutive failures so far. */
   readonly failures: number;
+  /** The exponent of the backoff. Each failure adds one, and a refusal raises it to the highest ceiling at once. */
+  readonly penalty: number;
   /** Monotonic time at which the current connection opened, or null if there is none. */
   readonly openedMs: number | null;
 }
 
-export const NEVER_DIALLED: Redial = { failures: 0, openedMs: null };
+export const NEVER_DIALLED: Redial = { failures: 0, penalty: 0, openedMs: null };
 
-export const opened = ({ failures }: Redial, nowMs: number): Redial => ({ failures, openedMs: nowMs });
+export const opened = (before: Redial, nowMs: number): Redial => ({ ...before, openedMs: nowMs });
 
 /**
  * Returns the new state and the delay in ms after an attempt fails or a connection ends. `code` is the close code,
@@ -94,15 +96,18 @@ export function ended(
   capMs: number = REDIAL_MAX_MS,
 ): { redial: Redial; delayMs: number } {
   const lastedMs = before.openedMs === null ? 0 : nowMs - before.openedMs;
-  const hasLasted = lastedMs >= STABLE_MS;
+  const counted = lastedMs >= STABLE_MS ? NEVER_DIALLED : before;
   // Redial quickly without backoff. Changing prefixes closes the link twice, the second time to drop the old ones.
   if (isIntentionalClose(code)) {
-    const redial = { failures: hasLasted ? 0 : before.failures, openedMs: null };
+    const redial = { ...counted, openedMs: null };
     return { redial, delayMs: Math.max(0, REDIAL_MIN_MS - lastedMs) };
   }
-  const failures = isRefusal(code) || isRedundant(code) ? FAILURES_AT_MAX_DELAY : hasLasted ? 0 : before.failures;
-  const ceilingMs = backoffMs(failures, REDIAL_MIN_MS, capMs);
-  return { redial: { failures: failures + 1, openedMs: null }, delayMs: randomness * ceilingMs };
+  const penalty = isRefusal(code) || isRedundant(code) ? PENALTY_OF_REFUSAL : counted.penalty;
+  const ceilingMs = backoffMs(penalty, REDIAL_MIN_MS, capMs);
+  return {
+    redial: { failures: counted.failures + 1, penalty: penalty + 1, openedMs: null },
+    delayMs: randomness * ceilingMs,
+  };
 }
 
 /**

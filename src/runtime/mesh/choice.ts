@@ -83,7 +83,7 @@ export class Choice {
       rank,
       isLinked: this.#parts.isLinked(target),
       hasConnected,
-      failures: redial.failures,
+      failures: redial.penalty,
     };
   }
 
@@ -150,7 +150,7 @@ export class Choice {
 
   /** Called when another dial round has failed at every address of the target. */
   failed(target: Target): void {
-    const isHopeless = isDoubtful(target) && target.redial.failures >= DOUBTFUL_ROUNDS && this.#targets.has(target);
+    const isHopeless = isDoubtful(target) && target.redial.penalty >= DOUBTFUL_ROUNDS && this.#targets.has(target);
     if (!isHopeless || !this.list.giveUp(target.node as string, this.#parts.timers.now())) return;
     target.isWanted = false;
     this.#parts.rest(target);

@@ -98,7 +98,7 @@ export class Targets {
         this.withdraw(target, 'sighting');
         return true;
       }
-      const isWorse = redial.failures >= failuresMin && redial.failures > (worst?.redial.failures ?? -1);
+      const isWorse = redial.penalty >= failuresMin && redial.penalty > (worst?.redial.penalty ?? -1);
       if (isDoubtful(target) && isWorse) worst = target;
     }
     if (worst !== undefined) this.withdraw(worst, 'member');

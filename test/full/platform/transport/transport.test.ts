@@ -392,17 +392,17 @@ describe('redialling', () => {
 
   test('on a LAN the backoff cap is lower, also after a permanent refusal', () => {
     const cap = REDIAL_CAP_MS.lan;
-    expect(ended({ failures: 4, openedMs: null }, 0, 1, '', cap).delayMs).toBe(4_000);
-    expect(ended({ failures: 5, openedMs: null }, 0, 1, '', cap).delayMs).toBe(5_000);
+    expect(ended({ failures: 4, penalty: 4, openedMs: null }, 0, 1, '', cap).delayMs).toBe(4_000);
+    expect(ended({ failures: 5, penalty: 5, openedMs: null }, 0, 1, '', cap).delayMs).toBe(5_000);
     expect(ended(NEVER_DIALLED, 0, 1, 'ClusterMismatch', cap).delayMs).toBe(5_000);
   });
 
   test('only a long-lived connection resets the backoff', () => {
-    const afterFive = { failures: 5, openedMs: null };
+    const afterFive = { failures: 5, penalty: 5, openedMs: null };
     const short = ended(opened(afterFive, 1_000), 1_000 + STABLE_MS - 1, 1);
-    expect(short).toEqual({ redial: { failures: 6, openedMs: null }, delayMs: 8_000 });
+    expect(short).toEqual({ redial: { failures: 6, penalty: 6, openedMs: null }, delayMs: 8_000 });
     const lasting = ended(opened(afterFive, 1_000), 1_000 + STABLE_MS, 1);
-    expect(lasting).toEqual({ redial: { failures: 1, openedMs: null }, delayMs: 250 });
+    expect(lasting).toEqual({ redial: { failures: 1, penalty: 1, openedMs: null }, delayMs: 250 });
   });
 
   test('a leaf that changes its prefixes repeatedly reconnects without backoff', () => {
@@ -416,6 +416,6 @@ describe('redialling', () => {
   });
 
   test('retries never stop: the thousandth pause is as long as the tenth', () => {
-    expect(ended({ failures: 100_000, openedMs: null }, 0, 1).delayMs).toBe(REDIAL_MAX_MS);
+    expect(ended({ failures: 100_000, penalty: 100_000, openedMs: null }, 0, 1).delayMs).toBe(REDIAL_MAX_MS);
   });
 });

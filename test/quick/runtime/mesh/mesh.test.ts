@@ -611,7 +611,7 @@ describe('redialling', () => {
     expect(refusals.map(({ node }) => node)).toEqual([null, '9']);
   });
 
-  test('an address that refuses the key is retried rarely', () => {
+  test('an address that refuses the key counts one failure, and is retried rarely', () => {
     const refuses: DialOnce = (_url, _opened, failed) => {
       const timer = world.timers.setTimeout(() => failed(new HearsayError('WrongKey', 'another key')), 1);
       return { cancel: () => world.timers.clearTimeout(timer) };
@@ -619,7 +619,8 @@ describe('redialling', () => {
     const world: World = new World({ dial: refuses });
     world.mesh.setMembers([member('9', 'fake:9')]);
     world.timers.advance(2);
-    expect(world.target('9')).toMatchObject({ failures: 8, lastError: 'another key' });
+    expect(world.target('9')).toMatchObject({ failures: 1, lastError: 'another key' });
+    expect(world.target('9')?.nextAttemptMs).toBeGreaterThan(1_000);
   });
 
   test('an announcement, a kick and waking from sleep end the backoff', () => {
