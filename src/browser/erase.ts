@@ -1,6 +1,6 @@
 /**
  * Removes what a browser keeps of a store and of each of its spaces: its database, the databases of its files (files/page-database.ts) and of
- * its agreed rows (agreement.ts), and its entries in `localStorage` (rescue.ts, kept-token.ts, written-mark.ts).
+ * its agreed rows (agreement.ts), and its entries in `localStorage`.
  */
 import { answered, denied } from '../platform/storage/indexeddb/indexeddb-frames.ts';
 import {
@@ -17,6 +17,7 @@ import type { AgreementFeature } from '../api/store/features/feature.ts';
 import type { StoreEvents } from '../api/store/events.ts';
 import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
+import { partingKeyOf } from './parting-time.ts';
 import { nameInSpace } from './space-names.ts';
 import type { SpacesOfTab } from './spaces-of-tab.ts';
 import { filesOf, NO_TAB, readStored, type Stored, storedSpaces, uploadCountOf, viewsOf } from './stored.ts';
@@ -164,7 +165,8 @@ export async function guardViews(name: string, agreement: AgreementFeature): Pro
 async function erase(name: string): Promise<void> {
   try {
     const own = (key: string): boolean =>
-      key === placeOf(name) || key === writtenKeyOf(name) || key.startsWith(`hearsay: ${name} (unsaved) `);
+      [placeOf, writtenKeyOf, partingKeyOf].some((keyOf) => key === keyOf(name)) ||
+      key.startsWith(`hearsay: ${name} (unsaved) `);
     for (const key of Object.keys(localStorage).filter(own)) localStorage.removeItem(key);
   } catch {
     // `localStorage` is denied or missing, so it holds nothing.

@@ -154,7 +154,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
         }
         signIn.report();
       },
-      memory: memoryIn(storage),
+      memory: memoryIn(storage, name),
       warn: (error) => {
         if (isTaken(error)) {
           made.leading?.taken();

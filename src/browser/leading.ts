@@ -29,17 +29,19 @@ import {
   serializeError,
   type ToLeader,
 } from './tabs.ts';
+import { leavePartingTime, takePartingTime } from './parting-time.ts';
 import { unlessStalled } from '../platform/storage/stall.ts';
 
 /** The mark that holds when a member was last connected. Marks whose names start with a space belong to no tab. */
 const LAST_CONNECTED = ' met';
-/** Interval at which the leader checks the connection and looks for writes left by closed tabs. */
-const REMEMBER_MS = 5_000;
-/** Precision of the "offline since" time if the tab was killed rather than closed. */
-const LAST_CONNECTED_PRECISION_MS = 60_000;
+/** Interval at which the leader looks for writes left by closed tabs. */
+const RECOVER_MS = 5_000;
 
-/** Returns what the store has saved about its last contact with a member. */
-export function memoryIn({ marks }: IndexedDbStorage): LeafMemory {
+/** Returns what the page has saved about its last contact with a member. `name` is that of the database. */
+export function memoryIn({ marks }: IndexedDbStorage, name: string): LeafMemory {
+  const partedMs = takePartingTime(name);
+  // Without a mark, the time is that of an earlier store with the same name.
+  if (partedMs > (marks.get(LAST_CONNECTED) ?? Infinity)) marks.set(LAST_CONNECTED, partedMs);
   return { metMs: marks.get(LAST_CONNECTED) };
 }
 
@@ -89,10 +91,7 @@ export class Leading {
   /** Orders were applied since the status was last sent. */
   #isStatusStale = false;
   #awaitsBatchClose = false;
-  readonly #remembering = setInterval(() => {
-    this.#remember();
-    void this.tryRecover();
-  }, REMEMBER_MS);
+  readonly #recovering = setInterval(() => void this.tryRecover(), RECOVER_MS);
 
   constructor(parts: LeadingParts) {
     this.#parts = parts;
@@ -308,15 +307,10 @@ export class Leading {
     }
   }
 
-  /** Saves the time of the last contact with a member, for the next run, which may be offline for a long time. */
-  #remember(): void {
-    const { node, storage } = this.#parts;
-    const { marks } = storage;
-    if (!node.hasMember) return;
-    // Pending writes are committed by the node, together with its clock and this mark.
-    if (storage.pendingBytes > 0 || Date.now() - (marks.get(LAST_CONNECTED) ?? 0) < LAST_CONNECTED_PRECISION_MS) return;
-    marks.set(LAST_CONNECTED, Date.now());
-    storage.commit().catch(() => {});
+  /** Call when the page may go away without further notice. */
+  parting(): void {
+    const { name, node } = this.#parts;
+    if (node.state === 'open' && node.hasMember) leavePartingTime(name);
   }
 
   /**
@@ -347,7 +341,7 @@ export class Leading {
    */
   end(failure?: HearsayError): void {
     this.#hasEnded = true;
-    clearInterval(this.#remembering);
+    clearInterval(this.#recovering);
     // The tabs send their pending writes to the next leader.
     this.#parts.storage.stall.giveUp();
     this.#parts.store.off('status', this.#broadcastStatus);

@@ -16,6 +16,7 @@ export function watchPageLifecycle(
 ): () => void {
   const listener = ({ type }: Event): void => {
     const here = term();
+    if (type === 'pagehide' || (type !== 'resume' && globalThis.document?.hidden)) here?.leading.parting();
     // Resign even if this is the only tab, because a tab opened later would wait for it.
     if (type === 'freeze') election.freeze();
     else if (type === 'resume') election.resume();

@@ -35,11 +35,11 @@ export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, Spac
 export interface LeafStatus {
   /** The user's writes that no member is known to have, including those of earlier runs. A batch counts as one. */
   readonly onlyHere: number;
-  /** The number of members known to have all local data. */
+  /** The number of members known to have all local data. It is remembered across runs. */
   readonly savedOn: number;
   /**
-   * The wall-clock time since which no member has been connected, or the time of `open` if the last contact of an earlier
-   * run was not recorded. Null if one is connected or none has ever been.
+   * The wall-clock time since which no member has been connected, also across runs. Null if one is connected or none has
+   * ever been. After a crash, it can be about a minute early.
    */
   readonly offlineSinceMs: number | null;
   /** Present while the next write cannot be judged until these members answer or are removed: their ids. */

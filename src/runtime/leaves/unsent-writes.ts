@@ -90,17 +90,22 @@ export class UnsentWrites {
 
   /** Where the writes behind some dots are unknown, each record counts as one. */
   #addRecords(among: Clock): void {
-    const dots = this.writtenAmong(among);
+    const dots = this.#writtenAmong(among);
     this.add(dots, dotCountOf(dots));
   }
 
+  /** Whether one of the `dots` is a write of the user. */
+  isAnyAmong(dots: Clock): boolean {
+    return !this.#writtenAmong(dots, true).isEmpty;
+  }
+
   /** Returns the `dots` that this leaf wrote to user keys and still holds. Returning a share of a stock is not the user's write. */
-  writtenAmong(dots: Clock): Clock {
+  #writtenAmong(dots: Clock, isOneEnough = false): Clock {
     const [own, found] = [new Clock(), new Clock()];
     dots.forEach((actor, from, to) => this.#isOwn(actor) && own.add(actor, from, to));
     try {
-      while (!own.isEmpty)
-        for (const { actor, n, path } of this.#engine.walk(own, WALK_DOTS))
+      while (!own.isEmpty && (found.isEmpty || !isOneEnough))
+        for (const { actor, n, path } of this.#engine.walk(own, isOneEnough ? 1 : WALK_DOTS))
           if (!path.startsWith(SYSTEM) && !isTransferPath(path)) found.add(actor, n);
     } catch (error) {
       if (!isCorruptionError(error)) throw error;

@@ -38,6 +38,7 @@ import { Quorum } from './quorum.ts';
 import { RemovalWaiters, type Removing } from './removing.ts';
 import { ReplicaView } from './replica-view.ts';
 import { TickTimer } from './tick-timer.ts';
+import { LastContact } from '../leaves/last-contact.ts';
 import { UnsentWrites } from '../leaves/unsent-writes.ts';
 import { type WaitOptions, Waiters } from '../../platform/system/waiters.ts';
 import type { ReplicaCore, ReplicaStatus } from '../../core/replica/contract.ts';
@@ -108,6 +109,8 @@ export class Node extends ReplicaView {
   readonly #timer = new TickTimer(() => this.#run(() => this.#replica.tick(now())));
   #isMovedQueued = false;
   #hadMember = false;
+  /** Null on a member. */
+  readonly #contact: LastContact | null;
   #disconnectedMs: number | undefined;
 
   constructor({ storage, replica, logger, events, spans }: NodeOptions) {
@@ -121,6 +124,7 @@ export class Node extends ReplicaView {
     const { identity } = this.subject();
     this.#unsent =
       identity.self.role === 'leaf' ? new UnsentWrites(replica.engine, (actor) => identity.isOwn(actor)) : null;
+    this.#contact = this.#unsent && new LastContact(storage);
     this.#links = new Links({
       replica,
       meter: this.meter,
@@ -135,7 +139,7 @@ export class Node extends ReplicaView {
       meter: this.meter,
       now,
       run: (action) => this.#run(action),
-      committing: () => this.#unsent?.save(storage),
+      committing: () => this.#saveLeafState(),
       batchClosed: (changed) => events.batchClosed(changed),
       failed: (cause) => this.#fail(cause),
     });
@@ -172,7 +176,14 @@ export class Node extends ReplicaView {
   #noteContact(): void {
     const { hasMember } = this;
     if (hasMember !== this.#hadMember) this.#disconnectedMs = hasMember ? undefined : Date.now();
+    if (this.#contact !== null && (hasMember || this.#hadMember))
+      this.#contact.metMs = this.#disconnectedMs ?? Date.now();
     this.#hadMember = hasMember;
+  }
+
+  /** On a leaf: the wall-clock time at which a member was last connected, in this run or an earlier one. */
+  get metMs(): number | undefined {
+    return this.#contact?.metMs;
   }
 
   /** False as soon as either side has closed the link. */
@@ -323,6 +334,10 @@ export class Node extends ReplicaView {
   /** On a leaf: the number of the user's writes that no member is known to have. */
   unsentCount(): number {
     this.#updateUnsent();
+    return this.#countedUnsent;
+  }
+
+  get #countedUnsent(): number {
     return (this.#unsent?.count ?? 0) + this.#replica.removals.notes.size;
   }
 
@@ -331,11 +346,40 @@ export class Node extends ReplicaView {
     return this.#state === 'open' ? (this.#replica.outcomes?.awaitedMembers ?? []) : [];
   }
 
-  /** On a leaf: whether this member lacks one of the user's writes, including those that the token does not allow it to send. */
-  isLacking(member: string): boolean {
-    if (this.#state !== 'open') return false;
-    const behind = this.subject().advertised?.clockOf(member)?.behind;
-    return behind === undefined || this.#unsent?.writtenAmong(behind).isEmpty === false;
+  /**
+   * On a leaf: the ids of the members that have all the user's writes, including those that the token does not allow it to
+   * send. For a member that has not reported its clock in this run, the answer of the last run stands.
+   */
+  savedOn(): readonly string[] {
+    if (this.#contact === null || this.#countedUnsent > 0) return [];
+    const { savedOn } = this.#contact;
+    if (this.#state === 'failed' || this.#state === 'closed') return savedOn;
+    const { advertised, members } = this.subject();
+    return members.filter((member) => {
+      const behind = advertised?.clockOf(member)?.behind;
+      return behind === undefined ? savedOn.includes(member) : this.#unsent?.isAnyAmong(behind) === false;
+    });
+  }
+
+  #updateContact(): void {
+    this.#noteContact();
+    if (this.#contact === null) return;
+    try {
+      this.#contact.savedOn = this.savedOn();
+    } catch (error) {
+      return this.#fail(error);
+    }
+    if (this.#state !== 'open' || !this.#contact.isDue(this.#hadMember)) return;
+    this.#commits.begin();
+    this.#commits.schedule();
+  }
+
+  /** Called just before each commit. */
+  #saveLeafState(): void {
+    if (this.#contact === null) return;
+    this.#unsent?.save(this.#storage);
+    if (this.#countedUnsent > 0) this.#contact.savedOn = [];
+    this.#contact.save();
   }
 
   #updateUnsent(): void {
@@ -504,7 +548,7 @@ export class Node extends ReplicaView {
     soon(() => {
       this.#isMovedQueued = false;
       this.#updateUnsent();
-      this.#noteContact();
+      this.#updateContact();
       this.#events.moved();
     });
   }
@@ -567,11 +611,14 @@ export class Node extends ReplicaView {
         // The replica sends its last messages only if all its data is durable, so nothing more may arrive.
         this.#links.stopReceiving();
         this.#updateUnsent();
+        this.#updateContact();
         if (this.#unsent?.isChanged === true) this.#commits.begin();
         await this.flush();
         this.#run(() => this.#replica.close(now()));
         await this.flush();
         this.#removals.postpone(DURABLE, storeClosed());
+        // All data is durable. A disk without room for the exact time must not fail the call.
+        await this.#commitContact().catch(() => {});
       }
     } finally {
       if (this.#state !== 'failed') this.#state = 'closed';
@@ -582,6 +629,11 @@ export class Node extends ReplicaView {
       await this.#storage.close();
       this.#state = 'closed';
     }
+  }
+
+  async #commitContact(): Promise<void> {
+    // Only the group commit may store an open batch of the replica.
+    if (!this.#replica.isDirty && this.#contact?.save(0) === true) await this.#storage.commit();
   }
 
   // ---------------------------------------------------------------- inspection

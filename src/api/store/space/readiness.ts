@@ -16,6 +16,7 @@ import type { LinkStatus } from '../../../core/protocol/terms.ts';
 import type { ReplicaStatus } from '../../../core/replica/contract.ts';
 import type { LeafStatus } from '../../types/status.ts';
 
+/** What a page knows beyond `Node.metMs`. */
 export interface LeafMemory {
   /** The wall-clock time at which a member was last connected. */
   readonly metMs: number | undefined;
@@ -29,7 +30,7 @@ export class Readiness {
   readonly #memory: LeafMemory | undefined;
   /** True if there was no other node to wait for when the store started. */
   readonly isAlone: boolean;
-  /** When the store was opened, if it already belonged to a cluster. Only a page records its last contact. */
+  /** When the store was opened, if it already belonged to a cluster. It stands in for a contact that 0.3.0 has not stored. */
   readonly #reopenedMs: number | undefined;
   readonly #areFeaturesReady: () => boolean;
   #hasReachedMember = false;
@@ -53,12 +54,13 @@ export class Readiness {
   leaf(): LeafStatus {
     const { links, members } = this.#node.status();
     const onlyHere = this.#node.unsentCount();
+    const savedOn = this.#node.savedOn();
     const complete = members.filter(
-      ({ node, isCurrent: counts, peer }) =>
-        onlyHere === 0 && counts && peer?.eventsToSend === 0 && !this.#node.isLacking(node),
+      ({ node, isCurrent: counts, peer }) => counts && savedOn.includes(node) && (peer?.eventsToSend ?? 0) === 0,
     );
     const isOffline = !hasMember(links);
-    const sinceMs = this.#node.disconnectedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
+    const storedMs = Math.max(this.#node.metMs ?? 0, this.#memory?.metMs ?? 0);
+    const sinceMs = this.#node.disconnectedMs ?? (storedMs || this.#reopenedMs);
     const waitingFor = onlyHere === 0 ? [] : this.#node.awaitedMembers();
     return {
       onlyHere,

@@ -86,7 +86,7 @@ test('the offline time starts when a silent connection is given up, before it ha
   expect(leaf.status().leaf?.offlineSinceMs).toBe(sinceMs);
 });
 
-test.each([undefined, 'team:7'])('a leaf that is reopened offline is offline since then (space %s)', async (space) => {
+test.each([undefined, 'team:7'])('a leaf that is reopened offline knows its last contact (space %s)', async (space) => {
   const [member] = (await openCluster(1)) as [Store];
   const options = { dir: temporaryDir(), role: 'leaf', space } as const;
   const fresh = await openStore(options);
@@ -96,14 +96,17 @@ test.each([undefined, 'team:7'])('a leaf that is reopened offline is offline sin
   await online.counter('n').add(1);
   await online.synced();
   expect(online.status().leaf?.offlineSinceMs).toBeNull();
+  const closingMs = Date.now();
   await online.close();
+  const closedMs = Date.now();
   await member.close();
 
-  const openedMs = Date.now();
   const offline = await openStore(options);
   const { sync, leaf } = offline.status();
   expect(sync).toBe('cut off');
-  expect(leaf?.offlineSinceMs).toBeGreaterThanOrEqual(openedMs);
+  expect(leaf?.offlineSinceMs).toBeGreaterThanOrEqual(closingMs);
+  expect(leaf?.offlineSinceMs).toBeLessThanOrEqual(closedMs);
+  expect(leaf?.savedOn).toBe(1);
   await offline.counter('n').add(1);
   expect(offline.status().leaf?.offlineSinceMs).toBe(leaf?.offlineSinceMs);
 });
@@ -118,6 +121,7 @@ test('the offline time starts when a connection is lost, and not in the previous
       return links.length > 0;
     },
     unsentCount: () => 0,
+    savedOn: () => [],
     cluster: 'c',
     disconnectedMs: undefined,
   } as unknown as Node;

@@ -50,7 +50,10 @@ describe.skipIf(command === undefined)('in Chromium', { timeout: 60_000 }, () =>
   const counted = (tab: Tab): Promise<number[]> =>
     tab.evaluate((names: string[]) => names.map((name) => store.counter(name).get()), EVENTS);
   const copiesIn = (tab: Tab, name: string): Promise<string[]> =>
-    tab.evaluate((given: string) => Object.keys(localStorage).filter((key) => key.includes(given)), name);
+    tab.evaluate(
+      (given: string) => Object.keys(localStorage).filter((key) => key.includes(`${given} (unsaved)`)),
+      name,
+    );
 
   test.each(['alone', 'leading', 'following'])('a tab that is %s keeps its writes across reloads', async (name) => {
     const first = await newTab({ name });

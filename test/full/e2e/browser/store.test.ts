@@ -119,6 +119,15 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     await eventually(async () => expect([contentsOf(node), await contentsIn(second)]).toEqual([all, all]));
     const saved = { onlyHere: 0, savedOn: 1, offlineSinceMs: null };
     await eventually(async () => expect(await second.evaluate(() => store.status().leaf)).toEqual(saved));
+
+    const leftMs = Date.now();
+    await second.reload();
+    const goneMs = Date.now();
+    await node.close();
+    await openStore(second, options);
+    const remembered = await second.evaluate(() => store.status().leaf);
+    expect(remembered?.offlineSinceMs).toBeGreaterThanOrEqual(leftMs);
+    expect(remembered?.offlineSinceMs).toBeLessThanOrEqual(goneMs);
   }, 120_000);
 
   test('that was offline while its node was replaced loses no write, and restores nothing deleted', async () => {

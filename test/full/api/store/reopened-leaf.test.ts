@@ -1,0 +1,96 @@
+/** What a leaf still knows after it is reopened, in Node and in the tabs of a page. */
+import 'fake-indexeddb/auto';
+import { cpSync } from 'node:fs';
+import { describe, expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { open as openPage } from '../../../../src/browser/open.ts';
+import { generateKey, issueToken, type Space, type Store } from '../../../../src/index.ts';
+import { openProxied } from '../../../support/files.ts';
+import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { FakeLocks } from '../../../support/locks.ts';
+import { openCluster } from '../../../support/spaces.ts';
+import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+vi.stubGlobal('navigator', { locks: new FakeLocks() });
+afterEachTidy();
+
+const key = generateKey();
+const WIDE = issueToken(key, { user: 'ann', write: ['ann/', 'note'], spaces: [{ prefix: 'team:', mode: 'write' }] });
+let pageCount = 0;
+
+describe.each([
+  ['Node', 'default'],
+  ['Node', 'team:1'],
+  ['the leader tab', 'default'],
+  ['a follower tab', 'default'],
+  ['a follower tab', 'team:1'],
+])('in %s, in the space %s', (where, spaceName) => {
+  const spaceOf = async (store: Store): Promise<Space | Store> =>
+    spaceName === 'default' ? store : store.space(spaceName);
+
+  async function setUp() {
+    const { member, proxy } = await openProxied({ key });
+    await member.spaces.enable({ copies: 1 });
+    const [dir, name] = [temporaryDir(), `reopened ${++pageCount}`];
+    const stores: Store[] = [];
+    const close = async (): Promise<void> => {
+      for (const store of stores.splice(0).toReversed()) await store.close();
+    };
+    later(close);
+    const reopen = async (token = WIDE): Promise<Space | Store> => {
+      await close();
+      const options = { join: [proxy.url], token };
+      if (where === 'a follower tab') stores.push(await openPage({ name, ...options }));
+      const store = await (where === 'Node'
+        ? openStore({ dir, role: 'leaf', ...options })
+        : openPage({ name, ...options }));
+      stores.push(store);
+      return spaceOf(store);
+    };
+    return { member, proxy, close, reopen };
+  }
+
+  test('it knows since when it is offline, and where its writes are', async () => {
+    const { proxy, close, reopen } = await setUp();
+    const online = await reopen();
+    await online.counter('note').add(1);
+    await until(() => online.status().leaf?.savedOn === 1);
+    const closingMs = Date.now();
+    await close();
+    const closedMs = Date.now();
+    proxy.cut();
+    const { leaf } = (await reopen()).status();
+    expect(leaf).toMatchObject({ onlyHere: 0, savedOn: 1 });
+    expect(leaf?.offlineSinceMs).toBeGreaterThanOrEqual(closingMs);
+    expect(leaf?.offlineSinceMs).toBeLessThanOrEqual(closedMs);
+    await (await reopen()).counter('note').add(1);
+    expect((await reopen()).status().leaf).toEqual({ ...leaf, onlyHere: 1, savedOn: 0 });
+  });
+});
+
+test('a member that has missed a write stops counting, also after a crash', async () => {
+  const [first, second] = (await openCluster(2)) as [Store, Store];
+  const options = {
+    dir: temporaryDir(),
+    role: 'leaf',
+    join: [first.address as string, second.address as string],
+  } as const;
+  const before = await openStore(options);
+  await before.counter('n').add(1);
+  await until(() => before.status().leaf?.savedOn === 2);
+  await before.close();
+  await second.close();
+  const leaf = await openStore(options);
+  expect(leaf.status().leaf?.savedOn).toBe(2);
+  await leaf.counter('n').add(1);
+  await leaf.synced();
+  await first.close();
+  await leaf.flush();
+  const dir = temporaryDir();
+  cpSync(options.dir, dir, { recursive: true, filter: (path) => !/lock|\.sock$/.test(path.slice(options.dir.length)) });
+  const copiedMs = Date.now();
+  const status = (await openStore({ ...options, dir })).status().leaf;
+  expect(status).toMatchObject({ onlyHere: 0, savedOn: 1 });
+  expect(status?.offlineSinceMs).toBeLessThanOrEqual(copiedMs);
+});
