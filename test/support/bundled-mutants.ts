@@ -32,11 +32,17 @@ function patchedSources(mutants: readonly Patched[]): Map<string, string> {
 }
 
 /** Returns a function that activates one mutant, or none, and returns the exports of the file `entry`. */
-export async function bundleMutants<Exports, Mutant extends Patched>(
+export const bundleMutants = <Exports, Mutant extends Patched>(
   entry: string,
   mutants: readonly Mutant[],
+): Promise<(mutant?: Mutant) => Exports> => bundleSources(entry, mutants, patchedSources(mutants));
+
+/** Like `bundleMutants`, with sources that are patched already. In them, `ACTIVE.number` is an index of `mutants`. */
+export async function bundleSources<Exports, Mutant>(
+  entry: string,
+  mutants: readonly Mutant[],
+  sources: ReadonlyMap<string, string>,
 ): Promise<(mutant?: Mutant) => Exports> {
-  const sources = patchedSources(mutants);
   const { outputFiles } = await build({
     absWorkingDir: root,
     entryPoints: [entry],

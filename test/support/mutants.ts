@@ -1,8 +1,8 @@
 /**
  * Mutants: each removes one rule of docs/internals/RULES.md from the source, and the simulator must detect it.
  *
- * A patch is an exact text and its replacement. A patch that no longer applies is an error, so a mutant must move with
- * its rule. The shipped code has no switches for mutants.
+ * A patch is an exact text inside a function, and its replacement. A patch that no longer applies is an error, so a
+ * mutant must move with its rule. The shipped code has no switches for mutants.
  */
 import type { ProfileName } from '../../src/testing/index.ts';
 
@@ -126,7 +126,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a full list makes it begin again',
     failure: 'CauseNotShown',
     patches: [
-      patch('src/core/sync/sender.ts', 'const CHANGED_PATHS = 1_000;', 'const CHANGED_PATHS = 1;'),
+      patch('src/core/sync/sender.ts', 'target, this.#changedMax, now);', 'target, 1, now);'),
       patch('src/core/sync/round.ts', "if (this.#isListFull) return 'overrun';", ''),
     ],
   },
@@ -197,17 +197,12 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/sync/sender.ts',
         'if (this.#pending.size < PENDING_PATHS_MAX) this.#pending.add(path);',
-        'if (this.#pending.size < PENDING_PATHS_MAX) { if (!this.#pending.has(path)) this.stale.set(path, this.#core.engine.read(path)); this.#pending.add(path); }',
-      ),
-      patch(
-        'src/core/sync/sender.ts',
-        '  readonly #pending = new Set<Path>();',
-        '  readonly #pending = new Set<Path>();\n  readonly stale = new Map<Path, StoredRecord>();',
+        'if (this.#pending.size < PENDING_PATHS_MAX) { if (!this.#pending.has(path)) (this.stale ??= new Map()).set(path, this.#core.engine.read(path)); this.#pending.add(path); }',
       ),
       patch(
         'src/core/sync/sender.ts',
         'const row = this.#link.wants(path) ? this.#core.engine.read(path) : EMPTY_RECORD;',
-        'const row = this.#link.wants(path) ? (this.stale.get(path) ?? this.#core.engine.read(path)) : EMPTY_RECORD;',
+        'const row = this.#link.wants(path) ? (this.stale?.get(path) ?? this.#core.engine.read(path)) : EMPTY_RECORD;',
       ),
     ],
   },
@@ -340,8 +335,11 @@ export const MUTANTS: readonly Mutant[] = [
         "core.count('round: begun');",
         "core.count('round: begun');\n  round.early = link.takeUnadvertisedWatermarks();",
       ),
-      patch('src/core/sync/round.ts', 'floors: this.#link.takeUnadvertisedWatermarks() }', 'floors: this.early }'),
-      patch('src/core/sync/round.ts', '  #isListFull = false;', '  #isListFull = false;\n  early = new Uint8Array(0);'),
+      patch(
+        'src/core/sync/round.ts',
+        'floors: this.#link.takeUnadvertisedWatermarks() }',
+        'floors: this.early ?? new Uint8Array(0) }',
+      ),
     ],
   },
   {
@@ -397,12 +395,12 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/sync/sender.ts',
         '  learned(now: Now): void {',
-        '  early = new Clock();\n  learned(now: Now): void {\n    if (this.#round === null && this.#roundMs === Number.POSITIVE_INFINITY) {\n      const { engine } = this.#core;\n      this.early = new Clock();\n      for (const { actor, n } of engine.walk(engine.clock.clone(), Number.POSITIVE_INFINITY)) this.early.add(actor, n);\n    }',
+        '  learned(now: Now): void {\n    if (this.#round === null && this.#roundMs === Number.POSITIVE_INFINITY) {\n      const { engine } = this.#core;\n      this.early = new Clock();\n      for (const { actor, n } of engine.walk(engine.clock.clone(), Number.POSITIVE_INFINITY)) this.early.add(actor, n);\n    }',
       ),
       patch(
         'src/core/sync/sender.ts',
         'target, this.#changedMax, now);',
-        'target, this.#changedMax, now);\n    this.#round.early = this.early;',
+        'target, this.#changedMax, now);\n    this.#round.early = this.early ?? new Clock();',
       ),
       patch(
         'src/core/sync/round.ts',
@@ -512,16 +510,11 @@ export const MUTANTS: readonly Mutant[] = [
         `for (const [path, row] of [...this.#core.engine.records('', PATHS_END)]) {
         if (!differing.includes(this.#bucketOf(path))) continue;
         for (const { actor, n } of row.entries) {
-          const dot = new Clock();
+          const Clock = this.#core.engine.clock.constructor;\n          const dot = new Clock();
           dot.add(actor, n);
           this.#core.engine.removeDead(dot, new Clock());
         }
       }`,
-      ),
-      patch(
-        'src/core/repair/peer-audits.ts',
-        "import type { Core } from '../sync/core.ts';",
-        "import type { Core } from '../sync/core.ts';\nimport { Clock } from '../../../crdts/clock.ts';",
       ),
     ],
     profile: 'rot',
@@ -838,7 +831,7 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/replica/events.ts',
         'arriving: (records) => this.#parts.removals.settleRecords(records),',
-        'arriving: () => {},',
+        'arriving: (records) => undefined,',
       ),
     ],
     profile: 'removals',
@@ -858,7 +851,7 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/core/replica/components.ts',
         'isLeftAlone: (path) => this.removals.notes.isAbout(path),',
-        'isLeftAlone: () => false,',
+        'isLeftAlone: (path) => false,',
       ),
     ],
     profile: 'removals',
