@@ -5,6 +5,7 @@
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { coordinate } from '../../runtime/coordination/coordination.ts';
 import { SimulationFailure } from '../kit/failure.ts';
+import { catchingRejections } from '../kit/rejections.ts';
 import { formatTrace } from '../kit/series.ts';
 import type { Random } from '../kit/random.ts';
 import type { Client, Handles } from './client.ts';
@@ -74,7 +75,7 @@ export async function testAgreement<State>(
   for (let i = 0; i < runs; i++) {
     const world = new World(seed + i);
     try {
-      await world.run(() => runOnce(world, options, instances, durationMs));
+      await catchingRejections(() => world.run(() => runOnce(world, options, instances, durationMs)));
     } catch (error) {
       const what = error instanceof SimulationFailure ? error.message : `A process or check threw ${String(error)}`;
       const text = `${what}\nTo run it again, pass { seed: ${seed + i}, runs: 1 }.\n\n${formatTrace(world.timeline.trace)}`;

@@ -14,6 +14,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { SimulationFailure } from '../kit/failure.ts';
+import { catchingRejections } from '../kit/rejections.ts';
 import { fewerSteps } from '../core/shrink.ts';
 import { type App, type AppTestOptions, checkApp, type Definitions } from './options.ts';
 import { currentProcess } from './scheduler.ts';
@@ -83,7 +84,7 @@ async function runAll(app: App): Promise<AppTestReport> {
 
 async function play(world: World, story: readonly Step[]): Promise<Failed | undefined> {
   try {
-    await world.run(story);
+    await catchingRejections(() => world.run(story));
     return undefined;
   } catch (error) {
     const failure =

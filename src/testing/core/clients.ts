@@ -35,6 +35,7 @@ export interface ClientsParts {
 
 export class Clients {
   readonly #membership: Membership;
+  readonly #oracle: Oracle;
   readonly #processes: Processes;
   readonly #writes: Writes;
   readonly #quorums: Quorums;
@@ -42,6 +43,7 @@ export class Clients {
 
   constructor({ disasters, membership, oracle, processes, writes }: ClientsParts) {
     this.#membership = membership;
+    this.#oracle = oracle;
     this.#processes = processes;
     this.#writes = writes;
     const hasDurableAt = (id: string, { actor, n }: Dot): boolean => {
@@ -69,9 +71,9 @@ export class Clients {
   write(node: SimulatedNode, edits: readonly Edit[], copies: number): boolean {
     const { core } = node;
     const dots = this.#writes.write(node, edits);
-    // An edit that changed nothing has no dot, and then dots cannot be matched to edits.
-    if (core === null || node.core !== core || dots.length === 0 || dots.length < edits.length) return false;
-    const written = dots.map((dot, i) => ({ ...dot, path: (edits[i] as Edit).path }));
+    if (core === null || node.core !== core || dots.length === 0) return false;
+    // Dots do not match edits one to one. An edit that changes nothing has none, and a leaf's delete may have several.
+    const written = dots.map((dot) => ({ ...dot, path: this.#oracle.eventOf(dotId(dot.actor, dot.n)).path }));
     const request = this.#processes.call(node, (now) =>
       core.awaitCopies(dots, levelOf(copies), now.monoMs + QUORUM_MS, now),
     );

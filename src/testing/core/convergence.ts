@@ -171,15 +171,18 @@ export function testConvergence<T extends Storable<T>>(options: ConvergenceOptio
   return { runs, seed, idleActions };
 }
 
-/** The failure code for errors thrown by the app's functions. */
+/** The failure code for errors thrown by the app's functions, or by the simulator itself. */
 const THROWN = 'Thrown';
+
+const thrown = (error: unknown): SimulationFailure =>
+  new SimulationFailure(THROWN, error instanceof Error ? error.message : String(error), error);
 
 /** Calls a function of the app. */
 function ofApp<Result>(call: () => Result): Result {
   try {
     return call();
   } catch (error) {
-    throw new SimulationFailure(THROWN, error instanceof Error ? error.message : String(error), error);
+    throw thrown(error);
   }
 }
 
@@ -276,7 +279,12 @@ function runOnce<T extends Storable<T>>(
     });
   };
   const check = (cluster: Cluster): void => checkAgreement(cluster, options);
-  return runSchedule(schedule, { play, check, tell }).failure;
+  try {
+    return runSchedule(schedule, { play, check, tell }).failure;
+  } catch (error) {
+    if (hasCode(error, ['InvalidOption'])) throw error;
+    return thrown(error);
+  }
 }
 
 function setUp(cluster: Cluster, setup: Action, seed: number): void {

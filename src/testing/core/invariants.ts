@@ -6,6 +6,7 @@
  * fingerprint), the two must agree.
  */
 import type { Clock } from '../../../crdts/clock.ts';
+import { Engine } from '../../../crdts/engine.ts';
 import type { Cluster } from './cluster.ts';
 import { clockOn } from './disk-clocks.ts';
 import { failure } from '../kit/failure.ts';
@@ -232,8 +233,7 @@ function checkContents(cluster: Cluster): void {
       if (own !== order) failure('OrdersDiffer', `${first.name} and ${node.name} order a list differently.`);
     }
     if (status.hasResidue) {
-      if (!oracle.losses.hasExcuses)
-        failure('ResidueLeft', `${node.name} still has per-record causal context after settling.`);
+      oracle.checkCausalContext(new Engine(node.disk).causalContext, node.name);
       continue;
     }
     fingerprint ??= status.fingerprint;

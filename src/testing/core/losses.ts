@@ -116,11 +116,6 @@ export class Losses {
 
   // ---------------------------------------------------------------- what is tolerated
 
-  /** True if a disk rollback lost events that no other replica had. */
-  get hasExcuses(): boolean {
-    return this.#excused.size > 0;
-  }
-
   /** A disk may have lost a durable event of this record that no other replica had. */
   isExcused(path: Path): boolean {
     return this.#excused.has(path);

@@ -57,6 +57,11 @@ export class Oracle {
     return this.#events.values();
   }
 
+  /** Fails the run if no such event has happened. */
+  eventOf(id: DotId): SimulatedEvent {
+    return this.#events.get(id) ?? failure('DotFromNowhere', `${this.nameOf(id)} never happened.`);
+  }
+
   name(actor: Actor): string {
     return this.#names.get(actor) ?? formatActor(actor);
   }
@@ -290,6 +295,22 @@ export class Oracle {
         'UnknownEvents',
         `The clock of ${who} has ${dotCountOf(clock)} events, but only ${known} of them happened.`,
       );
+  }
+
+  /**
+   * Checks a settled member that reports per-record causal context. `context` has those of its dots that the clock lacks.
+   * Each must be an event that was lost for good.
+   */
+  checkCausalContext(context: Clock, who: string): void {
+    if (context.isEmpty)
+      failure('ResidueLeft', `${who} reports per-record causal context, but its clock covers all of it.`);
+    context.forEach((actor, from, to) => {
+      for (let n = from; n <= to; n++) {
+        const id = dotId(actor, n);
+        if (this.#events.get(id)?.mayBeLost !== true)
+          failure('ResidueLeft', `${who} still has ${this.nameOf(id)} in a per-record causal context after settling.`);
+      }
+    });
   }
 
   /**

@@ -6,7 +6,7 @@
  * The counts show whether the tests themselves are adequate. If no schedule reaches the branch that implements a rule
  * in docs/internals/RULES.md, that rule is untested. A full run therefore fails if any count is zero (`missingFrom`).
  */
-import type { SimulationFailure } from '../kit/failure.ts';
+import { failureOf, type SimulationFailure } from '../kit/failure.ts';
 import type { ProfileName } from './profiles.ts';
 import { randomSchedule } from './random-schedule.ts';
 import { type RunOptions, type RunResult, runSchedule } from './run.ts';
@@ -74,7 +74,7 @@ export function simulate(options: SimulateOptions): Report {
   const failures: Failure[] = [];
   const total = { events: 0, messages: 0, bytes: 0 };
   const run = (schedule: Schedule): void => {
-    const result = runSchedule(schedule, { create: options.create });
+    const result = attempt(schedule, { create: options.create });
     add(total, counts, result);
     if (result.failure !== null) failures.push(describe(schedule, result.failure, options));
   };
@@ -85,6 +85,15 @@ export function simulate(options: SimulateOptions): Report {
     if ((runs + 1) % PROGRESS_RUNS === 0) options.onProgress?.(runs + 1, nowMs() - startMs);
   }
   return { seed, runs, elapsedMs: nowMs() - startMs, failures, counts, ...total };
+}
+
+/** Like `runSchedule`, but a crash of the simulator itself is a failure too. */
+function attempt(schedule: Schedule, options: RunOptions): RunResult {
+  try {
+    return runSchedule(schedule, options);
+  } catch (error) {
+    return { failure: failureOf(error), counts: new Map(), events: 0, messages: 0, bytes: 0 };
+  }
 }
 
 function add(
@@ -100,11 +109,10 @@ function add(
 
 function describe(schedule: Schedule, failure: SimulationFailure, options: SimulateOptions): Failure {
   const { create, profile, isShrinking = true } = options;
-  const stillFails = (candidate: Schedule): boolean =>
-    runSchedule(candidate, { create }).failure?.code === failure.code;
+  const stillFails = (candidate: Schedule): boolean => attempt(candidate, { create }).failure?.code === failure.code;
   const shrunk = isShrinking ? shrink(schedule, stillFails) : schedule;
   const story: string[] = [];
-  const again = runSchedule(shrunk, { create, tell: (line) => story.push(line) });
+  const again = attempt(shrunk, { create, tell: (line) => story.push(line) });
   const command =
     schedule.name === undefined
       ? `hearsay simulate --seed ${schedule.seed} --runs 1${profile === undefined ? '' : ` --profile ${profile}`}`

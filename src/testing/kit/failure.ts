@@ -16,3 +16,10 @@ export class SimulationFailure extends Error {
 export function failure(code: string, message: string): never {
   throw new SimulationFailure(code, message);
 }
+
+/** Returns a violation as it is. Any other error becomes the failure `Crashed`, so that it is reported with its seed. */
+export function failureOf(error: unknown): SimulationFailure {
+  if (error instanceof SimulationFailure) return error;
+  const stack = error instanceof Error ? error.stack : undefined;
+  return new SimulationFailure('Crashed', stack ?? String(error), error);
+}

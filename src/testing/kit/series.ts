@@ -1,7 +1,8 @@
 /** Runs a simulation in virtual time for a series of seeds, and reports what it reached and what failed. */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Timeline } from './timeline.ts';
-import { SimulationFailure } from './failure.ts';
+import { failureOf } from './failure.ts';
+import { catchingRejections } from './rejections.ts';
 
 export interface SeriesOptions {
   /** The seed of the first run. Each further run takes the next one. */
@@ -63,10 +64,9 @@ export async function runSeries<World extends Runnable>(
     const profile = options.profile ?? profileOf(seed);
     const world = create(seed);
     try {
-      await world.run(async () => profiles[profile]?.(world));
+      await catchingRejections(() => world.run(async () => profiles[profile]?.(world)));
     } catch (error) {
-      const [code, message] =
-        error instanceof SimulationFailure ? [error.code, error.message] : ['Crashed', String((error as Error).stack)];
+      const { code, message } = failureOf(error);
       failures.push({ seed, profile, code, message: shorten(message), trace: world.timeline.trace.map(shorten) });
     }
     for (const [name, amount] of world.timeline.counts) counts.set(name, (counts.get(name) ?? 0) + amount);
