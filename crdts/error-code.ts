@@ -225,6 +225,11 @@ export type ErrorCode =
    */
   | 'OperationPending'
   /**
+   * A different HTTP request with this idempotency key was applied. This one wrote nothing.
+   * Remedy: Give each request its own key, and send the same body in a retry.
+   */
+  | 'IdempotencyKeyReused'
+  /**
    * A record or an agreed key has another version than the HTTP request named. Nothing was written.
    * Remedy: Read it again, then decide.
    */

@@ -56,11 +56,19 @@ export function restoreSpans(path: Path, origin: Spans): Edit[] {
   );
 }
 
-/** Subtracts an addition of `amount`, unless a concurrent reset removes it. `added` is the dot that it has left. */
-export function takeBack(path: Path, amount: number, added: Entry): Edit {
+/** The dot that an addition has left. */
+type Added = Pick<Entry, 'actor' | 'body'>;
+
+/** Returns the part of its chain's totals that an addition of `amount` makes up. */
+export function spanOfAddition(amount: number, added: Added): Span {
   const { actor, begin, plus, minus } = chainOf(added);
   const to = amount > 0 ? plus : minus;
-  const span: Span = [actor, begin, amount > 0 ? 0 : 1, to - Math.abs(amount), to];
+  return [actor, begin, amount > 0 ? 0 : 1, to - Math.abs(amount), to];
+}
+
+/** Subtracts an addition of `amount`, unless a concurrent reset removes it. */
+export function takeBack(path: Path, amount: number, added: Added): Edit {
+  const span = spanOfAddition(amount, added);
   const edit = addToCounter(path, -amount);
   return amount === 0 || span[3] < 0 ? edit : { ...edit, origin: { counted: [], cancelled: [span] } };
 }

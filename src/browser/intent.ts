@@ -60,7 +60,7 @@ function operationOf({ path, decide, replaces }: Edit): Operation {
   if (decision?.kind !== 'live') return { path };
   const { body, expires } = decision;
   if (typeOf(path) !== 'counter') return { path, body, expires };
-  const { plus, minus } = chainOf({ ...PROBE, time: 0, kind: 'live', body, expires });
+  const { plus, minus } = chainOf({ actor: PROBE.actor, body });
   return { path, amount: plus - minus };
 }
 

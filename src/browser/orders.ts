@@ -195,7 +195,7 @@ export class Orders {
         dots[index] = dot;
         made.dots.add(dot.actor, dot.n);
         if ('amount' in intent) {
-          const { plus, minus } = chainOf({ ...decision, ...dot, time: 0 });
+          const { plus, minus } = chainOf({ actor: dot.actor, body: decision.body });
           made.additions.push([intent.path, dot, intent.amount, intent.amount < 0 ? minus : plus]);
         }
         return decision;

@@ -4,8 +4,8 @@
  * The client stays with one node for as long as it responds, so consecutive calls see each other's writes. When that
  * node is down, the client moves to the next one that responds, in the order of the URLs.
  *
- * Invariant: a write goes to a second node only if it is certain that the first did not run it. An idempotency key does
- * not change that, because the second node may not have received the key yet.
+ * Invariant: a write goes to a second node only if it is certain that the first did not run it. The exception is a write
+ * with an idempotency key under the option `retryWrites`. If both nodes run it, the members revert one attempt.
  *
  * A failed request rarely gives that certainty: a browser hides the reason, a proxy answers 502 either way, and a frozen
  * machine says nothing. So before a write, the client probes a node that has not responded in the last second. Only a
@@ -20,9 +20,10 @@ import { ClientError, type Endpoint, isNotRun } from './http.ts';
  *
  * - `read`: it is cancelled and sent to another node.
  * - `write`: it waits for its response until the idle timeout.
+ * - `keyed write`: like a read, because its idempotency key makes it count once.
  * - `try`: it is cancelled. Its caller repeats it safely (src/runtime/coordination/call.ts).
  */
-export type RequestKind = 'read' | 'write' | 'try';
+export type RequestKind = 'read' | 'write' | 'keyed write' | 'try';
 
 /** Sends the request to `node`. `cancelled` aborts it. */
 type Attempt<Result> = (node: Endpoint, cancelled?: AbortSignal) => Promise<Result>;
@@ -58,6 +59,25 @@ export class Failover {
   /** Sends a request to each node at most once. Throws the last node's error, `OutcomeUnknown`, or the signal's reason. */
   async send<Result>(kind: RequestKind, signal: AbortSignal | undefined, attempt: Attempt<Result>): Promise<Result> {
     if (this.nodes.length === 1) return attempt(this.current);
+    if (kind !== 'keyed write') return this.#sendInTurn(kind, signal, attempt);
+    let mayHaveRun = false;
+    try {
+      return await this.#sendInTurn(kind, signal, attempt, () => (mayHaveRun = true));
+    } catch (error) {
+      // A later node's refusal, such as `SoldOut`, says nothing about the attempt that got no response.
+      if (!mayHaveRun || !(error instanceof ClientError) || error.code === 'QuorumNotReached') throw error;
+      const text = `A node may have applied the write without responding, and no other has confirmed it. ${error.message}`;
+      throw new ClientError('OutcomeUnknown', text, { cause: error });
+    }
+  }
+
+  /** With `onDoubt`, it also moves on from a node that may have run a write. */
+  async #sendInTurn<Result>(
+    kind: RequestKind,
+    signal: AbortSignal | undefined,
+    attempt: Attempt<Result>,
+    onDoubt?: () => void,
+  ): Promise<Result> {
     const failed = new Set<Endpoint>();
     let node = kind === 'read' && this.#respondedMs.has(this.current) ? this.current : await this.choose(signal);
     for (;;) {
@@ -68,9 +88,14 @@ export class Failover {
       } catch (error) {
         const isDown = hasCode(error, DOWN);
         const isDeclined = hasCode(error, DECLINED) || (kind === 'read' && hasCode(error, ['NoMajority']));
-        if (!(error instanceof ClientError) || !(isDown || isDeclined)) throw error;
+        // The node has passed the write on to a holder of its space, which then failed.
+        const isHolderDown = kind === 'keyed write' && hasCode(error, ['OutcomeUnknown']);
+        if (!(error instanceof ClientError) || !(isDown || isDeclined || isHolderDown)) throw error;
         if (isDown) this.moveOn(node);
-        if (isDown && kind !== 'read' && !isNotRun(error)) throw inDoubt(error);
+        if (isHolderDown || (isDown && kind !== 'read' && !isNotRun(error))) {
+          if (onDoubt === undefined) throw inDoubt(error);
+          onDoubt();
+        }
         failed.add(node);
         const next = this.#firstResponding(node, failed).catch(() => Promise.reject(error));
         node = await unlessAborted(next, signal);

@@ -90,6 +90,11 @@ export interface SenderOptions {
    * Default: 240,000. Lower it if a proxy times out sooner while waiting for a response.
    */
   readonly waitMaxMs?: number | undefined;
+  /**
+   * With several URLs: repeats a write that has an `idempotencyKey` at the next node, if its node fails without a response.
+   * Readers may see it twice until both members have met. Default: false, which throws `OutcomeUnknown` instead.
+   */
+  readonly retryWrites?: boolean | undefined;
   /** The size limit of a buffered response, in bytes. Default: 32 MiB, which is above the API's own limits. */
   readonly answerBytesMax?: number | undefined;
 }

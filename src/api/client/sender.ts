@@ -18,6 +18,11 @@ import { checkToken, Renewal } from './renewal.ts';
 /** POST routes that change nothing. They take a body because their input can be too long for a URL. */
 const READING_POST = /^\/v1\/(spaces\/[^/]+\/)?(backup|compare|differences|digests|index|rows)$/;
 
+export const OPERATION_HEADER = 'idempotency-key';
+
+/** The routes whose writes take an idempotency key. */
+export const KEY_PATH = /^\/v1\/(spaces\/[^/]+\/)?(keys\/|rows\/|batch$)/;
+
 /** The requests of feed sessions can be repeated. A session that is opened twice expires. */
 const FEED_SESSIONS = '/v1/feed-sessions';
 
@@ -112,13 +117,14 @@ export class Sender {
   async #send<Result>(
     method: string,
     path: string,
-    { signal, upload }: SendOptions,
+    { signal, upload, headers }: SendOptions,
     attempt: (node: Endpoint, cancelled?: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
     if (ONE_NODE_ONLY.has(path) && this.#failover.nodes.length > 1)
       throw new ClientError('InvalidOption', `${path} acts on one node. Use a client that has only that node's URL.`);
+    const mayRetry = this.options.retryWrites === true && headers?.[OPERATION_HEADER] !== undefined;
     try {
-      const send = (): Promise<Result> => this.#failover.send(kindOf(method, path), signal, attempt);
+      const send = (): Promise<Result> => this.#failover.send(kindOf(method, path, mayRetry), signal, attempt);
       return await (this.#renewal === undefined ? send() : renewing(this.#renewal, send, signal, upload ? 0 : 1));
     } catch (error) {
       // The client's signal also aborts the probes, which then look like nodes that are down.
@@ -151,7 +157,8 @@ async function renewing<Result>(
   }
 }
 
-function kindOf(method: string, path: string): RequestKind {
+function kindOf(method: string, path: string, mayRetry: boolean): RequestKind {
   if (method === 'GET' || method === 'HEAD' || READING_POST.test(path) || path.startsWith(FEED_SESSIONS)) return 'read';
+  if (mayRetry && KEY_PATH.test(path)) return 'keyed write';
   return path === '/v1/agreement/tries' ? 'try' : 'write';
 }

@@ -17,7 +17,7 @@
  * for 10 minutes, which is the longest timeout of a write.
  */
 import { type Answered, ClientError, type SendOptions } from './http.ts';
-import type { Sender } from './sender.ts';
+import { KEY_PATH, OPERATION_HEADER, type Sender } from './sender.ts';
 
 /** Below the 300 s of `fetch`, with time for the answer to arrive. */
 const WAIT_MAX_MS = 240_000;
@@ -25,13 +25,10 @@ const WAIT_MAX_MS = 240_000;
 /** Error codes that mean that the wait timed out. */
 const TIME_IS_OVER: ReadonlySet<string> = new Set(['QuorumNotReached', 'Timeout', 'LeaveFailed']);
 
-const OPERATION_HEADER = 'idempotency-key';
 export const SESSION_HEADER = 'hearsay-session';
 /** The header value that starts a session. */
 export const NEW_SESSION = 'new';
 
-/** The routes whose writes take an idempotency key. */
-const KEY_PATH = /^\/v1\/(spaces\/[^/]+\/)?(keys\/|rows\/|batch$)/;
 /** Reads that have a body. */
 const READ_PATH = /^\/v1\/(spaces\/[^/]+\/)?(index|rows)$/;
 /** Leaving, enabling spaces and deleting a space. Repeating them does nothing more. */

@@ -22,6 +22,7 @@ import { awaitsIndex } from '../../core/replica/rules/reader.ts';
 import type { ApiPlaces, ApiSession, ApiView, Waiting, Written } from '../types/api-store.ts';
 import type { Json } from './json.ts';
 import type { Parameters, Query } from './request.ts';
+import { requestDigestOf } from './request-digest.ts';
 import type { Answer, Call, Caller } from './route.ts';
 import { BOOLEAN, integer, type Schema, TEXT } from './schema.ts';
 
@@ -86,7 +87,7 @@ export const WRITE_HEADERS = {
   [OPERATION_HEADER]: {
     schema: { type: 'string', pattern: '^[ -~]{1,128}$', description: '1–128 ASCII characters' },
     description:
-      'A write that is repeated with the same key within 10 minutes has no effect and returns the first result.',
+      'A write that is repeated with the same key within 10 minutes counts once. Another request with that key gets 422.',
   },
 } satisfies Parameters;
 
@@ -130,7 +131,7 @@ export async function reading(asking: Asking, key: string, read: Work<ApiPlaces>
 }
 
 /** Waits for the session, then writes. `write` may run again if it has written nothing. Throws `InvalidSession`, `Timeout`, `NotReady`. */
-export async function writing(asking: Asking, write: Work<ApiView>): Promise<Answer> {
+export async function writing(asking: Call, write: Work<ApiView>): Promise<Answer> {
   const { store, query, headers, caller } = asking;
   const w = levelOf(query, 'w');
   const operationId = operationOf(caller, headers[OPERATION_HEADER]?.toString());
@@ -139,7 +140,8 @@ export async function writing(asking: Asking, write: Work<ApiView>): Promise<Ans
     const isPlain =
       w === undefined && operationId === undefined && !query.has('timeoutMs') && asking.traceparent === undefined;
     const options: Waiting = isPlain ? {} : waitingOf(asking);
-    const scope = { ...options.scope, token: caller.token };
+    const request = operationId === undefined ? undefined : requestDigestOf(asking);
+    const scope = { ...options.scope, token: caller.token, request };
     const isSloppy = asking.space !== undefined && query.flag('sloppy');
     const places = store.with({ w, operationId, ...options, scope, ...(isSloppy && { sloppy: true }) });
     return whenIndexed(asking, () => write(places));

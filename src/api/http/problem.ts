@@ -52,6 +52,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   OutsideInterests: 421,
   NotPermitted: 403,
   WriteRefused: 422,
+  IdempotencyKeyReused: 422,
   AnswerTooLarge: 422,
   DependencyMissing: 501,
   HeadersTooLarge: 431,

@@ -119,6 +119,11 @@ export class Query {
     return this.#values.get(name) as number | undefined;
   }
 
+  /** Returns all parameters but these. */
+  except(names: readonly string[]): Record<string, unknown> {
+    return Object.fromEntries([...this.#values].filter(([name]) => !names.includes(name)));
+  }
+
   /** `?name` and `?name=true` are true. */
   flag(name: string): boolean {
     return this.#values.get(name) === true;

@@ -13,6 +13,7 @@ import { widthOf } from '../../../crdts/records.ts';
 import { placeOfStock } from '../../../crdts/stock-path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
+import { MEMBER_ATTEMPTS } from '../quorum/attempt-notes.ts';
 import { NOTICES } from '../cluster/notices.ts';
 import { CREATED_TOKENS, REVOKED } from '../cluster/tokens.ts';
 import { NODES, REMOVALS } from '../cluster/node-record.ts';
@@ -40,6 +41,7 @@ const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
   [REMOVALS, 'removal of node'],
   [NOTICES, 'refused write of node'],
   [OPERATIONS, 'operation'],
+  [MEMBER_ATTEMPTS, 'attempt of operation'],
   [REVOKED, 'revoked token'],
   [CREATED_TOKENS, 'token'],
   [APP_REPORTS, 'app of node'],

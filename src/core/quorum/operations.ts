@@ -12,35 +12,53 @@
  * retry does not write again, because the node with the events may merely be offline, and the write would then be
  * applied twice.
  *
- * Limitation: a retry on a node that has not seen the first attempt writes again. To retry on another node, pass the
- * session of the first attempt, or refresh from a quorum first.
+ * A retry on a member that has not seen the first attempt writes again. Each attempt therefore leaves a note
+ * (attempt-notes.ts), with which the members revert one of the two when they meet (replica/retries/duplicates.ts).
  */
 import { toByteString } from '../../../crdts/bytes.ts';
 import type { Dot } from '../../../crdts/dot.ts';
-import type { Decision, Edit, Engine } from '../../../crdts/engine.ts';
+import type { Edit, Engine } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Path } from '../../../crdts/path.ts';
 import { type Claim, FairShare, OWNER_USER } from '../cluster/fair-share.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import type { Identity } from '../cluster/identity.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import type { Value } from '../../../crdts/value.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
+import {
+  attemptIn,
+  encodeNote,
+  isRepeatOf,
+  LEAF_ATTEMPTS,
+  MEMBER_ATTEMPTS,
+  notePath,
+  type RequestDigest,
+} from './attempt-notes.ts';
+import { EffectRecorder } from './effect-recorder.ts';
 
 /** How long a retry is recognised. A longer time keeps more records. */
 export const OPERATION_TTL_MS = 10 * 60_000;
 
 /**
- * The maximum number of ids that one node accepts in that time. Each is a record of about 100 bytes on every member.
+ * The maximum number of ids that one node accepts in that time. Each is two records of about 100 bytes on every member.
  * Users share it (cluster/fair-share.ts). An id is never revoked, because its retry would be applied twice.
  */
 export const OPERATIONS_MAX = 100_000;
 
 export const OPERATION_ID_BYTES_MAX = 128;
 
-/** The maximum number of events in a batch, not counting the operation's record. */
-const BATCH_EVENTS_MAX = 10_000;
+/** Bounds what a corrupt record can allocate. A batch has at most 10,000 edits, and an edit can have several events. */
+const BATCH_EVENTS_MAX = 1_000_000;
 
 const encoder = new TextEncoder();
+
+/** Who has asked for a write, and with what. */
+export interface Requester {
+  readonly user?: string | undefined;
+  /** Undefined for a call of the library, whose edits depend on the data and so identify nothing. */
+  readonly request?: RequestDigest | undefined;
+}
 
 /** An earlier attempt with the same id. */
 export interface Try {
@@ -81,17 +99,33 @@ export class Operations {
 
   /**
    * Returns an earlier attempt with this id, preferring one whose events are all here, or null if there is none.
-   * `edits` are those of the current attempt, which have the same paths. Throws `InvalidOption`.
+   * `edits` are those of the current attempt, which have the same paths. Throws `InvalidOption`, `IdempotencyKeyReused`.
    */
-  earlier(id: string, edits: readonly Edit[], nowMs: number): Try | null {
+  earlier(id: string, edits: readonly Edit[], nowMs: number, request?: RequestDigest): Try | null {
     const entries = liveEntries(this.#engine.read(pathOf(id)).entries, nowMs);
-    const tries = entries
-      .filter((entry) => this.#isTrustedId(entry))
-      .map((entry) => {
-        const dots = eventsOf(entry);
-        return { dots, isHere: this.#areHere(dots, edits) };
-      });
+    const trusted = entries.filter((entry) => this.#isTrustedId(entry));
+    const tries = this.#attemptsOf(request, trusted).map((entry) => {
+      const dots = eventsOf(entry);
+      return { dots, isHere: this.#areHere(dots, edits) };
+    });
     return tries.find(({ isHere }) => isHere) ?? tries[0] ?? null;
+  }
+
+  /**
+   * Returns the id's dots that `request` repeats. Members that were cut off may have accepted different requests under one
+   * id. An attempt has no note if an earlier release made it, or if it was reverted.
+   */
+  #attemptsOf(request: RequestDigest | undefined, entries: readonly Entry[]): readonly Entry[] {
+    const noted = entries.flatMap((entry) => {
+      const path = this.#engine.pathOf(entry.actor, entry.n - 1) ?? '';
+      const isNote = path.startsWith(MEMBER_ATTEMPTS) || path.startsWith(LEAF_ATTEMPTS);
+      const note = isNote ? attemptIn(path, this.#engine.storedRecord(path)) : null;
+      return note === null ? [] : [{ entry, note }];
+    });
+    if (noted.length === 0) return entries;
+    const repeated = noted.filter(({ note }) => isRepeatOf(request, note.request));
+    if (repeated.length === 0) throw keyReused();
+    return repeated.map(({ entry }) => entry);
   }
 
   /**
@@ -121,13 +155,47 @@ export class Operations {
   }
 
   /**
-   * Returns the write's edits plus one that records the id. Throws `InvalidOption`, `Overloaded`, or the error of a
+   * Returns the write's edits plus those of its note and its id. Throws `InvalidOption`, `Overloaded`, or the error of a
    * `Refusal`.
    */
-  remembered(id: string, edits: readonly Edit[], nowMs: number, user = OWNER_USER): Edit[] {
+  remembered(
+    id: string,
+    edits: readonly Edit[],
+    nowMs: number,
+    { user = OWNER_USER, request }: Requester = {},
+  ): Edit[] {
     // Throw before anything is written, because half of a batch cannot be rolled back.
     for (const edit of edits) if (edit instanceof Refusal) throw edit.why;
     const path = pathOf(id);
+    this.#claimRoom(user, nowMs);
+    const expiresMs = nowMs + OPERATION_TTL_MS;
+    const isMember = this.#identity.self.role === 'member';
+    const recorder = isMember ? new EffectRecorder(this.#engine) : undefined;
+    const batch = edits.map((edit) => recorder?.watch(edit) ?? edit);
+    // The number of the first event is known once the first edit is applied.
+    let first = 0;
+    if (isMember || request !== undefined) {
+      const kind = isMember ? MEMBER_ATTEMPTS : LEAF_ATTEMPTS;
+      const pathOfNote = notePath(kind, path.slice(OPERATIONS.length), expiresMs, this.#identity.node);
+      const note = (): Uint8Array => {
+        // ⚑ retry-later: an attempt that has overwritten a part of another one must win, whatever the wall clocks say.
+        const time = Math.max(Math.floor(nowMs) * 1000, (recorder?.seenTime ?? 0) + 1);
+        return encodeNote({ first, time, request, effects: recorder?.effects });
+      };
+      batch.push(setLazily(pathOfNote, note, expiresMs));
+    }
+    batch.push(setLazily(path, () => first, expiresMs));
+    const opening = batch[0] as Edit;
+    const decide: Edit['decide'] = (seen, dot) => {
+      first = dot.n;
+      return opening.decide(seen, dot);
+    };
+    batch[0] = { ...opening, decide };
+    return batch;
+  }
+
+  /** Throws `Overloaded`. */
+  #claimRoom(user: string, nowMs: number): void {
     // An expiry time set while the wall clock was ahead must not keep all later entries in the list.
     const accepted = this.#accepted;
     const over = accepted.findIndex(({ endMs }) => endMs > nowMs && endMs <= nowMs + 2 * OPERATION_TTL_MS);
@@ -139,25 +207,20 @@ export class Operations {
       throw new HearsayError('Overloaded', text, { limit: OPERATIONS_MAX, retryMs: firstEndMs - nowMs });
     }
     accepted.push({ endMs: nowMs + OPERATION_TTL_MS, claim });
-    let first = 0;
-    const noted = edits.map((edit, i) => {
-      if (i > 0) return edit;
-      const decide = (seen: readonly Entry[], dot: Dot): Decision | null => {
-        first = dot.n;
-        return edit.decide(seen, dot);
-      };
-      return { ...edit, decide };
-    });
-    return [
-      ...noted,
-      {
-        path,
-        decide: (seen, dot) =>
-          setRegister(path, first === 0 ? dot.n : first, nowMs + OPERATION_TTL_MS).decide(seen, dot),
-      },
-    ];
   }
 }
+
+export function keyReused(): HearsayError {
+  const text =
+    'A different request with this idempotency key was applied, so this one wrote nothing. Use a new key only if this is not a retry.';
+  return new HearsayError('IdempotencyKeyReused', text);
+}
+
+/** Sets a register to a value that depends on the edits before it. */
+const setLazily = (path: Path, value: () => Value, expiresMs: number): Edit => ({
+  path,
+  decide: (seen, dot) => setRegister(path, value(), expiresMs).decide(seen, dot),
+});
 
 /** Returns the dots of the batch that ended with this record. */
 function eventsOf({ actor, n, body }: Entry): Dot[] {

@@ -60,6 +60,7 @@ import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
 import type { Removals } from './data/removals.ts';
 import type { Rules } from './rules/rules.ts';
 import type { ClockTrouble, WallClock } from './checks/wall-clock.ts';
+import type { Duplicates } from './retries/duplicates.ts';
 import type { Keeper } from './stock/keeper.ts';
 import type { StockStatus } from './stock/reviews.ts';
 
@@ -271,6 +272,8 @@ export interface ReplicaData {
   readonly wallClock: WallClock | null;
   /** This replica's shares of stocks. */
   readonly stocks: Keeper;
+  /** Reverts the writes that two members have applied. Undefined on a leaf. */
+  readonly duplicates: Duplicates | undefined;
   /** Throws `OutsideInterests` or `NotPermitted` if a write at this path would. */
   checkWritable(path: Path): void;
 }

@@ -40,6 +40,7 @@ import { Leaving, type LeavingParts } from './members/leaving.ts';
 import { Monitor, type MonitorParts } from './members/monitor.ts';
 import { Parking } from './links/parking.ts';
 import type { Peer } from './links/peer.ts';
+import { Duplicates } from './retries/duplicates.ts';
 import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
 import { TABLE_REQUEST } from './members/roster.ts';
 import type { AnyRule } from './rules/rule.ts';
@@ -53,6 +54,7 @@ import { WriterIds } from './leaves/writer-ids.ts';
 export class MemberRole implements RoleHooks {
   readonly rules: Rules;
   readonly founding: Founding;
+  readonly duplicates: Duplicates;
   readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
   readonly wallClock: WallClock;
@@ -80,6 +82,12 @@ export class MemberRole implements RoleHooks {
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
     this.rules = new Rules({ core, now, links, writing, corrupt, hash: parts.hash, shown: parts.shown }, rules);
     this.founding = new Founding(parts.replica);
+    this.duplicates = new Duplicates({
+      core,
+      others: () => parts.tombstones.others(),
+      isRemoving: () => !parts.replica.removals.isIdle,
+      write: (edits) => writing.applyWhole(edits),
+    });
     this.expiryTurns = new ExpiryTurns(core);
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
@@ -229,6 +237,7 @@ export class MemberRole implements RoleHooks {
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
     this.#authors.changed(path);
     this.#baseMaker.changed(path);
+    this.duplicates.changed(path, after);
     this.rules.changed(path, before, after);
   }
 
@@ -256,6 +265,7 @@ export class MemberRole implements RoleHooks {
 
   sweep(now: Now): void {
     this.rules.sweep(now);
+    this.duplicates.sweep(now);
     this.#baseMaker.advance(now);
   }
 

@@ -90,6 +90,7 @@ export class Progress {
       if (holding.isDue(batches.aheadCount)) holding.letGoSome();
       parts.contents.guard.tick(now);
       parts.stocks.tick(now);
+      if (parts.roleHooks.duplicates?.isDue) parts.roleHooks.duplicates.step(now);
       if (parts.tombstones.isSweeping || now.monoMs >= this.#sweepMs) this.#sweep(now);
     } catch (error) {
       this.#survive(error);
@@ -124,6 +125,7 @@ export class Progress {
     const { aheadCount } = parts.batches;
     if (parts.removals.isDue(aheadCount) || parts.holding.isDue(aheadCount) || parts.tombstones.isSweeping)
       return now.monoMs;
+    if (parts.roleHooks.duplicates?.isDue) return now.monoMs;
     return Math.min(
       parts.space?.nextMs(this.#sweepMs, now) ?? this.#sweepMs,
       parts.contents.guard.nextMs(now),

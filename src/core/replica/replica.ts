@@ -41,6 +41,7 @@ import type { Outcomes } from './outcomes/outcomes.ts';
 import { Progress } from './progress.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
 import type { Removals } from './data/removals.ts';
+import type { Duplicates } from './retries/duplicates.ts';
 import type { Rules } from './rules/rules.ts';
 import { holdersOf, seenHere, sessionClock } from './members/seen.ts';
 import type { SpaceHooks } from './space-hooks.ts';
@@ -61,6 +62,7 @@ export class Replica implements ReplicaCore {
   readonly outcomes: Outcomes | undefined;
   readonly history: History | null;
   readonly stocks: Keeper;
+  readonly duplicates: Duplicates | undefined;
   /** Undefined in the default space. */
   readonly space: SpaceHooks | undefined;
   readonly spaceName: string | undefined;
@@ -85,6 +87,7 @@ export class Replica implements ReplicaCore {
     this.outcomes = parts.roleHooks.outcomes;
     this.history = parts.history;
     this.stocks = parts.stocks;
+    this.duplicates = parts.roleHooks.duplicates;
     this.wallClock = parts.roleHooks.wallClock;
     this.writerIds = parts.roleHooks.writerIds;
     this.spaceName = options.space?.name;
@@ -96,6 +99,7 @@ export class Replica implements ReplicaCore {
       removals: parts.removals,
       requests: parts.requests,
       stocks: parts.stocks,
+      duplicates: this.duplicates,
       tombstones: parts.tombstones,
       hangUp: parts.hangUp,
       touched: parts.touched,

@@ -28,6 +28,7 @@ import type { Monitor, MonitorParts } from './members/monitor.ts';
 import type { Outcomes } from './outcomes/outcomes.ts';
 import type { Peer } from './links/peer.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
+import type { Duplicates } from './retries/duplicates.ts';
 import type { Roster } from './members/roster.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
 import type { WallClock } from './checks/wall-clock.ts';
@@ -48,6 +49,7 @@ export interface RoleParts {
   readonly replica: FoundingParts & {
     readonly requests: Requests;
     readonly roster: Roster;
+    readonly removals: { readonly isIdle: boolean };
     readonly batches: { readonly durable: number; isDirty: boolean };
     readonly reach: { holds(path: Path): boolean };
     readonly linkTimers: { isAdvanceDue: boolean };
@@ -75,6 +77,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly rules: Rules | undefined;
   /** Undefined on a leaf. */
   readonly founding?: Founding;
+  /** Undefined on a leaf. */
+  readonly duplicates?: Duplicates;
   /** Null on a member. */
   readonly refusals: RefusalInbox | null;
   /** Absent on a member. */

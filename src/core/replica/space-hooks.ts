@@ -33,6 +33,7 @@ export interface SpaceParts {
   readonly removals: Removals;
   readonly requests: Requests;
   readonly stocks: { readonly isWaiting: boolean };
+  readonly duplicates: { readonly isWaiting: boolean } | undefined;
   readonly tombstones: Tombstones;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Marks the open batch as dirty. */

@@ -62,7 +62,8 @@ export class SpaceUpkeep implements SpaceHooks {
   }
 
   get isWaiting(): boolean {
-    const { removals, requests, stocks } = this.parts;
+    const { duplicates, removals, requests, stocks } = this.parts;
+    if (duplicates?.isWaiting === true) return true;
     return requests.size > 0 || !removals.isIdle || this.#isAsked || stocks.isWaiting;
   }
 

@@ -1,5 +1,6 @@
 /** The request that an operation belongs to, for correlating its logs and traces. */
 import type { Grant } from '../../core/cluster/grants.ts';
+import type { RequestDigest } from '../../core/quorum/attempt-notes.ts';
 import { check } from '../../platform/system/checks.ts';
 
 export interface Scope {
@@ -12,6 +13,8 @@ export interface Scope {
   readonly traceparent?: string | undefined;
   /** Internal: the token of an HTTP client, or null if it has none. The write rules then apply. */
   readonly token?: Grant | null | undefined;
+  /** Internal: identifies an HTTP request that has an idempotency key. */
+  readonly request?: RequestDigest | undefined;
 }
 
 const isText = (value: unknown): boolean => value === undefined || (typeof value === 'string' && value.length <= 128);

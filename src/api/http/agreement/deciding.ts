@@ -17,6 +17,7 @@ import { invalidRequest, type Parameters } from '../request.ts';
 import type { Call, Caller } from '../route.ts';
 import { runningNodeOf } from '../../types/running-node.ts';
 import { COUNT, integer } from '../schema.ts';
+import { checkUnused } from './used-keys.ts';
 
 /** Longer than an election. */
 const TIMEOUT_MS = 5_000;
@@ -51,7 +52,14 @@ export const CHANGE_HEADERS = {
 /** The error codes of routes that read the local view, of those that ask the voters, and of those that change a row. */
 export const VIEW_CODES = ['AgreementOff', 'InvalidKey', 'InvalidOption', 'KeyEmpty', 'KeyTooLong', 'StorageReadOnly'];
 export const READ_CODES = [...VIEW_CODES, 'AgreementConflict', 'NoMajority', 'StorageFull'];
-export const CHANGE_CODES = [...READ_CODES, 'AgreementFull', 'OutcomeUnknown', 'ValueTooDeep', 'ValueTooLarge'];
+export const CHANGE_CODES = [
+  ...READ_CODES,
+  'AgreementFull',
+  'IdempotencyKeyReused',
+  'OutcomeUnknown',
+  'ValueTooDeep',
+  'ValueTooLarge',
+];
 
 /** Returns the gateway to the request's space. Throws `StorageReadOnly` for a directory, and `NotPermitted` on a leaf. */
 export async function gatewayOf({ store, space, caller }: Pick<Call, 'store'> & Partial<Call>): Promise<Gateway> {
@@ -89,6 +97,7 @@ export async function decide(
   const operation = operationWith(() => requestIdOf(caller, idempotencyKey, part));
   const id = requestIdOf(caller, idempotencyKey, part, operation.type);
   checkOperation(operation);
+  const noteUse = callerKey === undefined ? undefined : checkUnused(call, id);
   const gateway = await gatewayOf(call);
   const timeoutMs = query.number('timeoutMs') ?? TIMEOUT_MS;
   using deadline = new Deadline(call, timeoutMs);
@@ -108,7 +117,10 @@ export async function decide(
       const wasInDoubt: boolean = isInDoubt;
       isInDoubt = isChange;
       const answer = await gateway.submit({ id, since, operation }, signal, userOf(caller.token));
-      if (answer.type === 'outcome') return answer;
+      if (answer.type === 'outcome') {
+        noteUse?.();
+        return answer;
+      }
       if (answer.type !== 'lost') isInDoubt = wasInDoubt;
       if (answer.type === 'refused') throw new HearsayError(answer.code, answer.message);
       if (answer.type === 'unavailable') reason = answer.reason;

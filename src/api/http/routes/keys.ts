@@ -138,6 +138,7 @@ export const WRITE_CODES = [
   ...DEMAND_CODES,
   'BatchTooLarge',
   'WriteRefused',
+  'IdempotencyKeyReused',
   'InvalidValue',
   'Leaving',
   'OperationPending',

@@ -2,8 +2,8 @@
  * Forwards a request to a serving holder of its space (forwarded.ts answers it), and relays the response.
  *
  * Invariants: a request makes one hop, because a member never forwards a forwarded request. A write that may have run is
- * never sent to another holder. An idempotency key would not make that safe: the first holder may have stored the write
- * and its key, and failed before it replicated them.
+ * never sent to another holder. The client decides that, because even with an idempotency key, readers can see a
+ * repeated write twice until the holders have met.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';

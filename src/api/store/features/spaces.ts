@@ -104,7 +104,11 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
   const tally = new StockTally(node);
   const setting: CopySetting = {
     ...parts,
-    moved: (copy) => tally.note(copy.name, copy.space.replica.stocks),
+    moved: ({ name, space: { replica } }) => {
+      tally.note(name, replica.stocks);
+      for (const duplicate of replica.duplicates?.takeReports() ?? [])
+        node.keepAll(() => space.replica.duplicates?.publish(duplicate, Date.now()));
+    },
     config,
     guard,
     store: () => space.context.space as Store,

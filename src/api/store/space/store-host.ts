@@ -24,7 +24,7 @@ import { type Node, now } from '../../../runtime/node/node.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { Scope } from '../../../runtime/node/scope.ts';
-import { Operations } from '../../../core/quorum/operations.ts';
+import { Operations, type Requester } from '../../../core/quorum/operations.ts';
 import type { ReplicaData } from '../../../core/replica/contract.ts';
 import type { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
 import { SLICE_RECORDS } from '../../../core/replica/data/removals.ts';
@@ -262,19 +262,28 @@ export class StoreHost implements Host<Write> {
     const write = new Write(this.#node.quorum.replicate);
     this.#batch = write;
     try {
-      const edits = this.#drafting.compose(compose);
+      const edits = this.#draft(compose, demand);
       this.#batch = null;
       return this.#carryOut(edits, demand, write);
     } catch (error) {
       this.context.skipped.clear();
-      // The first attempt may have taken the last items itself.
-      if (isShortage(error) && this.#isRepeated(demand.operationId)) return this.#carryOut([], demand, write);
       const never = new Commit();
       never.fail(error as HearsayError);
       write.settle(never, []);
       throw error;
     } finally {
       this.#batch = null;
+    }
+  }
+
+  #draft(compose: () => unknown, { operationId }: Demand): readonly Edit[] {
+    try {
+      return this.#drafting.compose(compose);
+    } catch (error) {
+      // The first attempt may have taken the last items itself.
+      if (!isShortage(error) || !this.#isRepeated(operationId)) throw error;
+      this.context.skipped.clear();
+      return [];
     }
   }
 
@@ -306,7 +315,14 @@ export class StoreHost implements Host<Write> {
     const done =
       operationId === undefined
         ? this.#node.write(edits, write, follower, user)
-        : this.#writeOnce(operationId, user, edits, { timeoutMs, signal }, write, follower);
+        : this.#writeOnce(
+            operationId,
+            { user, request: scope?.request },
+            edits,
+            { timeoutMs, signal },
+            write,
+            follower,
+          );
     // A repeated operation applies no edit, and its first attempt may have skipped some.
     const prefixes = reliesOn ?? (operationId === undefined ? undefined : []);
     const replicate = this.#replicateFor(edits, done.dots, skippedCount, prefixes);
@@ -335,14 +351,15 @@ export class StoreHost implements Host<Write> {
 
   #writeOnce(
     operationId: string,
-    user: string | undefined,
+    requester: Requester,
     edits: readonly Edit[],
     options: WaitOptions,
     write?: Write,
     follower?: BatchSpan,
   ): Write {
     const nowMs = this.nowMs();
-    const earlier = this.#operations.earlier(operationId, edits, nowMs);
+    const { user, request } = requester;
+    const earlier = this.#operations.earlier(operationId, edits, nowMs, request);
     if (earlier !== null) {
       const repeated = this.#node.repeated(earlier.dots, write, follower, user);
       return earlier.isHere ? repeated : repeated.waitingFor(this.#node.quorum.arrival(earlier.dots, options));
@@ -351,6 +368,6 @@ export class StoreHost implements Host<Write> {
       const text = `A write with an operation id must fit in one batch. ${edits.length + 1} operations are too many.`;
       throw new HearsayError('BatchTooLarge', text, { operations: edits.length + 1, limit: BATCH_OPERATIONS_MAX });
     }
-    return this.#node.write(this.#operations.remembered(operationId, edits, nowMs, user), write, follower, user);
+    return this.#node.write(this.#operations.remembered(operationId, edits, nowMs, requester), write, follower, user);
   }
 }

@@ -33,9 +33,9 @@ export interface WriteOptions {
   readonly signal?: AbortSignal | undefined;
   /**
    * An idempotency key of 1–128 bytes, for a single write or a batch. A retry with the same id within 10 minutes writes
-   * nothing and resolves with the first attempt's receipt. This works on any node that the first attempt has reached.
-   * If only the id has arrived there, the retry waits up to `timeoutMs` for the data, then rejects with
-   * `OperationPending`.
+   * nothing and resolves with the first attempt's receipt, whatever its edits are. If only the id has arrived here, the
+   * retry waits up to `timeoutMs` for the data, then rejects with `OperationPending`. A member that the first attempt has
+   * not reached writes again, and the members revert one of the attempts when they meet. A leaf's ids are its own.
    */
   readonly operationId?: string | undefined;
   /** The request id and trace context to use in logs and spans. */

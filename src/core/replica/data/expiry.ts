@@ -30,6 +30,8 @@ export interface ExpiryParts {
   readonly turns: ExpiryTurns | null;
   /** Whether the record is already being removed. */
   readonly isLeftAlone: (path: Path) => boolean;
+  /** Offers an expired record to the component that may still need it. Returns true if it does. */
+  readonly retain: (path: Path) => boolean;
   readonly write: (edits: readonly Edit[]) => void;
 }
 
@@ -45,14 +47,15 @@ export class Expiry {
   }
 
   sweep(now: Now): void {
-    const { turns, write } = this.#parts;
+    const { turns, retain, write } = this.#parts;
     const { dueMs, isAgreed } = turns?.take(now) ?? { dueMs: now.wallMs, isAgreed: true };
     const due = Math.floor(dueMs);
     if (due < 0) return;
     const paths = this.#next(due);
     if (paths.length === 0) return;
     if (!isAgreed) return this.#core.count('expiry: put off, clocks disagree');
-    const edits = paths.filter((path) => this.#isMine(path) && this.#isOver(path, now.wallMs)).map(removeRecord);
+    const expired = paths.filter((path) => this.#isMine(path) && this.#isOver(path, now.wallMs));
+    const edits = expired.filter((path) => !retain(path)).map(removeRecord);
     if (edits.length > 0) write(edits);
     if (turns !== null) this.#core.count('expiry: records removed');
   }

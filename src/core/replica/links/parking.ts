@@ -26,6 +26,7 @@ import { NODES, pathOfNode, readRecord, REMOVALS } from '../../cluster/node-reco
 import type { Message } from '../../protocol/messages.ts';
 import { ClockLog, type Position } from '../../sync/clock-log.ts';
 import { NOTICES, noticesOf } from '../../cluster/notices.ts';
+import { MEMBER_ATTEMPTS } from '../../quorum/attempt-notes.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import { type Link, type ParkingHooks, readClock } from '../../sync/link.ts';
 import { encodeClock } from '../../sync/wire-clock.ts';
@@ -266,6 +267,7 @@ export class Parking implements ParkingHooks {
 
   /** Whether this change to a system record is frequent and concerns no link. Any other makes the member check them all. */
   isRoutine(path: Path, before: StoredRecord, after: StoredRecord): boolean {
+    if (path.startsWith(MEMBER_ATTEMPTS)) return true;
     return isAuthorNote(path) || path.startsWith(FEED_RECORDS) || this.#isOfLeaf(path, before, after);
   }
 

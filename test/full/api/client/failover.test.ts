@@ -102,6 +102,48 @@ describe('reads and writes', () => {
     expect(sums(stores)).toEqual([1, 10]);
   });
 
+  describe('with retryWrites', () => {
+    const losingAt =
+      (...stores: Store[]): Fetch =>
+      async (url, init) => {
+        const response = await fetch(url, init);
+        const isLost = init.method === 'POST' && stores.some((store) => url.startsWith(`${urlOf(store)}/`));
+        return isLost ? new Response('', { status: 504 }) : response;
+      };
+
+    test('repeat a write at the next node only if it has an idempotency key', async () => {
+      const stores = await openStrangers();
+      const counter = () =>
+        new Client(stores.map(urlOf), { fetch: losingAt(stores[0]), retryWrites: true }).counter('n');
+      await counter().add(1, { idempotencyKey: 'a' });
+      await expect(counter().add(10)).rejects.toMatchObject({ code: 'OutcomeUnknown' });
+      expect(sums(stores)).toEqual([11, 1]);
+    });
+
+    test('give up a node that freezes', async () => {
+      const { first, second, cable } = await openMembers();
+      const freezing: Fetch = (url, init) => {
+        if (init.method === 'POST') cable.freeze();
+        return fetch(url, init);
+      };
+      const client = new Client([cable.url, urlOf(second)], { fetch: freezing, retryWrites: true });
+      await client.counter('n').add(1, { idempotencyKey: 'a', w: 'all' });
+      expect(sums([first, second])).toEqual([1, 1]);
+    });
+
+    test('report no refusal and no outage after an attempt that may have run', async () => {
+      const stores = await openStrangers();
+      await stores[0].stock('cups').add(1);
+      const clientOf = (losing: Fetch) => new Client(stores.map(urlOf), { fetch: losing, retryWrites: true });
+      const take = clientOf(losingAt(stores[0])).stock('cups').take(1, { idempotencyKey: 'a' });
+      await expect(take).rejects.toMatchObject({ code: 'OutcomeUnknown', cause: { code: 'SoldOut' } });
+      const add = clientOf(losingAt(...stores))
+        .counter('n')
+        .add(1, { idempotencyKey: 'b' });
+      await expect(add).rejects.toMatchObject({ code: 'OutcomeUnknown' });
+    });
+  });
+
   test('send a write to the next node if the first has begun to close', async () => {
     const stores = await openStrangers();
     const api = createApi(stores[0]);

@@ -8,6 +8,7 @@ import { OPERATION_TTL_MS, Operations, OPERATIONS_MAX } from '../../../../src/co
 import { WallClock } from '../../../../src/core/replica/checks/wall-clock.ts';
 import type { Core, Now } from '../../../../src/core/sync/core.ts';
 import { actorOf } from '../../../support/arbitraries.ts';
+import { TestCopies } from '../../../support/space-copies.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -137,7 +138,8 @@ describe('a clock that jumped ten years ahead and was corrected', () => {
   );
 
   test('does not use up the operation ids', () => {
-    const operations = new Operations(...([] as unknown as ConstructorParameters<typeof Operations>));
+    const { engine, identity } = new TestCopies().add('1').replica;
+    const operations = new Operations(engine, identity);
     operations.remembered('during', [], TODAY_MS + TEN_YEARS_MS);
     const useMany = (): void => {
       for (let i = 0; i <= OPERATIONS_MAX; i++) operations.remembered('id', [], TODAY_MS + i * OPERATION_TTL_MS);
