@@ -109,6 +109,22 @@ describe('a write that two members have applied', () => {
     expect(reports()).toEqual([]);
   });
 
+  test('counts once although the client has computed other edits for the second member', () => {
+    const { world, a, b, data } = apart();
+    world.attempt(a, 'id', (each) => each.counter('n').add(7), { fixed: 1, optional: [7] });
+    world.cluster.run(10);
+    world.attempt(b, 'id', (each) => each.counter('n').add(6), { fixed: 1, optional: [6] });
+    world.meet();
+    expect(data.counter('n').get()).toBe(6);
+  });
+
+  test('is reported each time for one stock', () => {
+    const { world, twice, reports } = apart();
+    for (const id of ['a', 'b']) twice((each) => each.stock('cups').add(5), undefined, id);
+    world.meet();
+    expect(reports()).toMatchObject([{ amount: 5 }, { amount: 5 }]);
+  });
+
   test('is reported if its effects are too large for a note', () => {
     const { world, twice, reports } = apart();
     twice((each) => Array.from({ length: 520 }, () => each.counter('n'.repeat(1_000)).add(1)));
@@ -135,7 +151,7 @@ describe('two writes under one id both count', () => {
     world.attempt(b, 'id', add, { fixed: 2, optional: [] });
     world.meet();
     for (const fixed of [1, 2]) world.attempt(b, 'id', add, { fixed, optional: [] });
-    expect(() => world.attempt(b, 'id', add, { fixed: 3, optional: [] })).toThrow(/another request/);
+    expect(() => world.attempt(b, 'id', add, { fixed: 3, optional: [] })).toThrow(/different request/);
     expect(data.counter('n').get()).toBe(2);
   });
 });
@@ -148,6 +164,22 @@ test('a retry finds all events of a batch that has more than 10,000', () => {
   const edits = Array.from({ length: 5_001 }, (_, i) => ({ ...set(register(`k${i}`), i), origin: { time: 1 } }));
   const dots = copy.write(...operations.remembered('id', [set(register('first'), 0), ...edits], all.now.wallMs));
   expect(operations.earlier('id', edits, all.now.wallMs)?.dots).toEqual(dots);
+});
+
+test('a list shows no twins while the first writer is away', () => {
+  const world = new RetryingCluster(1, 3);
+  const [a, b, c] = world.members;
+  world.disconnect(b!);
+  for (const member of [a!, b!]) {
+    world.attempt(member, 'id', (each) => [each.list('l').push('x'), each.counter('n').add(1)]);
+    world.cluster.run(1_000);
+  }
+  world.disconnect(a!);
+  world.connect(b!, c!);
+  world.cluster.run(2_000);
+  expect([...world.at(c!).list('l')]).toEqual(['x']);
+  world.meet();
+  expect([[...world.at(c!).list('l')], world.at(c!).counter('n').get()]).toEqual([['x'], 1]);
 });
 
 test('a note waits at most a month for a member', () => {
