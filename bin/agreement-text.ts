@@ -1,6 +1,7 @@
 /** The lines about agreement in `hearsay status` and `hearsay agreement status`. Empty while agreement is off. */
 import type { AgreementReport, Status } from '../src/api/client/index.ts';
-import { checkAgreement, TABLE_BYTES_MAX } from '../src/api/diagnosis/diagnosis.ts';
+import { checkAgreement } from '../src/api/diagnosis/diagnosis.ts';
+import { TABLE_BYTES_MAX } from '../src/api/diagnosis/warnings.ts';
 import { bytesText, namerOf } from './format.ts';
 import { oneLine } from './output.ts';
 import { counted } from './spaces-text.ts';

@@ -1,6 +1,7 @@
 /** `hearsay agreement`: turns agreement on, shows its status, changes the voters, and recovers from a lost majority. */
 import type { AgreementReport, Client, Member } from '../../src/api/client/index.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
+import { warningLines } from '../warnings-text.ts';
 import { connect } from '../client.ts';
 import { confirm } from '../confirm.ts';
 import { namesOf, secondsText } from '../format.ts';
@@ -104,7 +105,7 @@ export async function status({ json, ...options }: NodeOptions): Promise<void> {
     secondsText(ttlMs / 1_000),
   ]);
   const lines = [
-    ...agreementProblemsOf(all).map((text) => paint(`! ${text}`, 'red')),
+    ...[...warningLines(all, 'agreement'), ...agreementProblemsOf(all)].map((text) => paint(`! ${text}`, 'red')),
     ...agreementFacts(all).map(([label, text]) => `${paint(label.padEnd(9), 'dim')} ${text}`),
     ...section(['LEASE', 'OWNER', 'TOKEN', 'DURATION'], leaseRows, leaseCount),
     ...section(DEPTH_HEAD, queues.map(depthRow), queueCount),

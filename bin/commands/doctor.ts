@@ -61,6 +61,8 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
       'keys',
       async () => [...checkKeys(home), ...(status === null ? [] : await checkRotation(options, diagnosed('keys')))],
     ],
+    ['TLS', () => diagnosed('TLS')],
+    ['tokens', () => diagnosed('tokens')],
     ['node', async () => (status === null ? [await checkAbsence(refusal, options.url)] : diagnosed('node'))],
     ['clocks', () => diagnosed('clocks')],
     ['members', () => checkMembers(status, diagnosed('members'))],

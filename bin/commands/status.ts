@@ -5,7 +5,7 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
-import { backupsProblemOf, backupsText } from '../../src/api/diagnosis/backups.ts';
+import { backupsText } from '../../src/api/diagnosis/backups.ts';
 import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
 import { stockProblemsOf } from '../../src/api/diagnosis/stock.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
@@ -14,6 +14,7 @@ import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, tr
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 import { spacesFacts, spacesProblemLines } from '../spaces-text.ts';
+import { warningLines } from '../warnings-text.ts';
 
 /** The minimum number of rows per table, however small the screen. */
 const ROWS_MIN = 3;
@@ -40,7 +41,7 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
     ...clockTroubleOf(status),
     ...agreementProblemsOf(status),
     ...spacesProblemLines(status),
-    ...backupsProblemLines(status),
+    ...warningLines(status),
     ...stockLines(status, 'bad'),
   ];
   const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
@@ -76,11 +77,6 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
     }
   }
   return lines;
-}
-
-function backupsProblemLines({ backups }: Status): string[] {
-  const problem = backups && backupsProblemOf(backups);
-  return problem === undefined ? [] : [oneLine(problem.join(' '))];
 }
 
 /** Counts the screen rows that the lines take up, including wrapping and ignoring colour codes. */

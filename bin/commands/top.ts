@@ -14,6 +14,7 @@ import { bytesText, countText, equalText, lagText, membershipText, phiText, seco
 import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output.ts';
 import { shellSession } from '../shell/session.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
+import { warningLines } from '../warnings-text.ts';
 import { clockTroubleOf, othersOf, problemsOf, syncText } from './status.ts';
 
 export interface TopOptions extends NodeOptions {
@@ -266,6 +267,7 @@ export class View {
       ...(this.#lost === null ? [] : [`${sentence(this.#lost)} Retrying.`]),
       ...problemsOf(status),
       ...clockTroubleOf(status),
+      ...warningLines(status),
     ];
     const above = [
       paint(title, 'bold'),

@@ -289,3 +289,28 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: hearsay }
             exp_annotations: { summary: "Replicas that are gone hold shares. Stocks affected: 3" }
+  - interval: 1m
+    input_series:
+      - series: hearsay_warnings{instance="ann", kind="certificate"}
+        values: "1x90"
+      - series: hearsay_warnings{instance="ann", kind="disk"}
+        values: "0x90"
+      - series: hearsay_warnings{instance="ann", kind="backups"}
+        values: "1x90"
+      # Two days and an hour.
+      - series: hearsay_certificate_expiry_timestamp_seconds{instance="ann"}
+        values: "176400x90"
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: HearsayNeedsAttention
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: ann, kind: certificate }
+            exp_annotations: { summary: "ann has a warning of the kind certificate. See hearsay status." }
+      - eval_time: 50m
+        alertname: HearsayCertificateExpires
+        exp_alerts: []
+      - eval_time: 70m
+        alertname: HearsayCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: page, instance: ann }
+            exp_annotations: { summary: "The certificate of ann has less than two days left" }

@@ -21,6 +21,18 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
+      - alert: HearsayNeedsAttention
+        # The kinds that are left out have alerts of their own.
+        expr: hearsay_warnings{kind!~"backups|member|table|voter"} > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}. See hearsay status."
+      - alert: HearsayCertificateExpires
+        expr: hearsay_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        labels: { severity: page }
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} has less than two days left"
       - alert: HearsayNotReady
         expr: hearsay_ready == 0 or hearsay_returning == 1
         for: 5m

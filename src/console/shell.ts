@@ -1,4 +1,4 @@
-/** The frame around every page: the navigation, the node's name and the caller's rights. */
+/** The frame around every page: the navigation, the node's name and warnings, and the caller's rights. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
 import { html } from './html.ts';
@@ -6,12 +6,17 @@ import { PAGES } from './pages.ts';
 import { usePoll } from './poll.ts';
 import { hrefOf, useRoute } from './router.ts';
 import { useSession } from './session.ts';
+import { Warnings } from './warnings.ts';
+
+/** Warnings change slowly, and the status of a node with many leaves is large. */
+const STATUS_MS = 15_000;
 
 export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode {
   const { client, rights, canWrite } = useSession();
   const route = useRoute();
   const page = PAGES.find(({ name }) => name === route.page) ?? PAGES[0];
-  const { data: nodeName } = usePoll(async (signal) => (await client.status({ signal })).name, null, [client]);
+  const { data: status } = usePoll((signal) => client.status({ signal }), STATUS_MS, [client]);
+  const nodeName = status?.name;
   const main = useRef<HTMLElement>(null);
   const shown = useRef(page);
 
@@ -47,6 +52,7 @@ export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode 
       </div>
     </header>
     <main id="main" tabindex="-1" aria-label=${page.title} ref=${main}>
+      ${page.name !== 'health' && html`<${Warnings} warnings=${status?.warnings ?? []} />`}
       <${Boundary} key=${page.name}><${page.component} params=${route.params} /><//>
     </main>`;
 }

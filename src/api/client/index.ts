@@ -76,6 +76,7 @@ export type {
 export type { RemoteFeeds } from './feeds.ts';
 export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
 export type { Value } from '../../../crdts/value.ts';
+export type { Warning } from '../types/warnings.ts';
 export type { Finding } from '../diagnosis/diagnosis.ts';
 export type * from '../types/responses.ts';
 export type { Storable } from '../../../crdts/value.ts';

@@ -6,7 +6,6 @@
  */
 import type { AppServer } from '../types/app-servers.ts';
 import type { Status } from '../types/responses.ts';
-import { counted } from './text.ts';
 
 interface Found {
   readonly state: 'good' | 'warning' | 'bad' | 'skipped';
@@ -27,11 +26,9 @@ const bad = (text: string, todo: string): Found => ({ state: 'bad', text, todo }
 const warning = (text: string, todo: string): Found => ({ state: 'warning', text, todo });
 
 const GUIDE = 'See docs/lan/TABLETS.md.';
-/** Automatic renewals happen earlier than this. */
-const EXPIRY_WARNING_MS = 14 * 86_400_000;
 
 /** Returns nothing if no member serves an app. */
-export function checkApp({ appServers = [], members }: Status, nowMs: number, quote: Quote): Found[] {
+export function checkApp({ appServers = [], members }: Status, quote: Quote): Found[] {
   const all = appServers.flatMap((server): Server[] => {
     const member = members.find(({ node }) => node === server.node);
     if (member === undefined || server.url === null || !URL.canParse(server.url)) return [];
@@ -48,7 +45,7 @@ export function checkApp({ appServers = [], members }: Status, nowMs: number, qu
     ...servers.flatMap((server) => checkName(server, servers, quote)),
     ...checkFiles(servers),
     ...checkOffline(servers),
-    ...servers.flatMap((server) => checkCertificate(server, nowMs)),
+    ...servers.flatMap(checkCertificate),
     ...checkIssuers(servers),
   ];
   if (found.length > 0) return found;
@@ -144,7 +141,7 @@ function checkOffline(servers: readonly Server[]): Found[] {
   return found;
 }
 
-function checkCertificate({ certificate, who, page }: Server, nowMs: number): Found[] {
+function checkCertificate({ certificate, who, page }: Server): Found[] {
   if (certificate === null) return [];
   const found: Found[] = [];
   const renew = `Create one for the name and the members' addresses. ${GUIDE}`;
@@ -154,12 +151,6 @@ function checkCertificate({ certificate, who, page }: Server, nowMs: number): Fo
     const text = `The certificate of ${who} is not valid for any of its addresses, so other members and open pages cannot connect to it.`;
     found.push(warning(text, renew));
   }
-  const leftMs = certificate.expiresMs - nowMs;
-  if (leftMs <= 0) found.push(bad(`The certificate of ${who} has expired.`, renew));
-  else if (leftMs < EXPIRY_WARNING_MS)
-    found.push(
-      warning(`The certificate of ${who} expires in ${counted(Math.ceil(leftMs / 86_400_000), 'day')}.`, renew),
-    );
   return found;
 }
 

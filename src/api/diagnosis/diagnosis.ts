@@ -2,16 +2,19 @@
  * Finds a node's problems and suggests fixes. `GET /v1/doctor` and `hearsay doctor` both call `diagnose`, so they cannot
  * disagree. The command calls it itself, because it must also work with a stopped node and with one that lacks the route.
  *
+ * What will stop the node later comes from warnings.ts, and is listed first under its check.
+ *
  * Everything here is computed from facts that the caller passes in. It uses no disk and no network, and it loads
  * only this folder, so the command can import it without loading the library.
  */
 import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { Status } from '../types/responses.ts';
 import { checkApp } from './app.ts';
-import { backupsProblemOf, backupsText } from './backups.ts';
-import { bytesText, counted } from './text.ts';
+import { backupsText } from './backups.ts';
+import { counted } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
 import { stockProblemsOf } from './stock.ts';
+import { type Disk, diskText, providersOf, WARNING_CHECKS, type WarningKind, warningsOf } from './warnings.ts';
 
 export interface Finding {
   /** What was checked, such as `node` or `clocks`. */
@@ -27,7 +30,7 @@ export interface NodeFacts {
   /** Null if no node is running. */
   readonly status: Status | null;
   /** The file system of the data directory. Null if there is none. */
-  readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | null;
+  readonly disk: Disk | null;
   /** The process's limit of open files. Null if it is unknown. */
   readonly openFilesMax: number | null;
 }
@@ -45,26 +48,38 @@ const skipped = (text: string): Found => ({ state: 'skipped', text, todo: null }
 
 /** Returns the findings of all checks, in the order below. */
 export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote = asIs): Finding[] {
+  const warnings = warningsOf(status, disk);
+  const isFine = (kind: WarningKind): boolean => !warnings.some((each) => each.kind === kind);
   const checks = {
     'open files': [checkOpenFiles(openFilesMax)],
-    directory: disk === null ? [] : [checkDisk(disk)],
+    directory: disk !== null && isFine('disk') ? [good(diskText(disk))] : [],
     keys: status?.keyRotation === undefined ? [] : [ROTATION[status.keyRotation]],
+    TLS: [],
+    tokens: [],
     node: status === null ? [] : checkNode(status, quote),
     clocks: [...checkOwnClock(status), checkClocks(status)],
     members: status === null ? [] : checkMemberVersions(status),
     agreement: status === null ? [] : checkAgreement(status, quote),
     spaces: status === null ? [] : checkSpaces(status, quote),
-    backups: status?.backups === undefined ? [] : [checkBackups(status.backups, quote)],
+    backups: status?.backups && isFine('backups') ? [good(`Backups: ${backupsText(status.backups)}.`)] : [],
     stock: status === null ? [] : stockProblemsOf(status, quote),
-    'sign-in':
-      status?.oidc === undefined
-        ? []
-        : (status.oidcProviders ?? [status.oidc]).map((each) => checkProvider(each, quote)),
-    app: status === null ? [] : checkApp(status, Date.now(), quote),
+    'sign-in': providersOf(status).flatMap((each) => checkProvider(each, quote)),
+    // The bad findings are among the warnings. With a certificate that ends, the pages outlive nothing.
+    app: (status === null ? [] : checkApp(status, quote)).filter(({ state }) =>
+      state === 'good' ? isFine('certificate') : state !== 'bad',
+    ),
     LAN: status === null ? [] : checkDiscovery(status, quote),
   };
-  return Object.entries(checks).flatMap(([check, all]) => all.map((found) => ({ check, ...found })));
+  return Object.entries(checks).flatMap(([check, all]) => [
+    ...warnings
+      .filter(({ kind }) => checkOf(kind) === check)
+      .map(({ state, text, todo }) => ({ check, state, text: quote(text), todo: quote(todo) })),
+    ...all.map((found) => ({ check, ...found })),
+  ]);
 }
+
+/** Returns the check that lists a kind of warning. A node of a later release may report an unknown kind. */
+export const checkOf = (kind: string): string => WARNING_CHECKS[kind as WarningKind] ?? 'node';
 
 // ---------------------------------------------------------------- the machine
 
@@ -81,20 +96,6 @@ function checkOpenFiles(limit: number | null): Found {
   );
 }
 
-/** A store fails when its disk is full and cannot resume until space is freed. */
-const FREE_BYTES_LEAST = 1_000_000_000;
-
-function checkDisk({ freeBytes, totalBytes }: NonNullable<NodeFacts['disk']>): Found {
-  const text = `The disk has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}.`;
-  if (freeBytes >= FREE_BYTES_LEAST) return good(text);
-  return bad(text, 'Free some space. A store on a full disk rejects writes.');
-}
-
-function checkBackups(backups: NonNullable<Status['backups']>, quote: Quote): Found {
-  const problem = backupsProblemOf(backups);
-  return problem === undefined ? good(`Backups: ${backupsText(backups)}.`) : bad(problem[0], quote(problem[1]));
-}
-
 // ---------------------------------------------------------------- keys and sign-in
 
 /** A node knows only its own keys. `hearsay key status` asks all members. */
@@ -109,19 +110,11 @@ const ROTATION = {
   ),
 };
 
-function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Status['oidc']>, quote: Quote): Found {
-  const keys = `${counted(keyCount, 'key')} of ${quote(provider)}`;
-  if (error !== null) {
-    const todo = 'Check the provider, and --oidc-issuer or --oidc-jwks-url.';
-    if (keyCount === 0) return bad(`No user can sign in with this provider. ${quote(error)}`, todo);
-    return warning(`The node uses its saved ${keys}, and cannot learn of new or withdrawn ones. ${quote(error)}`, todo);
-  }
-  if (fetchedMs === null) return skipped(`The node is fetching the keys of ${quote(provider)}.`);
-  if (keyCount > 0) return good(`The node has ${keys}.`);
-  return bad(
-    `No user can sign in with this provider: ${quote(provider)} publishes no keys.`,
-    'Make it sign with RS256 or ES256.',
-  );
+/** Returns nothing for a provider that has a warning. */
+function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Status['oidc']>, quote: Quote): Found[] {
+  if (error !== null) return [];
+  if (fetchedMs === null) return [skipped(`The node is fetching the keys of ${quote(provider)}.`)];
+  return keyCount > 0 ? [good(`The node has ${counted(keyCount, 'key')} of ${quote(provider)}.`)] : [];
 }
 
 // ---------------------------------------------------------------- the node
@@ -280,16 +273,11 @@ function checkSpaces(status: Status, quote: Quote): Found[] {
 
 // ---------------------------------------------------------------- agreement
 
-/** The same as in protocol/agreement.ts. */
-export const TABLE_BYTES_MAX = 8 * 2 ** 20;
-/** One queue alone is refused at 78 %. */
-const NEARLY_FULL = 0.7;
-
 /** Returns nothing while agreement is off. */
 export function checkAgreement(status: Status, quote: Quote = asIs): Found[] {
   const { agreement, members } = status;
   if (agreement === undefined) return [];
-  const { failure, bytes, jobCounts, queues } = agreement;
+  const { failure, jobCounts, queues } = agreement;
   const nameOf = (id: string): string => quote(members.find(({ node }) => node === id)?.name ?? id.slice(0, 8));
   if (failure !== null) {
     const text = `This node takes no part in agreement [${failure.code}]: ${sentence(quote(failure.message))}`;
@@ -297,12 +285,6 @@ export function checkAgreement(status: Status, quote: Quote = asIs): Found[] {
   }
   // A directory has no connections, so it would report every voter as absent.
   const found = status.state === 'read-only' ? [] : [checkLeader(agreement, nameOf), ...checkVoters(agreement, nameOf)];
-  if (bytes >= NEARLY_FULL * TABLE_BYTES_MAX) {
-    const text = `The agreement table is ${Math.floor((100 * bytes) / TABLE_BYTES_MAX)}% full. Large queues are refused from 78%, and keys from 90%.`;
-    found.push(
-      warning(text, 'Delete agreed keys and dead letters, or add workers. Keep large values in ordinary keys.'),
-    );
-  }
   if (jobCounts.dead > 0) {
     const names = queues.filter(({ dead }) => dead > 0).map(({ name }) => quote(name));
     const where =
@@ -337,12 +319,6 @@ function checkVoters(agreement: AgreementReport, nameOf: (id: string) => string)
     const who = `The voter ${nameOf(voter.node)}`;
     if (voter.state === 'absent')
       return [warning(`${who} is not connected.`, `Start it. If it is permanently gone, replace it: ${replace}`)];
-    if (voter.state === 'wiped')
-      return [bad(`${who} has lost its voting state and cannot vote.`, `Name the voters again: ${replace}`)];
-    if (voter.state === 'recovering') {
-      const again = 'If no recovery is running, repeat it: hearsay agreement recover';
-      return [bad(`${who} has promised its vote to an unfinished recovery and cannot vote.`, again)];
-    }
     if (voter.state !== 'restarted') return [];
     const todo = 'The leader names it within seconds, unless a copy of the node is still running. Stop any copy.';
     return [warning(`${who} has restarted and is not named yet.`, todo)];

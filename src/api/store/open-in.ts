@@ -54,6 +54,7 @@ import {
 } from './features/spaces.ts';
 import type * as Leaf from './leaf-features.ts';
 import { openLocalStore, type StoreParts } from './local-store.ts';
+import type { NodeWarnings } from './node-warnings.ts';
 import { observe } from './observation.ts';
 import type { Issuer, Platform, Served, ServingParts } from './platform.ts';
 import type { serve } from './serving.ts';
@@ -80,6 +81,8 @@ export interface Environment {
   readonly loadAgreement: () => Promise<typeof runAgreement>;
   readonly loadLeaf: () => Promise<typeof Leaf>;
   readonly roleWith: typeof roleInNodeWith;
+  /** Absent in a simulation, which has no real disk or port to warn of. */
+  readonly loadWarnings?: () => Promise<typeof NodeWarnings>;
 }
 
 export const NODE: Environment = {
@@ -98,6 +101,7 @@ export const NODE: Environment = {
   loadAgreement: async () => (await import('./features/running-agreement.ts')).runAgreement,
   loadLeaf: () => import('./leaf-features.ts'),
   roleWith: roleInNodeWith,
+  loadWarnings: async () => (await import('./node-warnings.ts')).NodeWarnings,
 };
 
 interface MemberFeatures extends StoreFeatures {
@@ -132,6 +136,9 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       });
   const leafCode = role === 'leaf' ? await environment.loadLeaf() : undefined;
   const backupsCode = backups && (await import('./features/backups.ts'));
+  // Any other store has nobody to warn until its metrics are read.
+  const isWatched = checked.listen !== null || (home !== null && options.logger !== undefined);
+  const Warnings = isWatched ? await environment.loadWarnings?.() : undefined;
   const storage = await openStorage(environment, checked);
   const [config, isBound, preloaded] = await readSaved(environment, checked, storage);
   const vote = await loadVote(role === 'member' ? home : null);
@@ -152,6 +159,23 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
 
   let defaultSpace!: LocalSpace;
   const retention = new Retention(() => defaultSpace.replica.engine);
+
+  let served: Served | undefined;
+  let exchange: OidcExchange | undefined;
+  let warnings: NodeWarnings | undefined;
+  const warningsWith = (Loaded: typeof NodeWarnings | undefined): NodeWarnings | undefined =>
+    (warnings ??=
+      Loaded &&
+      new Loaded({
+        space: defaultSpace,
+        home,
+        port: () => served?.facts?.(),
+        status: () => ({
+          ...exchange?.status,
+          ...(member && { agreement: member.agreement.operator.status() }),
+          ...(member?.backups && { backups: member.backups.operator.status() }),
+        }),
+      }));
 
   const platform: Platform = {
     isUnread: role === 'member' ? retention.in(null, () => 0) : undefined,
@@ -203,20 +227,25 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     return {
       features,
       network: (parts) => (peers = new Peers(parts, dial, { lanes, channels, spaces: running })),
-      serve: (parts) =>
-        listen(environment, parts, {
+      serve: async (parts) => {
+        exchange = oidc && startExchange(oidc, space, home);
+        served = await listen(environment, parts, {
           space,
           member,
           peers,
           channels,
           functions,
           hasRules: rules.length > 0,
-          oidc: oidc && startExchange(oidc, space, home),
-        }),
+          oidc: exchange,
+          warnings: warningsWith(Warnings),
+        });
+        return served;
+      },
       issuer: issuerOf(space),
       exporter: (sample) => async () => {
         const { prometheusExporter } = await import('../../platform/telemetry/prometheus.ts');
         return prometheusExporter(async () => ({
+          ...warningsWith(await environment.loadWarnings?.())?.observe(),
           ...(await observe(sample, dir)),
           agreement: member?.agreement.operator.status(),
           spaces: member?.spaces.observe(),
@@ -253,6 +282,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       throw error;
     });
     if (member?.backups) await member.backups.start();
+    warningsWith(Warnings)?.startLogging();
     space.context.opened();
     return store;
   } catch (error) {
@@ -269,13 +299,14 @@ interface Listener {
   readonly hasRules: boolean;
   readonly oidc: OidcExchange | undefined;
   readonly functions: ServerFunctions | undefined;
+  readonly warnings: NodeWarnings | undefined;
 }
 
 /** Serves the HTTP API, and gives each incoming connection to the feature that it asks for, or else to `peers`. */
 function listen(
   environment: Environment,
   parts: ServingParts,
-  { space, member, peers, channels, hasRules, oidc, functions }: Listener,
+  { space, member, peers, channels, hasRules, oidc, functions, warnings }: Listener,
 ): Promise<Served> {
   const { config, node, replica } = space;
   if (config.listen === null) throw new Error('The store was opened without the option listen.');
@@ -290,6 +321,7 @@ function listen(
     arrivalOf: (link) => peers.arrivals.of(link),
     isRevoked: (_, token) => config.keyring?.hasEnded(token) === true || isRevoked(replica.engine, token),
     keys: peers.keys,
+    warnings: warnings && (() => warnings.list()),
   });
   const carriers = channels && new CarrierServer(node, channels, config.keyring, config.logger);
   space.emitter.on('closing', () => carriers?.close());

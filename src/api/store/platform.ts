@@ -20,6 +20,7 @@ import type { IndexesFeature } from './features/feature.ts';
 import type { IndexedSpace } from './space/context.ts';
 import type { Inspector, InspectorHost } from './space/inspector.ts';
 import type { PortRefusal } from '../types/status.ts';
+import type { PortFacts } from '../types/warnings.ts';
 
 // A user's compiler reads every type that this file imports, and may not have Node's types.
 
@@ -82,6 +83,8 @@ export interface Served {
   };
   /** Invitations to the web app. Undefined if there is no app or no cluster key. */
   readonly invitations: { create(): Invitation } | undefined;
+  /** For the node's warnings. A simulated port has none. */
+  readonly facts?: () => PortFacts;
   /** Stops the HTTP API. Peer connections stay open. */
   readonly close: () => Promise<void>;
 }

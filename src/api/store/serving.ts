@@ -17,6 +17,7 @@ import type { AppFiles } from '../http/static/app-files.ts';
 import type { ConsoleFiles } from '../http/static/console.ts';
 import type { Files } from '../http/static/files.ts';
 import { runningNodeOf } from '../types/running-node.ts';
+import type { PortFacts } from '../types/warnings.ts';
 import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server/server.ts';
 import { watchSockets } from '../http/streams/sockets.ts';
 import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
@@ -90,12 +91,13 @@ export async function serve(
   const withConsole = { ...api, handle: api.handleWithConsole };
   const server = createHttpServer(where.console === true ? withConsole : api, certificate);
   server.on('request', (request) => pages.noticeLostUpgrade(request));
+  const peersMax = Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax()));
   const sync = attachSyncServer(server, {
     accept,
     refusalOf: (request) => pages.refusalOf(request),
     answerOther: (request, socket, head) => answerWithoutUpgrade(server, request, socket, head),
     upgradeOther: watchSockets(api),
-    connectionsMax: Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax())),
+    connectionsMax: peersMax,
     hasUsers: keyring !== null,
   });
   const listening = await listen(server, { host, port });
@@ -103,6 +105,8 @@ export async function serve(
   let stopRenewals: (() => void) | undefined;
   let stopApp: (() => Promise<void>) | undefined;
   let current = certificate;
+  let renewalFailure: string | null = null;
+  const facts = (): PortFacts => ({ connectionsMax: peersMax, tls: current && { ...current, renewalFailure } });
   const close = async (): Promise<void> => {
     stopRenewals?.();
     if (stopApp) await stopApp();
@@ -125,7 +129,8 @@ export async function serve(
       current = renewed;
       for (const each of servers) (each as TlsServer).setSecureContext({ cert: renewed.cert, key: renewed.key });
     };
-    stopRenewals = followRenewals({ files: tls, certificate, use, logger });
+    const report = (failure: string | null): void => void (renewalFailure = failure);
+    stopRenewals = followRenewals({ files: tls, certificate, use, report, logger });
   }
   if (app !== undefined && config.role === 'member') {
     const scheme = tls === null ? 'http' : 'https';
@@ -136,7 +141,7 @@ export async function serve(
     stopApp = await startAppServer({ node, config, where, sharedUrl, summarise, certificate: () => current });
   }
   logger.info({ ...listening, consolePort }, 'listening');
-  return { ...listening, consolePort, meter, sync, invitations, close };
+  return { ...listening, consolePort, meter, sync, invitations, facts, close };
 }
 
 /** Serves the console and the API, but no app and no peers. */

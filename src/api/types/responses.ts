@@ -21,6 +21,7 @@ import type { TargetStatus } from '../../runtime/mesh/target.ts';
 import type { AppServer } from './app-servers.ts';
 import type { Copies as StoreCopies } from './data.ts';
 import type { LeafStatus, StoreStatus } from './status.ts';
+import type { Warning } from './warnings.ts';
 
 export type TypeName = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins' | 'map';
 
@@ -137,6 +138,8 @@ type CommonStatus = Omit<
 
 /** The response of `GET /v1/status`. It has more fields than are declared here; see docs/reference/HTTP.md. */
 export interface Status extends CommonStatus {
+  /** What will stop the node or its cluster, worst first. Absent for a directory, a user token and older nodes. */
+  readonly warnings?: readonly Warning[];
   /** Absent while agreement is off. */
   readonly agreement?: AgreementReport;
   /** The members that serve a web app. Omitted if no member does. */

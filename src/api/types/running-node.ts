@@ -13,6 +13,7 @@ import type { Arrival, ListedLink } from '../../runtime/mesh/arrivals.ts';
 import type { ApiBackups } from './api-backups.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
+import type { Warning } from './warnings.ts';
 
 export interface RunningNode {
   /** The open links, oldest first. */
@@ -30,6 +31,7 @@ export interface RunningNode {
   readonly feeds?: (FeedGateway & FeedsOperator) | undefined;
   /** Undefined without the option `backups`. */
   readonly backups?: ApiBackups | undefined;
+  readonly warnings?: (() => readonly Warning[]) | undefined;
   /** The links of leaves to named spaces, oldest first. */
   readonly spaceLeaves?: (() => readonly ListedLink[]) | undefined;
 }

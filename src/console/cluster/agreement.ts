@@ -1,7 +1,8 @@
 /** The Cluster page's section on agreement: the voters, the leader, held leases and queue depths. */
 import type { ComponentChildren, VNode } from 'preact';
 import type { Status } from '../../api/client/index.ts';
-import { checkAgreement, TABLE_BYTES_MAX } from '../../api/diagnosis/diagnosis.ts';
+import { checkAgreement } from '../../api/diagnosis/diagnosis.ts';
+import { TABLE_BYTES_MAX } from '../../api/diagnosis/warnings.ts';
 import { formatBytes, formatCount, formatDuration, plural } from '../format.ts';
 import { html } from '../html.ts';
 

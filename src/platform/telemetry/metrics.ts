@@ -19,10 +19,12 @@ import { SYNC } from './metrics/replication.ts';
 import { SPACES } from './metrics/spaces.ts';
 import { STOCK } from './metrics/stock.ts';
 import { IDENTITY, STORAGE, WRITES } from './metrics/store.ts';
+import { WARNINGS } from './metrics/warnings.ts';
 
 /** The sections of docs/reference/METRICS.md, in order. */
 export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['Node', IDENTITY],
+  ['Warnings', WARNINGS],
   ['Writes and reads', WRITES],
   ['Members and links', PEERS],
   ['Replication and integrity', SYNC],

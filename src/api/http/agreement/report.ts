@@ -56,6 +56,7 @@ export function statusOf(call: Call): Status {
   const isOperator = own.state === 'open' && call.caller.token?.user === undefined;
   const appServers = (isOperator && call.context.appServers?.()) || [];
   const backups = call.caller.token?.user === undefined ? runningNodeOf(call.store)?.backups?.status() : undefined;
+  const warnings = call.caller.token?.user === undefined ? runningNodeOf(call.store)?.warnings?.() : undefined;
   const ring = isOperator ? runningNodeOf(call.store)?.keys?.keyring.ring : undefined;
   const keyRotation = ring === undefined ? 'single' : phaseOf([ring]);
   const isCovered = (space: string): boolean => coversSpace(call.caller, space);
@@ -68,6 +69,7 @@ export function statusOf(call: Call): Status {
     ...(keyRotation !== 'single' && { keyRotation }),
     ...(feeds.length > 0 && { feeds }),
     ...(backups && { backups }),
+    ...(warnings && { warnings }),
   };
   const agreement = reportOf(call, status);
   const isSilent = agreement === undefined || (agreement.state === 'off' && agreement.failure === null);

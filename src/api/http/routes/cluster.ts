@@ -85,6 +85,11 @@ const TARGET = object({
   nextAttemptMs: orNull(NUMBER),
 });
 
+const WARNING = object(
+  { kind: TEXT, subject: TEXT, state: oneOf('warning', 'bad'), text: TEXT, todo: TEXT },
+  { title: 'Warning', description: 'Something that will stop the node or its cluster. User tokens do not see it.' },
+);
+
 const STATUS: Schema = object(
   {
     cluster: orNull(ID),
@@ -143,6 +148,7 @@ const STATUS: Schema = object(
       swarmConnections: orNull(COUNT),
     }),
     refused: COUNTS,
+    'warnings?': list(WARNING),
     'agreement?': REPORT,
     'spaces?': SPACES_SUMMARY,
     'feeds?': list(FEED_STATUS),
@@ -190,6 +196,8 @@ export const CLUSTER_ROUTES: readonly Route[] = [
      * With a sign-in provider, `GET /v1/status` has `oidc`: the `provider`, its `keyCount`, when the keys were fetched
      * (`fetchedMs`), and the `error` of the latest fetch. With a list of providers, that is the first, and
      * `oidcProviders` has all. User tokens see neither, nor `appServers`, which lists the members that serve a web app.
+     *
+     * `warnings` lists [what will stop the cluster](docs/lan/OPERATIONS.md#warnings) unless somebody acts.
      *
      * `agreement`, `spaces` and `feeds` match `GET /v1/agreement`, `GET /v1/placement` and `GET /v1/feeds`. `spaces`
      * groups the moves by member and direction.

@@ -21,12 +21,21 @@ export interface RenewalOptions {
   readonly certificate: Certificate;
   /** Makes the servers use another certificate. */
   readonly use: (certificate: Certificate) => void;
+  /** Called with the reason when a problem lasts, and with null while the files are usable. */
+  readonly report?: (failure: string | null) => void;
   readonly logger: Logger;
   readonly timers?: Timers;
 }
 
 /** Returns a function that stops the checks. */
-export function followRenewals({ files, certificate, use, logger, timers = idleTimers }: RenewalOptions): () => void {
+export function followRenewals({
+  files,
+  certificate,
+  use,
+  report,
+  logger,
+  timers = idleTimers,
+}: RenewalOptions): () => void {
   // The process may change its working directory.
   const [certFile, keyFile] = [resolve(files.cert), resolve(files.key)];
   let current = certificate;
@@ -43,12 +52,15 @@ export function followRenewals({ files, certificate, use, logger, timers = idleT
         logger.info({ file: certFile, expiresMs: current.expiresMs }, 'loaded a new TLS certificate');
       }
       problem = undefined;
+      report?.(null);
     } catch (error) {
       if (isStopped) return;
       const reason = (error as Error).message;
       if (problem?.reason !== reason) problem = { reason, count: 0 };
-      if (++problem.count === 2)
+      if (++problem.count === 2) {
+        report?.(reason);
         logger.warn({ reason, expiresMs: current.expiresMs }, 'cannot reload the TLS certificate; keeping the old one');
+      }
     }
     timer = schedule();
   };

@@ -8,6 +8,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { asciiOf } from '../../../platform/system/ascii.ts';
+import { issuersExpiryOf } from './issuers.ts';
 
 /** The TLS credentials for `createHttpServer`. */
 export interface Certificate {
@@ -19,6 +20,8 @@ export interface Certificate {
   readonly startsMs: number;
   /** Wall-clock time at which the certificate expires. */
   readonly expiresMs: number;
+  /** The same for the first of its known issuers. Infinity if none is known. */
+  readonly issuersExpireMs: number;
 }
 
 /**
@@ -56,7 +59,13 @@ function checkPair(cert: string, key: string, certFile: string, keyFile: string)
   } catch (error) {
     throw invalid(certFile, `the TLS library rejects it (${(error as Error).message})`, error);
   }
-  return { cert, key, startsMs: Date.parse(parsed.validFrom), expiresMs: Date.parse(parsed.validTo) };
+  return {
+    cert,
+    key,
+    startsMs: Date.parse(parsed.validFrom),
+    expiresMs: Date.parse(parsed.validTo),
+    issuersExpireMs: issuersExpiryOf(cert),
+  };
 }
 
 /** Reads the CA certificates for `dialWebSocket` from a PEM file. Throws `InvalidCertificate`. */

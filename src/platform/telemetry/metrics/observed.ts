@@ -48,6 +48,10 @@ export interface Observed {
   /** Absent on a leaf. */
   readonly feeds?: readonly ObservedFeed[] | undefined;
   readonly backups?: ObservedBackups | undefined;
+  /** The number of warnings of every kind. */
+  readonly warnings?: readonly { readonly kind: string; readonly count: number }[] | undefined;
+  /** Absent without TLS. */
+  readonly certificateExpiresMs?: number | undefined;
 }
 
 interface ObservedBackups {

@@ -263,7 +263,7 @@ test("a token's mode and prefixes apply to tries, waits and the status", async (
 });
 
 test('the doctor names each problem of agreement', async () => {
-  const status = (await askerOf(await soleVoter())('GET /v1/status')) as Status;
+  const { warnings: _, ...status } = (await askerOf(await soleVoter())('GET /v1/status')) as Status;
   const found = (change: object, states = 'named named named'): string[] => {
     const voters = states.split(' ').map((state, i) => ({ node: `v${i}`, state: state as VoterStatus['state'] }));
     const agreement = { ...status.agreement!, voters, ...change };

@@ -19,7 +19,7 @@ function findings(...servers: Changes[]): string {
     addresses: [{ address: `10.0.0.${i + 1}`, subnet: '10.0.0.0/24' }, DOCKER],
     ...servers[i],
   }));
-  const found = checkApp({ members, appServers } as unknown as Status, 0, (text) => text);
+  const found = checkApp({ members, appServers } as unknown as Status, (text) => text);
   return found.map(({ state, text }) => `${state}: ${text}`).join('\n');
 }
 
@@ -43,8 +43,6 @@ test.each<[string, Changes[], RegExp]>([
   ['no service worker', [{ hasWorker: false }, { hasWorker: false }], /^warning: .*no service worker/],
   ['a wrong name', [{}, { certificate: { ...certificate, coversUrl: false } }], /^bad: .*bob is not valid for shop/],
   ['a wrong address', [{}, { certificate: { ...certificate, coversAddress: false } }], /^warning: .*its addresses/],
-  ['an expired certificate', [{}, { certificate: { ...certificate, expiresMs: 0 } }], /^bad: .*has expired/],
-  ['an expiring one', [{}, { certificate: { ...certificate, expiresMs: 3 * DAY_MS } }], /^warning: .*in 3 days/],
   ['two authorities', [{}, { certificate: { ...certificate, issuer: 'x' } }], /^warning: .*different issuers/],
   ['a conflict', [{}, { mdns: { ...mdns, conflicts: ['10.0.0.9'] } }], /^bad: bob hears .*10.0.0.9/],
   ['no multicast', [{}, { mdns: { ...mdns, isAnswering: false, failure: 'x' } }], /^bad: bob cannot answer/],
