@@ -34,6 +34,6 @@ RUN install -d -o node -g node -m 700 /data && ln -s /app/dist/bin/hearsay.js /u
 USER node
 VOLUME /data
 EXPOSE 7717
-HEALTHCHECK --interval=10s --timeout=3s --start-period=30s \
-  CMD ["node", "-e", "fetch('http://127.0.0.1:7717/healthz').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+# This works with and without --tls-cert. With another --port, set HEARSAY_URL.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["hearsay", "health"]
 ENTRYPOINT ["hearsay", "start", "--dir", "/data", "--host", "0.0.0.0", "--port", "7717"]

@@ -63,12 +63,15 @@ spec:
             - name: HEARSAY_KEY
               valueFrom: { secretKeyRef: { name: hearsay, key: key } }
           ports: [{ name: hearsay, containerPort: 7717 }]
+          # Unlike httpGet, these work with and without --tls-cert.
           livenessProbe:
-            httpGet: { path: /healthz, port: hearsay }
+            exec: { command: [hearsay, health] }
+            timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: hearsay }
+            exec: { command: [hearsay, health, --ready] }
+            timeoutSeconds: 5
             periodSeconds: 5
           volumeMounts: [{ name: data, mountPath: /data }]
           securityContext:

@@ -3,6 +3,7 @@ import type { NodeOptions } from '../source.ts';
 import { type Command, Option } from 'commander';
 import { parseCount, parseInterval } from '../arguments.ts';
 import type { ListOptions } from '../commands/data.ts';
+import type { HealthOptions } from '../commands/health.ts';
 import type { TopOptions } from '../commands/top.ts';
 import type { WatchOptions } from '../commands/watch.ts';
 import { atOption, examples, readOnlyCommand, nodeCommand, withPages, withSpace } from './common.ts';
@@ -11,6 +12,12 @@ export function defineMonitor(program: Command): void {
   readOnlyCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
     .addHelpText('after', examples('hearsay status', 'hearsay status --url http://127.0.0.1:7718 --json'))
     .action(async (options: NodeOptions) => (await import('../commands/status.ts')).status(options));
+
+  nodeCommand(program, 'health', 'Exit with 0 if the node responds, and with 1 otherwise.')
+    .option('--ready', 'also require that the node is ready for requests')
+    .addHelpText('after', '\nOn loopback, it tries both http and https, and accepts any certificate.')
+    .addHelpText('after', examples('hearsay health', 'hearsay health --ready'))
+    .action(async (options: HealthOptions) => (await import('../commands/health.ts')).health(options));
 
   nodeCommand(program, 'top', 'Show a live view of the node and its cluster: rates, members and problems.')
     .addOption(

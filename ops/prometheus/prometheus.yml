@@ -11,6 +11,9 @@ rule_files:
 scrape_configs:
   - job_name: hearsay
     metrics_path: /metrics
+    # For nodes with --tls-cert:
+    # scheme: https
+    # tls_config: { ca_file: /etc/prometheus/rootCA.pem, server_name: shop.local }
     authorization:
       credentials_file: /etc/prometheus/hearsay-token
     static_configs:

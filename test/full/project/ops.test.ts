@@ -12,6 +12,7 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { METRICS } from '../../../src/platform/telemetry/metrics.ts';
 import { generateKey, open } from '../../../src/index.ts';
+import { certify } from '../../support/authority.ts';
 import { run, type StartedNode, startNode } from '../../support/cli-process.ts';
 import { hasTool } from '../../support/tools.ts';
 
@@ -34,6 +35,20 @@ async function startOptions(): Promise<Set<string>> {
 }
 
 const optionsIn = (words: readonly string[]): string[] => words.filter((word) => word.startsWith('--'));
+
+/** Runs each command against a node with and without TLS, and after it has stopped. */
+async function checkProbes(commands: readonly (readonly string[])[]): Promise<void> {
+  expect(commands.map(([program]) => program)).toEqual(commands.map(() => 'hearsay'));
+  const pairs = hasTool('openssl') ? [certify(join(directory, 'probed'), 90)] : [];
+  for (const flags of [[], ...pairs.map(({ cert, key }) => ['--tls-cert', cert, '--tls-key', key])]) {
+    const node = await startNode(['--dir', join(directory, 'probed'), ...flags]);
+    onTestFinished(async () => void (await node.stop()));
+    const env = { HEARSAY_URL: `http://127.0.0.1:${node.port}` };
+    for (const command of commands) expect(await run(command.slice(1), { env })).toMatchObject({ code: 0 });
+    await node.stop();
+    for (const command of commands) expect(await run(command.slice(1), { env })).toMatchObject({ code: 1 });
+  }
+}
 
 describe('the systemd unit', () => {
   const unit = read('ops/hearsay.service');
@@ -137,14 +152,7 @@ describe('the image', () => {
     const known = await startOptions();
     for (const option of optionsIn(entry)) expect(known).toContain(option);
     const check = /CMD (.*)$/.exec(of('HEALTHCHECK')[0] as string)?.[1] ?? '';
-    const [command, flag, script = ''] = JSON.parse(check) as string[];
-    expect([command, flag]).toEqual(['node', '-e']);
-    const node = await startNode(['--dir', join(directory, 'image')]);
-    const probe = (): number | null =>
-      spawnSync(process.execPath, ['-e', script.replace('http://127.0.0.1:7717', node.url)]).status;
-    expect(probe()).toBe(0);
-    await node.stop();
-    expect(probe()).toBe(1);
+    await checkProbes([JSON.parse(check) as string[]]);
   });
 });
 
@@ -220,8 +228,8 @@ interface StatefulSet {
           readonly args: readonly string[];
           readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
           readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
-          readonly livenessProbe: { readonly httpGet: { readonly path: string } };
-          readonly readinessProbe: { readonly httpGet: { readonly path: string } };
+          readonly livenessProbe: { readonly exec: { readonly command: readonly string[] } };
+          readonly readinessProbe: { readonly exec: { readonly command: readonly string[] } };
         }[];
       };
     };
@@ -246,10 +254,7 @@ describe('three nodes in Kubernetes', () => {
     for (let i = 0; i < replicas; i++)
       expect(container?.args).toContain(`http://${set.metadata.name}-${i}.${serviceName}:7717`);
     expect(template.spec.terminationGracePeriodSeconds).toBeGreaterThan(10);
-    const node = await startNode(['--dir', join(directory, 'probed')]);
-    for (const { httpGet } of [container?.livenessProbe, container?.readinessProbe].flatMap((probe) => probe ?? []))
-      expect((await fetch(node.url + httpGet.path)).status).toBe(200);
-    await node.stop();
+    await checkProbes([container?.livenessProbe, container?.readinessProbe].map((probe) => probe?.exec.command ?? []));
   });
 
   test('form a cluster when their commands are run as processes', async () => {
