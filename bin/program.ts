@@ -15,6 +15,7 @@ import { defineFiles } from './definitions/files.ts';
 import { defineMirror } from './definitions/mirror.ts';
 import { defineMonitor } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
+import { defineService } from './definitions/service.ts';
 import { defineShell } from './definitions/shell.ts';
 import { defineSpaces } from './definitions/spaces.ts';
 import { defineStock } from './definitions/stock.ts';
@@ -58,6 +59,7 @@ export function createProgram(version: string, isJson = false): Command {
     );
   program.commandsGroup('Running a node:');
   defineNode(program);
+  defineService(program);
   program.commandsGroup('Building an app:');
   defineApp(program);
   defineMirror(program);

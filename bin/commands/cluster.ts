@@ -13,12 +13,14 @@ import {
 import { connect, type NodeAddress, parseNodeUrl } from '../client.ts';
 import { confirm } from '../confirm.ts';
 import { inviteLine, keyFileOf } from '../credentials.ts';
+import { askWithEitherScheme } from '../either-scheme.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { lagText, membershipText, phiText, secondsText } from '../format.ts';
 import { memberOf, PREFIX_MIN } from '../members.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output.ts';
 import { isLoopbackHost, ownCommand } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
+import { noteSharedSetup, sharedSetupOf } from '../service/shared-setup.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 import { counted } from '../spaces-text.ts';
 import { warnOfWildcards } from '../wildcards.ts';
@@ -103,10 +105,12 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
     ...(isOnLan ? [inviteLine(start, key, null)] : []),
     ...addresses.slice(0, 1).map((address) => inviteLine(start, key, address)),
   ];
-  if (json) return printJson({ key: key.text(), addresses, lines });
+  const setup = sharedSetupOf(home as string, status);
+  if (json) return printJson({ key: key.text(), addresses, lines, setup });
   if (lines.length === 0) throw outOfReach();
   note('Anyone who has this key can join the cluster as a member. Run this on another machine:');
   for (const line of lines) await print(line);
+  noteSharedSetup(setup);
 }
 
 /** Returns the addresses at which other machines can reach the node, best first. */
@@ -139,7 +143,7 @@ export async function inviteToApp({ dir, json, qr, ...options }: InviteOptions):
 
 async function statusAt(address: NodeAddress): Promise<Status> {
   try {
-    return await connect(address).status();
+    return await askWithEitherScheme(address, (client) => client.status());
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'Unreachable') throw error;
     const hint = "Pass the node's URL with --url or, if it is not running, its directory with --dir.";

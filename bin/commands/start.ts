@@ -23,6 +23,8 @@ import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts
 import { flagsKeptByNpm, isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
 import { authorizeIn, backendIn, rulesIn } from '../rules-file.ts';
+import { saveSetup, setupOf } from '../service/setup.ts';
+import type { Flags } from '../typed-flags.ts';
 import { wildcardHint } from '../wildcards.ts';
 
 export interface StartOptions extends OidcFlags {
@@ -72,6 +74,8 @@ export interface StartOptions extends OidcFlags {
   readonly backend?: string;
   readonly logLevel: LogLevel;
   readonly json?: boolean;
+  /** The same options as they were typed. definitions/service.ts adds them. */
+  readonly typed: Flags;
 }
 
 type Settings = StartOptions & { readonly host: string };
@@ -128,6 +132,7 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   );
   await store.flush();
   endFounding(options.dir, credentials);
+  recordStart(store, options, credentials, logger);
   await (options.json
     ? printJson(introduction(store, options, credentials, version))
     : introduce(store, options, credentials, version));
@@ -137,7 +142,19 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   logProgress(store, logger);
 }
 
-function settingsOf(flags: StartOptions): Settings {
+/** Saves the options for `hearsay service` and `hearsay invite`. A node on a full disk must start without that. */
+function recordStart(store: Store, { dir, port, typed }: Settings, { token }: Credentials, logger: Logger): void {
+  // A service must come back at the port that its peers know.
+  const flags = port === 0 ? { ...typed, port: [String(store.port)] } : typed;
+  try {
+    saveSetup(dir, setupOf(flags, token !== undefined));
+  } catch (cause) {
+    logger.warn({ cause }, 'cannot save the options for "hearsay service"');
+  }
+}
+
+/** Returns the options with their defaults. Throws a usage failure if they do not fit together. */
+export function settingsOf(flags: StartOptions): Settings {
   // An empty value usually comes from an unset shell variable and must not mean the current directory.
   if (flags.dir === '') throw usageFailure('--dir is empty.', 'Pass a directory, or omit --dir.');
   if ((flags.tlsCert === undefined) !== (flags.tlsKey === undefined)) {

@@ -23,6 +23,7 @@ export interface Outcome {
 /** Commands that run a node or another program, or that have nothing to do with the shell's node. */
 const OUTSIDE = new Set([
   'start',
+  'service',
   'demo',
   'simulate',
   'shell',

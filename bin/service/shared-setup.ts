@@ -1,0 +1,69 @@
+/**
+ * What `hearsay invite` tells a new machine besides the key. A replacement that only joins has the data, but serves no
+ * app, checks no rules and takes no backups.
+ */
+import type { Status } from '../../src/api/client/index.ts';
+import { shellQuote } from '../format.ts';
+import { note, oneLine } from '../output.ts';
+import { filterFlags, type Flags, wordsOf } from '../typed-flags.ts';
+import { inputsOf, readSetup, type Setup } from './setup.ts';
+
+export interface SharedSetup {
+  /** The words to add to `hearsay start`. */
+  readonly options: readonly string[];
+  readonly environment: Readonly<Record<string, string>>;
+  /** What to copy from this machine. */
+  readonly files: readonly string[];
+}
+
+/** The options that members should agree on. The others describe one machine. */
+const SHARED = /^(serve|mdns-name|cors|rules|authorize|backend|pace|swarm|lan-port|backups|(backup|tls|oidc)-.*)$/;
+
+/** `status` is null for a stopped node. */
+export function sharedSetupOf(dir: string, status: Status | null): SharedSetup {
+  const own = setupIn(dir);
+  // The port matters only as part of the app's origin.
+  const flags = filterFlags(own.flags, (name) => SHARED.test(name) || (name === 'port' && 'serve' in own.flags));
+  const all = { ...reportedFlags(status), ...flags };
+  const authorities = 'tls-cert' in all ? own.authorities : null;
+  return {
+    options: wordsOf(all).flat(),
+    environment: authorities === null ? {} : { NODE_EXTRA_CA_CERTS: authorities },
+    files: inputsOf({ ...own, flags, authorities }),
+  };
+}
+
+export function noteSharedSetup({ options, environment, files }: SharedSetup): void {
+  if (options.length === 0) return;
+  note('', 'To set it up like the other members, add these options:', `  ${options.map(shellQuote).join(' ')}`);
+  for (const [name, value] of Object.entries(environment)) note('Set this variable:', `  ${name}=${shellQuote(value)}`);
+  if (files.length > 0) note('Copy these from this machine first:', ...files.map((file) => `  ${oneLine(file)}`));
+  note('To start it at boot, then run there: hearsay service');
+}
+
+const UNKNOWN: Setup = { flags: {}, cwd: '', authorities: null, hasToken: false };
+
+/** The key is still needed if the file is corrupt. */
+function setupIn(dir: string): Setup {
+  try {
+    return readSetup(dir) ?? UNKNOWN;
+  } catch (error) {
+    note(`warning: ${(error as Error).message}`);
+    return UNKNOWN;
+  }
+}
+
+/** The machine that died may be the only one that served the app. Its report has no paths, so these are placeholders. */
+function reportedFlags(status: Status | null): Flags {
+  const servers = status?.appServers ?? [];
+  const server =
+    servers.find(({ node }) => node === status?.node) ?? servers.find(({ mdns }) => mdns !== null) ?? servers[0];
+  // Without a shared name, the URL may be that of a proxy.
+  const url = server?.mdns && server.url !== null ? new URL(server.url) : undefined;
+  return {
+    ...(server && { serve: ['APP_DIRECTORY'] }),
+    ...(url && { 'mdns-name': [url.hostname], port: [url.port || (url.protocol === 'https:' ? '443' : '80')] }),
+    ...(server?.certificate && { 'tls-cert': ['CERTIFICATE_FILE'], 'tls-key': ['KEY_FILE'] }),
+    ...(status?.backups && { backups: ['BACKUP_DIRECTORY'] }),
+  };
+}
