@@ -404,8 +404,8 @@ describe('a list of providers', () => {
     const client = new Client(urlOf(await signInAll([shared, other])));
     const { json } = await client.request<{ items: { check: string }[] }>('GET', '/v1/doctor');
     expect(json.items.filter(({ check }) => check === 'sign-in')).toMatchObject([
-      { text: expect.stringContaining(`has 1 key of ${shared.issuer}`) },
       { text: expect.stringContaining(`saved 1 key of ${other.issuer}`) },
+      { text: expect.stringContaining(`has 1 key of ${shared.issuer}`) },
     ]);
   });
 
