@@ -22,9 +22,21 @@ export function createLogger(level: LogLevel, isTerminal = process.stderr.isTTY 
   return pino({ level, base: null, errorKey: 'error', timestamp, formatters, serializers }, { write });
 }
 
+/** Drops the lines that cannot be written. The log may be a file on a full disk, and that must not stop the node. */
 function writerOfLines(): (line: string) => void {
-  const lines = pino.destination({ dest: 2, sync: true });
-  return (line) => void lines.write(harmlessJson(line));
+  const open = (): ReturnType<typeof pino.destination> => pino.destination({ dest: 2, sync: true });
+  let lines = open();
+  let isCut = false;
+  return (line) => {
+    try {
+      lines.write(`${isCut ? '\n' : ''}${harmlessJson(line)}`);
+      isCut = false;
+    } catch {
+      // The old destination would keep every unwritten line in memory.
+      lines = open();
+      isCut = true;
+    }
+  };
 }
 
 /** Logs the level's name ("info") instead of its number (30). */

@@ -67,7 +67,7 @@ export type ErrorCode =
   | 'StorageClosed'
   /**
    * The disk is full, or the store reached its limit. Committed data is safe.
-   * Remedy: Free space, and reopen the store.
+   * Remedy: Free space. Reopen the store only if its state is `failed`. With `facts.isRetrying`, do not repeat the write.
    */
   | 'StorageFull'
   /** The store's files were deleted, or the user or the browser cleared its data. Remedy: Reopen it to start empty. */

@@ -4,6 +4,7 @@
  */
 import type { Key } from '../../crdts/store.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
+import { storageFull } from '../../src/platform/storage/storage-errors.ts';
 import type { LogFiles } from '../../src/platform/storage/wal/log-files.ts';
 import type { CheckpointPosition } from '../../src/platform/storage/wal/log-frames.ts';
 import { type Entry, TOMBSTONE } from '../../src/platform/storage/wal/overlay.ts';
@@ -11,6 +12,7 @@ import type { Tree, TreeSnapshot } from '../../src/platform/storage/wal/tree.ts'
 import type { Random } from '../../src/testing/kit/random.ts';
 
 const SECTOR_BYTES = 64;
+const NO_SPACE = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
 
 interface State {
   readonly entries: ReadonlyMap<Key, Uint8Array>;
@@ -32,6 +34,8 @@ export type End = 'power cut' | 'kill' | 'failure';
 
 /** One run of a machine. It ends at a randomly chosen call, and earlier calls complete in random order. */
 export class TornDisk {
+  /** Asked before each call that needs room. */
+  isFull = (): boolean => false;
   readonly #random: Random;
   readonly #end: End;
   #callsLeft: number;
@@ -64,6 +68,7 @@ export class TornDisk {
   readonly files: LogFiles = {
     open: async () => {
       this.#call();
+      if (this.#files === null && this.isFull()) throw NO_SPACE;
       this.#files ??= [Buffer.alloc(0), Buffer.alloc(0)];
       this.#synced ??= [Buffer.alloc(0), Buffer.alloc(0)];
       await this.#later();
@@ -71,7 +76,10 @@ export class TornDisk {
     write: (turn, parts, at) => {
       this.#call();
       const files = this.#files as [Buffer, Buffer];
-      files[turn] = written(files[turn], Buffer.concat(parts), at);
+      const bytes = Buffer.concat(parts);
+      const fitting = this.isFull() ? this.#random.int(bytes.length) : bytes.length;
+      files[turn] = written(files[turn], bytes.subarray(0, fitting), at);
+      if (fitting < bytes.length) throw NO_SPACE;
       return this.#random.int(2) === 0 ? undefined : this.#later();
     },
     cut: async (turn, bytes) => {
@@ -102,6 +110,7 @@ export class TornDisk {
     range: (start, end, options) => storeOf(this.#tree).range(start, end, options),
     write: async (entries, note) => {
       this.#call();
+      if (this.isFull()) throw storageFull('/data', NO_SPACE);
       const list: readonly Entry[] = [...entries];
       let isDone = false;
       this.#transactions.push(() => {

@@ -183,7 +183,8 @@ export function syncText(status: Status, quote: Quote = asIs): string {
 export function problemsOf(status: Status, quote: Quote = asIs): string[] {
   const { state, failure, wentBack, isRemoved, isReturning, members, peers, links } = status;
   const found: string[] = [];
-  if (failure !== null) found.push(`The node has failed [${failure.code}]: ${sentence(quote(failure.message))}`);
+  if (failure?.isRetrying) found.push(sentence(quote(failure.message)));
+  else if (failure !== null) found.push(`The node has failed [${failure.code}]: ${sentence(quote(failure.message))}`);
   else if (state !== 'open' && state !== 'read-only') found.push(`The node is ${state}.`);
   if (isRemoved) {
     found.push(

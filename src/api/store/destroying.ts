@@ -102,7 +102,7 @@ export async function destroyStore(
   check('role', role, role === 'leaf', "'leaf' for destroy()");
   check('storage', '(an object)', storage === null || storage === 'memory', "'memory' or omitted for destroy()");
   // A store that has failed can be destroyed too.
-  await node.flush().catch(() => {});
+  await node.unlessFull(() => node.flush()).catch(() => {});
   const upload = async (): Promise<void> => {
     spaces?.flush();
     const unsentCount = (): number => spaces?.status().unsent ?? node.unsentCount() + context.unwritten.count;

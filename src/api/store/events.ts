@@ -9,7 +9,7 @@ import type { StoreStatus } from '../types/status.ts';
 /** A listener that throws or rejects is logged with `console.error`, and affects neither the store nor other listeners. */
 export interface StoreEvents {
   /**
-   * The store has failed (`StorageFailed`, `StorageFull`, or in a browser `StorageCleared`). Every write that was not
+   * The store has failed (`StorageFailed`, `StorageFull` at its size limit, or in a browser `StorageCleared`). Every write that was not
    * yet durable is lost; `facts.lost` counts those that were not awaited. Without a listener, the error becomes a
    * process warning. The store stays open in two cases. With `facts.space`, only that space of a leaf has failed. With
    * `facts.isRetrying`, a browser's storage has been full or away for 5 s, and the writes are kept.

@@ -94,6 +94,9 @@ class LocalStore implements StoreBackend {
       },
     };
     this.#network = leafSpace?.network(options, services.network) ?? services.network(options);
+    const stall = storage.room?.stall;
+    // The node has refused its links, so the pauses between dials have grown.
+    stall?.follow(() => stall.error === undefined && space.node.state === 'open' && this.#network.redial());
     this.metrics = services.exporter(() => this.#observe());
   }
 
@@ -215,8 +218,9 @@ class LocalStore implements StoreBackend {
     const { features, node } = this.space;
     this.space.checkOpen();
     for (const feature of features) feature.checkRemoval?.(id);
+    node.checkRoom();
     node.change((replica, at) => replica.admin.remove(id, isForced, at));
-    await node.flush();
+    await node.limited(node.flush());
   }
 
   // ---------------------------------------------------------------- tokens and signing in
@@ -226,8 +230,9 @@ class LocalStore implements StoreBackend {
     this.space.checkOpen();
     const token = this.#services.issuer.createToken({ mode, prefixes, expiresMs });
     const key = this.space.config.keyring?.current.id;
+    node.checkRoom();
     node.change((replica, at) => replica.admin.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at, key));
-    await node.flush();
+    await node.limited(node.flush());
     return token.text();
   }
 
@@ -254,8 +259,9 @@ class LocalStore implements StoreBackend {
   async revokeToken(id: string): Promise<void> {
     const { node } = this.space;
     this.space.checkOpen();
+    node.checkRoom();
     node.change((replica, at) => replica.admin.revoke(id, at));
-    await node.flush();
+    await node.limited(node.flush());
   }
 
   async renewToken(): Promise<void> {

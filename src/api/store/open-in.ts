@@ -91,7 +91,7 @@ export const NODE: Environment = {
   directories: {
     open: async (dir, { durability }) => {
       await finishErasure(dir);
-      return openLmdb({ dir, durability });
+      return openLmdb({ dir, durability, waitsForRoom: true });
     },
     spaces: diskSpaces,
     erase: eraseLmdb,

@@ -5,7 +5,7 @@ import type { WaitOptions } from '../../platform/system/waiters.ts';
 export interface StoreFailure {
   readonly code: string;
   readonly message: string;
-  /** The browser's storage is full or away. The store stays open, keeps its writes in memory, and retries. */
+  /** The disk is full, or the browser's storage is full or away. The store stays open, and resumes by itself. */
   readonly isRetrying?: true;
   /** In the status of a store: the named space that has the failure. */
   readonly space?: string;
@@ -36,7 +36,7 @@ export interface DeviceSpace extends Tally {
   readonly isOpen: boolean;
   /** The room that it takes on the device. */
   readonly bytes: number;
-  /** Why it cannot be read or written, or null. The counts may then be too low. */
+  /** Why it cannot be read or written, or null. If it cannot be counted, the counts are the last known, and `unsent` is at least 1. */
   readonly failure: StoreFailure | null;
 }
 

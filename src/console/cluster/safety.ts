@@ -25,7 +25,14 @@ export function safetyOf(status: Status, graph: Graph): Safety {
     return {
       level: 'bad',
       sentence: 'This node has failed: it serves reads, but rejects writes and does not sync.',
-      advice: `${status.failure?.message ?? ''} Fix the cause, such as a full disk, then restart the node.`.trim(),
+      advice: `${status.failure?.message ?? ''} Fix the cause, then restart the node.`.trim(),
+    };
+  }
+  if (status.failure?.isRetrying) {
+    return {
+      level: 'bad',
+      sentence: 'The disk of this node is full: it serves reads, but rejects writes.',
+      advice: status.failure.message,
     };
   }
   if (status.isRemoved) {

@@ -8,7 +8,7 @@
  * A failed commit rejects with `StorageFailed`, or with `StorageFull` if there is no space. All writes that are not
  * durable are dropped, so reads show the durable state. Every later write and commit fails with the same error until
  * the storage is reopened, because a store that continued after a lost write would tell its peers of events that it
- * does not have.
+ * does not have. A storage with `room` does not fail on a full disk: its commits wait.
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
@@ -60,7 +60,9 @@ export interface Storage extends OrderedStore {
    */
   withPageChecks?(read: () => void): void;
   /** Internal: present if the storage retries a commit that may succeed later, instead of failing. */
-  readonly stall?: Stall;
+  readonly stall?: Stall | undefined;
+  /** Internal: present if the storage outlasts a full disk. A member's spaces share it, and only its owner has `stall`. */
+  readonly room?: Room | undefined;
   /** Resolves when any operation finds corruption, or finds that the data was removed. */
   readonly damage?: Promise<HearsayError>;
   /**
@@ -69,6 +71,26 @@ export interface Storage extends OrderedStore {
    * `commit` rejects with it.
    */
   close(): Promise<void>;
+}
+
+/** The free space of a storage's disk. disk-room.ts describes the states. */
+export interface Room {
+  readonly stall: Stall;
+  /** True while a stall has lasted too long to wait for. */
+  readonly isOverdue: boolean;
+  /** Set by a space that loses a caller's write for lack of room, so that the store's `close` can report it. */
+  hasLostWrites: boolean;
+  /** Returns the `StorageFull` that new writes must get, or undefined if there is room for them. */
+  refusal(): HearsayError | undefined;
+  /** Calls `listener` after the state may have changed, for as long as the storage is open. */
+  follow(listener: () => void): void;
+  /** Settles like `wait`, or rejects with `StorageFull` and `facts.isRetrying` while a stall is overdue. */
+  readonly limit: <Result>(wait: Promise<Result>) => Promise<Result>;
+  /**
+   * Call when `write` has failed with `cause`. If the disk is full, stalls and repeats `write`, which must be idempotent.
+   * Rejects with any other error, and with the last one if the storage closes or fails first.
+   */
+  retry(write: () => Promise<void> | undefined, cause: unknown): Promise<void>;
 }
 
 /**

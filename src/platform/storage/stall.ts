@@ -3,7 +3,7 @@
  * loses nothing: the writes stay readable, their commits stay pending, and the storage retries them in order.
  *
  *     working ──a commit fails──▶ stalled ──a retry succeeds──▶ working
- *                                    └──`giveUp`──▶ failed with `StorageLocked`, as if another tab had taken the store
+ *                                    └──`giveUp`──▶ failed: in a page with `StorageLocked`, on a disk with `StorageFull`
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 

@@ -26,13 +26,22 @@ export function isFull(error: unknown): boolean {
   return code === undefined ? FULL_TEXTS.test(messageOf(error)) : FULL_CODES.includes(code);
 }
 
+/** LMDB's code for a transaction in which an earlier operation has failed. */
+const BAD_TRANSACTION = -30_782;
+
 /**
- * Classifies a failure to write `bytes` of entries. LMDB reports a partial write as an I/O error, and that is how a
- * full disk usually shows. So an I/O error prompts a check of the free space.
+ * Whether an error of LMDB may hide a full disk. LMDB reports a partial write as an I/O error, and that is how a full disk
+ * usually shows. If several transactions are in flight, lmdb-js may reject one before it knows the cause.
  */
+export function isVague(cause: unknown): boolean {
+  const { code, commitError } = (cause ?? {}) as { code?: unknown; commitError?: unknown };
+  return code === constants.errno.EIO || code === BAD_TRANSACTION || commitError !== undefined;
+}
+
+/** Classifies a failure to write `bytes` of entries. A vague error prompts a check of the free space. */
 export function commitFailure(dir: string, cause: unknown, bytes: number): HearsayError {
   const code = (cause as { code?: unknown } | undefined)?.code;
-  const isShort = (code === constants.errno.EIO || code === 'EIO') && freeBytesOf(dir) < bytes + SHORT_WRITE_BYTES;
+  const isShort = (isVague(cause) || code === 'EIO') && diskSpaceOf(dir).freeBytes < bytes + SHORT_WRITE_BYTES;
   if (isShort || isFull(cause)) return storageFull(dir, cause);
   const { message } = readFailure(dir, cause) as Error;
   return DAMAGES.has(code) ? new HearsayError('StorageFailed', message, { dir }, cause) : storageFailed(dir, cause);
@@ -44,13 +53,18 @@ export function commitFailure(dir: string, cause: unknown, bytes: number): Hears
  */
 const SHORT_WRITE_BYTES = 256 * 1024;
 
-function freeBytesOf(dir: string): number {
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
+
+export function diskSpaceOf(dir: string): DiskSpace {
   try {
-    const { bavail, bsize } = statfsSync(dir);
-    return bavail * bsize;
+    const { bavail, blocks, bsize } = statfsSync(dir);
+    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
   } catch {
     // If the disk does not respond at all, lack of space is not the cause.
-    return Infinity;
+    return { freeBytes: Infinity, totalBytes: Infinity };
   }
 }
 
@@ -67,6 +81,14 @@ export function storageFull(dir: string, cause: unknown, facts: Readonly<Record<
       : 'Free up disk space or raise the size limit, then reopen the store.';
   const text = `The store in ${dir} is out of space. Earlier commits are kept. ${remedy}`;
   return new HearsayError('StorageFull', text, { dir, ...facts }, cause);
+}
+
+/** The refusal of a store that stays open. */
+export function diskFull(dir: string, freeBytesMin: number): HearsayError {
+  const text =
+    `The disk of the store in ${dir} is full, so writes are refused. ` +
+    `Free at least ${Math.ceil(freeBytesMin / 2 ** 20)} MiB. The store then resumes by itself.`;
+  return new HearsayError('StorageFull', text, { dir, freeBytesMin });
 }
 
 export function storageRemoved(dir: string): HearsayError {

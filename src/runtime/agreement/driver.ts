@@ -3,7 +3,9 @@
  *
  *     requests, lane messages, finished fsyncs, the timer ─▶ machine ─▶ once per turn of the event loop: its effects
  *
- * If the voting state cannot be written, or the machine throws, this member's agreement stops until the store is opened
+ * A write of the voting state waits for room on a full disk. To the machine, that is a slow fsync.
+ *
+ * If the write fails otherwise, or the machine throws, this member's agreement stops until the store is opened
  * again. Ordinary data and the local view keep working, and the other members treat this one as absent.
  *
  * The voting state belongs to one node id. A member that takes a new id starts without it.
@@ -225,7 +227,7 @@ export class Driver {
     if (this.#isClosed) throw storeClosed();
     if (this.#isScheduled) this.#turn();
     const value = read();
-    await this.#saver.durable();
+    await this.#node.limited(this.#saver.durable());
     return value;
   }
 
@@ -346,12 +348,16 @@ export class Driver {
     if (last === undefined) return;
     const wholeAt = waiting.findLastIndex(({ isWhole }) => isWhole);
     const entries = waiting.slice(Math.max(0, wholeAt)).map(({ bytes }) => bytes);
-    await this.#disk.write(
-      this.#id,
-      entries,
-      wholeAt >= 0,
-      waiting.some(({ hasSpaces }) => hasSpaces),
-    );
+    const id = this.#id;
+    const hasSpaces = waiting.some((each) => each.hasSpaces);
+    const write = (): Promise<void> => this.#disk.write(id, entries, wholeAt >= 0, hasSpaces);
+    try {
+      await write();
+    } catch (cause) {
+      const room = this.#node.ownRoom;
+      if (room === undefined) throw cause;
+      await room.retry(write, cause);
+    }
     this.#run((current, at) => current === machine && machine.persisted(last.number, at));
   }
 

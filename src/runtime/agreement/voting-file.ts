@@ -47,7 +47,7 @@ export type Found =
   | { readonly type: 'corrupt'; readonly reason: string }
   | { readonly type: 'state'; readonly node: string; readonly entries: readonly Uint8Array[] };
 
-/** Where the state machine's entries go. Calls must not overlap. After a rejection, only `close` may be called. */
+/** Where the state machine's entries go. Calls must not overlap. After a rejection, repeat the same call or `close`. */
 export interface VotingDisk {
   /** Resolves when the entries are durable. With `isWhole` they replace all others. */
   write(node: string, entries: readonly Uint8Array[], isWhole: boolean, hasSpaces?: boolean): Promise<void>;
@@ -108,17 +108,17 @@ export class VotingFile implements VotingDisk {
     const handle = this.#handle;
     if (isWhole || handle === null) return this.#replace(node, entries, hasSpaces);
     if (hasSpaces && !this.#hasSpaces) {
-      this.#hasSpaces = true;
       // The header lies in one sector, so it is written whole or not at all.
-      await handle.write(this.#headerOf(node), 0, HEADER_BYTES, 0);
+      await handle.write(this.#headerOf(node, true), 0, HEADER_BYTES, 0);
       await handle.datasync();
+      this.#hasSpaces = true;
     }
     return this.#append(handle, entries);
   }
 
-  #headerOf(node: string): Buffer {
+  #headerOf(node: string, hasSpaces: boolean): Buffer {
     const header = Buffer.concat([MAGIC, Buffer.from(node, 'hex'), this.#marker], HEADER_BYTES);
-    if (this.#hasSpaces) header[VERSION_AT] = SPACES_VERSION;
+    if (hasSpaces) header[VERSION_AT] = SPACES_VERSION;
     header.writeUInt32BE(crc32(header.subarray(0, -4)), HEADER_BYTES - 4);
     return header;
   }
@@ -139,13 +139,19 @@ export class VotingFile implements VotingDisk {
     await this.close();
     this.#marker = randomBytes(MARKER_BYTES);
     this.#hasSpaces = hasSpaces;
-    const bytes = Buffer.concat([this.#headerOf(node), frameOf(this.#marker, entries)]);
+    const bytes = Buffer.concat([this.#headerOf(node, hasSpaces), frameOf(this.#marker, entries)]);
     const path = join(this.#dir, NEW_FILE);
     this.#handle = await open(path, 'w', 0o600);
-    await this.#handle.writeFile(bytes);
-    await this.#handle.sync();
-    await renamePath(path, join(this.#dir, VOTING_FILE));
-    await syncDirectory(this.#dir);
+    try {
+      await this.#handle.writeFile(bytes);
+      await this.#handle.sync();
+      await renamePath(path, join(this.#dir, VOTING_FILE));
+      await syncDirectory(this.#dir);
+    } catch (error) {
+      // A repeated write must not append to the unfinished file.
+      await this.close();
+      throw error;
+    }
     this.#size = this.#end = bytes.length;
   }
 

@@ -158,6 +158,11 @@ export class GroupCommit {
     return this.#replica.isDirty ? this.#open : this.#lastBatchClosed;
   }
 
+  /** Whether a caller's write is not durable yet. The replica's own records and those of peers do not count. */
+  get hasPendingWrites(): boolean {
+    return [this.#open, ...this.#inFlight].some(({ writeCount }) => writeCount > 0);
+  }
+
   get #lastBatchClosed(): Commit {
     return this.#inFlight.at(-1) ?? DURABLE;
   }

@@ -111,6 +111,15 @@ export class Links {
     for (const link of [...this.#open.keys()]) this.close(link, code, reason);
   }
 
+  /** Closes all links of a replica that keeps running. */
+  disconnectAll(code: string, reason: string): void {
+    const { replica, now, run } = this.#parts;
+    for (const link of this.#open.keys()) {
+      this.close(link, code, reason);
+      run(() => replica.disconnect(link, now()));
+    }
+  }
+
   /** Drops all messages that arrive from now on. Sending still works. */
   stopReceiving(): void {
     this.#isReceiving = false;

@@ -10,6 +10,9 @@
  * links close, new writes are refused, and reads return what is on disk. No peer has seen the lost writes, because only
  * durable data is sent. Reopening the store resumes from the state on disk.
  *
+ * A full disk is no failure (platform/storage/disk-room.ts). The node refuses new writes, and its commits wait. If they
+ * wait for long, it closes its links, so that peers and leaves turn to other members. It reconnects when there is room.
+ *
  * This file is the loop and its states. The connections are in links.ts, and the plain reads in replica-view.ts.
  *
  * Invariants: the replica's effects run in order. The state only moves forward: open, closing, failed, closed.
@@ -17,7 +20,7 @@
 import type { Effect, LinkId, Now, PeerState, PresenceUpdate } from '../../core/protocol/terms.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Clock } from '../../../crdts/clock.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
@@ -26,7 +29,7 @@ import { PENDING_BYTES_MAX } from './limits.ts';
 import { type Commit, DURABLE, GroupCommit } from './group-commit.ts';
 import { Meter } from '../../platform/telemetry/meter.ts';
 import type { BatchSpan, Spans } from '../../platform/telemetry/spans.ts';
-import type { Storage } from '../../platform/storage/contract.ts';
+import type { Room, Storage } from '../../platform/storage/contract.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import { soon } from '../../platform/system/timers.ts';
 import { failureOf, isCleanRefusal } from './failure.ts';
@@ -78,6 +81,9 @@ export type NodeState = 'open' | 'failed' | 'closing' | 'closed';
 
 export const now = (): Now => ({ monoMs: performance.now(), wallMs: Date.now() });
 
+/** The code and reason with which links close while commits wait for room. */
+const DISK_FULL = ['StorageFull', "this node's disk is full"] as const;
+
 export class Node extends ReplicaView {
   /** The node's counters and histograms. */
   readonly meter = new Meter();
@@ -108,6 +114,8 @@ export class Node extends ReplicaView {
   readonly #links: Links;
   readonly #timer = new TickTimer(() => this.#run(() => this.#replica.tick(now())));
   #isMovedQueued = false;
+  #wasFull = false;
+  #hasFailedClosing = false;
   #hadMember = false;
   /** Null on a member. */
   readonly #contact: LastContact | null;
@@ -152,6 +160,7 @@ export class Node extends ReplicaView {
       checkOpen: () => this.#checkOpen(),
       asked: () => this.#run(() => {}),
     });
+    this.ownRoom?.follow(() => this.#roomChanged());
     void storage.damage?.then((failure) => this.#fail(failure));
     this.#afterStep();
   }
@@ -191,10 +200,49 @@ export class Node extends ReplicaView {
     return this.#links.has(link);
   }
 
+  // ---------------------------------------------------------------- a full disk
+
+  /** Undefined without a disk, and for a member's named space, whose disk and links belong to the default space. */
+  get ownRoom(): Room | undefined {
+    return this.#storage.stall && this.#storage.room;
+  }
+
+  /** Throws `StorageFull` while the disk has no room for new writes. */
+  checkRoom(): void {
+    const refusal = this.#storage.room?.refusal();
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /** See `Room.limit`. For a wait that needs a commit, and behind which there is a user. */
+  limited<Result>(wait: Promise<Result>): Promise<Result> {
+    return this.#storage.room?.limit(wait) ?? wait;
+  }
+
+  /** Like `wait`, but it also resolves if commits wait for room on the disk. */
+  unlessFull(wait: () => Promise<unknown>): Promise<unknown> {
+    const stall = this.#storage.room?.stall;
+    return stall?.error === undefined ? unlessStalled(stall, wait() as Promise<void>) : Promise.resolve();
+  }
+
+  #roomChanged(): void {
+    if (this.#state !== 'open') return;
+    const refusal = this.ownRoom?.refusal();
+    if (refusal && !this.#wasFull)
+      this.#logger.error({ code: refusal.code, reason: refusal.message }, 'the disk is full; writes are refused');
+    if (!refusal && this.#wasFull) this.#logger.info({}, 'the disk has room again; writes are accepted');
+    this.#wasFull = refusal !== undefined;
+    if (this.ownRoom?.isOverdue) this.#links.disconnectAll(...DISK_FULL);
+    this.#reportMoved();
+  }
+
+  get #hasPendingWrites(): boolean {
+    return this.#commits.hasPendingWrites || !this.#removals.isIdle;
+  }
+
   // ---------------------------------------------------------------- writing
 
   /**
-   * Applies the edits in one batch. Throws `Overloaded`, `StorageClosed`, or the node's failure, and then writes
+   * Applies the edits in one batch. Throws `Overloaded`, `StorageFull`, `StorageClosed`, or the node's failure, and then writes
    * nothing. Pass `write` to settle an existing `Write`. `user` is the HTTP client whose share the write uses.
    */
   write(edits: readonly Edit[], write = new Write(this.quorum.replicate), follower?: BatchSpan, user?: string): Write {
@@ -207,6 +255,7 @@ export class Node extends ReplicaView {
     this.#unsent?.written(dots);
     if (follower !== undefined) this.#commits.open.follow(follower);
     this.#commits.schedule();
+    write.limit ??= this.#storage.room?.limit;
     write.settle(this.#commits.open, dots);
     this.#commits.afterWrite(begin.monoMs);
     return write;
@@ -221,6 +270,7 @@ export class Node extends ReplicaView {
     const removal = this.#replica.removeUnder(prefix, now(), user);
     this.meter.writes++;
     const removing = this.#removals.of(removal, this.quorum.replicate);
+    removing.write.limit ??= this.#storage.room?.limit;
     // Commit the removal's note like any other write.
     this.#commits.begin();
     this.#commits.schedule();
@@ -244,10 +294,11 @@ export class Node extends ReplicaView {
     this.#commits.begin();
     if (follower !== undefined) this.#commits.open.follow(follower);
     this.#commits.schedule();
+    write.limit ??= this.#storage.room?.limit;
     return write.settle(this.#commits.open, dots);
   }
 
-  /** Exempts this final turn's writes from the `Overloaded` limit. */
+  /** Exempts this final turn's writes from the `Overloaded` limit, and from the margin of free space. */
   liftOverloadLimit(): void {
     this.#isOverloadLimitLifted = true;
   }
@@ -255,6 +306,7 @@ export class Node extends ReplicaView {
   #admitWrite(user: string | undefined): void {
     try {
       this.#admit(user);
+      if (!this.#isOverloadLimitLifted) this.checkRoom();
       this.guard?.();
     } catch (error) {
       this.#refused(error);
@@ -295,10 +347,16 @@ export class Node extends ReplicaView {
     }
   }
 
-  /** Resolves when all earlier writes are durable. Rejects with the same errors as an awaited write. */
+  /** Resolves when all earlier writes are durable. It waits through a stall, and rejects if the node fails. */
   async flush(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     return this.#commits.flush();
+  }
+
+  /** A user's `flush`. On a full disk it ends like an awaited write, or resolves if only the node's own records wait. */
+  async flushWrites(): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure;
+    await (this.#hasPendingWrites ? this.limited(this.flush()) : this.unlessFull(() => this.flush()));
   }
 
   /** Like `flush`, but it also resolves if the storage stalls. Never use it to confirm a user's write. */
@@ -328,7 +386,18 @@ export class Node extends ReplicaView {
   batchClosed<Value>(read: () => Value): Promise<Value> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#state === 'closed') return Promise.reject(storeClosed());
-    return this.#commits.read(read);
+    // Each read would stay in memory until the stall ends.
+    const { room } = this.#storage;
+    if (room?.isOverdue) return Promise.reject(room.refusal());
+    return this.limited(this.#commits.read(read));
+  }
+
+  /** Like `batchClosed`, but on a full disk it reads what is in memory, as the handles of a store always do. */
+  async readEvenIfFull<Value>(read: () => Value): Promise<Value> {
+    if (this.#state !== 'open') return this.batchClosed(read);
+    let durable: { readonly value: Value } | undefined;
+    await this.unlessFull(async () => (durable = { value: await this.batchClosed(read) }));
+    return durable === undefined ? read() : durable.value;
   }
 
   /** On a leaf: the number of the user's writes that no member is known to have. */
@@ -463,6 +532,7 @@ export class Node extends ReplicaView {
    */
   leave(options: WaitOptions, tooLate: () => Error): Promise<void> {
     this.#admit();
+    this.checkRoom();
     const left = this.#leaving.wait('leave', options, tooLate);
     this.#run(() => this.#replica.admin.leave(now()));
     return left;
@@ -479,9 +549,10 @@ export class Node extends ReplicaView {
 
   // ---------------------------------------------------------------- connections
 
-  /** Takes ownership of an open connection. Returns the id of its link, or nothing if the node is closing. */
+  /** Takes ownership of an open connection. Returns the id of its link, or nothing if the node refuses it. */
   connect(connection: Connection, options: ConnectOptions): LinkId | void {
     if (this.#state !== 'open') return connection.close('Closing', 'this node is shutting down');
+    if (this.ownRoom?.isOverdue) return connection.close(...DISK_FULL);
     return this.#links.add(connection, options);
   }
 
@@ -567,6 +638,9 @@ export class Node extends ReplicaView {
     const isClosing = this.#state === 'closing';
     this.#state = 'failed';
     this.#failure = failure;
+    this.#hasFailedClosing = isClosing;
+    const { room } = this.#storage;
+    if (room && failure.code === 'StorageFull' && this.#hasPendingWrites) room.hasLostWrites = true;
     this.#timer.stop();
     this.#logger.error(
       { code: failure.code, reason: failure.message, cause: failure.cause },
@@ -590,6 +664,8 @@ export class Node extends ReplicaView {
   /** Refuses new writes. This is the first step of closing, for callers that have other work to do before `close`. */
   stopWriting(): void {
     if (this.#state === 'open') this.#state = 'closing';
+    // That work may wait for a commit.
+    this.ownRoom?.stall.giveUp();
   }
 
   /**
@@ -597,7 +673,11 @@ export class Node extends ReplicaView {
    * releases everything. Idempotent.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#close();
+    this.#closing ??= this.#close().catch((error: unknown) => {
+      // The next start makes up for the node's own records and for the last checkpoint.
+      const isHarmless = hasCode(error, ['StorageFull']) && this.ownRoom?.hasLostWrites === false;
+      if (!isHarmless) throw error;
+    });
     return this.#closing;
   }
 
@@ -620,6 +700,8 @@ export class Node extends ReplicaView {
         // All data is durable. A disk without room for the exact time must not fail the call.
         await this.#commitContact().catch(() => {});
       }
+      // The last try of a stalled commit may have failed before this call.
+      if (this.#hasFailedClosing && this.ownRoom !== undefined) throw this.#failure;
     } finally {
       if (this.#state !== 'failed') this.#state = 'closed';
       this.#commits.rejectReaders(storeClosed());

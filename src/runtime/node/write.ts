@@ -99,7 +99,7 @@ export class Write implements PromiseLike<Receipt> {
   successor?: ((error: HearsayError) => Promise<Receipt>) | undefined;
   /** Internal, for browsers. */
   names?: BatchNames | undefined;
-  /** Internal, for browsers: ends a wait for this write early. */
+  /** Internal: ends a wait for this write early if the storage stalls. */
   limit?: ((wait: Promise<Receipt>) => Promise<Receipt>) | undefined;
   #replicate: Replicate;
   #replication: Promise<Replication> | undefined;
@@ -168,7 +168,7 @@ export class Write implements PromiseLike<Receipt> {
    * Rejects with `StorageFailed` or `StorageFull` if the commit fails. The write is then lost, and no peer has it. With
    * `w`, also rejects like `Receipt.replicated`.
    *
-   * In a page, the error can have `facts.isRetrying`. The write is then kept: await it again, and do not repeat it.
+   * If the storage is full, the error can have `facts.isRetrying`. The write is then kept: await it again, and do not repeat it.
    */
   // oxlint-disable-next-line unicorn/no-thenable -- being awaited is what it is for
   then<Kept = Receipt, Lost = never>(

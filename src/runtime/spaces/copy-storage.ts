@@ -5,7 +5,7 @@ import type { Key, RangeOptions } from '../../../crdts/store.ts';
 import type { CopyParts, CopySummary } from '../../core/spaces/contract.ts';
 import { CopyStore } from '../../core/spaces/copy-store.ts';
 import { prefixOfCopy } from '../../core/spaces/keys.ts';
-import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
+import type { Room, Snapshot, Storage } from '../../platform/storage/contract.ts';
 import { MemorySnapshot } from '../../platform/storage/memory.ts';
 import { sharePendingWrites } from '../node/pending-writes.ts';
 import type { Driver } from './driver.ts';
@@ -38,6 +38,10 @@ export class CopyStorage implements Storage {
 
   get kind(): string {
     return this.#driver.storage.kind;
+  }
+
+  get room(): Room | undefined {
+    return this.#driver.storage.room;
   }
 
   /** All spaces share one limit. */

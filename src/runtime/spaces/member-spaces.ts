@@ -78,6 +78,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
       this.copies !== null || this.#others().every((node) => this.running.lanes.reachOf(node) !== 'absent');
     await this.running.until(isMet, { timeoutMs: Math.min(leftMs(), QUORUM_TIMEOUT_MS), signal });
     const wasOn = this.copies !== null;
+    if (!wasOn) this.#node.checkRoom();
     if (!this.#node.subject().identity.isKnown) this.#node.change((replica, at) => replica.admin.register(at));
     const driver = await this.running.start();
     this.running.membersChanged();
@@ -91,6 +92,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     checkCopies(copies);
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal } = options;
     const driver = await this.running.whenOn(options);
+    this.#node.checkRoom();
     this.#node.guard?.();
     await this.running.ask<void>(driver, (machine, at, done) => machine.setCopies(copies, at, done), signal);
     const isKnown = await this.running.until(() => driver.machine.isChangeKnown, { timeoutMs, signal });
@@ -163,6 +165,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     checkSpaceName(name);
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal } = options;
     const driver = await this.running.whenOn(options);
+    this.#node.checkRoom();
     this.#node.guard?.();
     const start = (machine: Spaces, at: Now, done: Done<readonly string[]>): void =>
       machine.delete(name, at.monoMs + timeoutMs, at, done);
@@ -359,11 +362,11 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     const signal = options.signal && AbortSignal.any([options.signal]);
     if (signal !== undefined) setMaxListeners(0, signal);
     const driver = await this.running.whenOn(options);
-    await this.flush();
+    await this.#node.unlessFull(() => this.flush());
     const source: ClusterSource = {
       slotCount: driver.machine.placement().slots,
       snapshot: async () => {
-        await Promise.all([driver.commit(), this.#node.flush()]);
+        await this.#node.unlessFull(() => Promise.all([driver.commit(), this.#node.flush()]));
         return driver.storage.snapshot();
       },
       refresh: () => this.#node.quorum.pull({ start: '', end: PATHS_END }, { copies: 'quorum', timeoutMs, signal }),

@@ -93,6 +93,7 @@ describe('the safety sentence', () => {
   const failure = { code: 'StorageFull', message: 'The disk is full.' };
 
   test.each<[string, Safety, Safety['level'], string, string?]>([
+    ['a full disk', safety({}, {}, { failure: { ...failure, isRetrying: true } }), 'bad', 'is full', failure.message],
     ['a healthy cluster', safety({ b: {}, c: {} }), 'ok', 'All writes are on all 3 members.'],
     [
       'a leaf that has never been connected',

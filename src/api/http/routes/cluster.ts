@@ -115,7 +115,7 @@ const STATUS: Schema = object(
     links: list(LINK),
     counts: COUNTS,
     state: oneOf('open', 'failed', 'closing', 'closed', 'read-only'),
-    failure: orNull(object({ code: TEXT, message: TEXT })),
+    failure: orNull(object({ code: TEXT, message: TEXT, 'isRetrying?': BOOLEAN, 'space?': TEXT })),
     storage: object({ kind: TEXT, dir: orNull(TEXT), pendingBytes: COUNT }),
     listening: orNull(object({ host: TEXT, port: COUNT })),
     isReady: BOOLEAN,

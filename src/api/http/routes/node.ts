@@ -98,9 +98,10 @@ async function serveMetrics({ context: { metrics } }: Call): Promise<Answer> {
 
 function readiness({ store, context: { isClosing } }: Call): Answer {
   if (isClosing()) throw notReady('it is closing');
-  const { state, isReady, isRemoved } = store.status();
+  const { state, failure, isReady, isRemoved } = store.status();
   if (state !== 'open' && state !== 'read-only')
     throw notReady(state === 'failed' ? 'it has failed' : `it is ${state}`);
+  if (failure?.isRetrying) throw notReady('its disk is full');
   if (state === 'open' && !isReady) throw notReady('it has not compared clocks with another member yet');
   if (isRemoved) throw notReady('it was removed from its cluster and does not sync');
   return { json: { status: 'ready' } };

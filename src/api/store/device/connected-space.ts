@@ -121,6 +121,9 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     space.context.space = new SpaceApi(space);
     space.node.guard = () => {
       if (this.#isDeleted) throw spaceDeleted(name);
+      // While the list of spaces cannot be stored, it may still say that this one has nothing to upload.
+      const stalled = home.space.storage.room?.stall.error;
+      if (stalled !== undefined) throw stalled;
       guard?.(space);
     };
     const { files, agreement } = (space.context.features = home.equip(space));
@@ -231,6 +234,10 @@ export class ConnectedSpace implements Loaded, SharedCopy {
 
   get error(): HearsayError | undefined {
     return this.space.node.failure;
+  }
+
+  get stall(): HearsayError | undefined {
+    return this.space.storage.stall?.error;
   }
 
   #status(): SpacesStatus {

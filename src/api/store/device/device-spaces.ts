@@ -253,7 +253,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
       const { name, failure } = slot;
       const bytes = await this.#parts.shelf.sizeOf(name);
       const why = failureStatusOf(failure, slot.loaded?.stall);
-      spaces.push({ name, ...(slot.tally ?? NOTHING), isOpen: slot.pins.size > 0, bytes, failure: why });
+      spaces.push({ name, ...slot.shownTally, isOpen: slot.pins.size > 0, bytes, failure: why });
     }
     return spaces;
   }

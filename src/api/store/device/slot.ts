@@ -40,6 +40,8 @@ export class Slot<Space extends Loaded> {
   #entry: Entry | undefined;
   /** The tally while the space is not loaded. */
   #tally: Tally | undefined;
+  /** The last tally that was known in this run. */
+  #lastTally: Tally = NOTHING;
   /** Undefined for a new space, so that one which starts without a right is not reported as lost. */
   #state: Tally['state'] | undefined;
   #last: Promise<unknown> = Promise.resolve();
@@ -59,6 +61,11 @@ export class Slot<Space extends Loaded> {
   /** Undefined if it is unknown. */
   get tally(): Tally | undefined {
     return this.loaded === undefined ? this.#tally : this.loaded.tally();
+  }
+
+  /** The tally to show. If it is unknown, the space may hold anything, so it has at least one unsent write, as for `drop`. */
+  get shownTally(): Tally {
+    return this.tally ?? { ...this.#lastTally, unsent: Math.max(1, this.#lastTally.unsent) };
   }
 
   get failure(): HearsayError | undefined {
@@ -139,7 +146,9 @@ export class Slot<Space extends Loaded> {
   #observe(): void {
     const { home, changed } = this.#parts;
     const before = this.#state;
-    const state = (this.#state = this.loaded?.tally()?.state ?? before);
+    const tally = this.loaded?.tally();
+    this.#lastTally = tally ?? this.#lastTally;
+    const state = (this.#state = tally?.state ?? before);
     if (this.loaded?.isReady === true || (state !== undefined && state !== 'held')) this.mustSync = false;
     if (before !== undefined && state !== before && state !== 'held') {
       const lost: LostSpace = { name: this.name, reason: state === 'lost' ? 'NotPermitted' : 'SpaceDeleted' };
@@ -186,7 +195,7 @@ export class Slot<Space extends Loaded> {
   async #forget(): Promise<void> {
     this.isPresent = this.isDue = this.mustSync = false;
     this.error = this.#state = undefined;
-    this.#tally = NOTHING;
+    this.#tally = this.#lastTally = NOTHING;
     await this.#save(undefined);
   }
 

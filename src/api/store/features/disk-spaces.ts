@@ -27,7 +27,7 @@ export function diskSpaces(home: string, { config: { durability, logger }, stora
   return {
     open: async (name) => {
       const dir = spaceDirectory(home, name);
-      return { storage: await openLmdb({ dir, durability }), dir };
+      return { storage: await openLmdb({ dir, durability, waitsForRoom: true }), dir };
     },
     erase: (name) => eraseSpaceDirectory(spaceDirectory(home, name)),
     sizeOf: async (name) => directoryBytes(spaceDirectory(home, name)),

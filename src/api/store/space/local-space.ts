@@ -103,7 +103,7 @@ export class LocalSpace implements SpaceBackend {
     this.context = new SpaceContext(this.#createNotes());
     this.context.observed = replica;
     if (config.role === 'leaf') this.context.unwritten.changed = () => node.run(() => {});
-    storage.stall?.follow(() => this.emitStatus());
+    (node.ownRoom ?? storage.stall)?.follow(() => this.emitStatus());
     this.host = new StoreHost(node, replica, config.consistency, this.context);
     const tag = spaceTagOf(replica.spaceName);
     const held: Held = {
@@ -155,11 +155,11 @@ export class LocalSpace implements SpaceBackend {
         // A call from another tab may end with its options.
         if (instead instanceof Uint8Array) node.keep(key, instead);
         this.forgetCount++;
-        await node.flush();
+        await node.limited(node.flush());
       },
       changeRefusals: async (removed, added) => {
         node.change((replica) => replica.refusals?.change(removed, added));
-        await node.flush();
+        await node.limited(node.flush());
       },
       noteUndos: async (notes) => {
         adoptLineages(node, notes);
@@ -173,7 +173,7 @@ export class LocalSpace implements SpaceBackend {
     return this.#platform.inspector({
       subject: () => node.subject(),
       quorum: node.quorum,
-      batchClosed: (read) => node.batchClosed(read),
+      batchClosed: (read) => (this.storage.room ? node.readEvenIfFull(read) : node.batchClosed(read)),
       snapshot: () => this.#snapshot(),
       repair: () => node.change((replica, at) => replica.repair(at)),
       isDoubtful: () => node.isDoubtful,
@@ -211,7 +211,7 @@ export class LocalSpace implements SpaceBackend {
 
   async flush(): Promise<void> {
     this.emitter.emitSafely('flushing');
-    await this.node.flush();
+    await (this.storage.room ? this.node.flushWrites() : this.node.flush());
   }
 
   async refresh(key: string, options: RefreshOptions): Promise<Replication> {
@@ -298,11 +298,13 @@ export class LocalSpace implements SpaceBackend {
     }
   }
 
-  /** Returns a snapshot that includes all earlier writes. If the space has failed, it includes the durable ones. */
+  /** Returns a snapshot that includes all earlier writes. After a failure or on a full disk, it includes the durable ones. */
   async #snapshot(): Promise<Snapshot> {
     if (this.closing.hasBegun) throw storeClosed();
     if (this.node.failure === undefined)
-      await Promise.all([this.flush(), ...this.#features.map(async (feature) => feature.flush?.())]);
+      await this.node.unlessFull(() =>
+        Promise.all([this.flush(), ...this.#features.map(async (feature) => feature.flush?.())]),
+      );
     return this.storage.snapshot();
   }
 
@@ -347,12 +349,12 @@ export class LocalSpace implements SpaceBackend {
 
   status(): StoreStatus {
     const { failure, state } = this.node;
-    const { kind, pendingBytes, stall } = this.storage;
+    const { kind, pendingBytes, stall, room } = this.storage;
     const status: StoreStatus = {
       ...this.readiness.status(),
       ...(this.config.role === 'leaf' && { leaf: this.readiness.leaf() }),
       state,
-      failure: failureStatusOf(failure, state === 'open' ? stall?.error : undefined),
+      failure: failureStatusOf(failure, state === 'open' ? (room?.refusal() ?? stall?.error) : undefined),
       storage: { kind, dir: this.config.dir, pendingBytes },
       isReady: this.isReady,
       ...this.#owner.status(),

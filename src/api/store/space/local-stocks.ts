@@ -88,6 +88,7 @@ export class LocalStocks implements SpaceStocks {
     signal?.throwIfAborted();
     for (const { map } of needs) this.#parts.checkWritable(map);
     if (isRepeated()) return true;
+    this.#node.checkRoom();
     this.writer();
     this.#node.change((replica, at) =>
       replica.withStocks(at, () => wants.begin(id, needs, { sinceMs, timeoutMs, isReserving }, at)),
@@ -119,6 +120,7 @@ export class LocalStocks implements SpaceStocks {
 
   async release(map: Path): Promise<void> {
     const { keeper } = this;
+    this.#node.checkRoom();
     this.#node.change(() => keeper.reserve(map, 0));
     const edits = keeper.isResident ? [] : keeper.handOver(map);
     await (edits.length > 0 ? this.#node.write(edits) : this.#node.flush());

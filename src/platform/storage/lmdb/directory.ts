@@ -1,6 +1,6 @@
 /**
- * Checks a data directory before the store in it is opened. For a writer, the directory must be writable, have free
- * space and have no other writer. For a reader, it must hold a data file.
+ * Checks a data directory before the store in it is opened. For a writer, the directory must be writable, have no other
+ * writer, and have room if the store is new. For a reader, it must hold a data file.
  */
 import { accessSync, type Stats, statfsSync, statSync } from 'node:fs';
 import { constants, mkdir, stat } from 'node:fs/promises';
@@ -12,9 +12,10 @@ import { isFull, storageFull, unreadable } from '../storage-errors.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 
 export const DATA_FILE = 'data.mdb';
+export const LOCK_FILE = 'lock.mdb';
 
 /**
- * With less free space, even an empty store is not opened. LMDB maps its lock file into memory, and a mapped page that
+ * With less free space, LMDB's files are not created. LMDB maps its lock file into memory, and a mapped page that
  * does not fit on the disk kills the process with SIGBUS.
  */
 const FREE_BYTES_MIN = 256 * 1024;
@@ -42,7 +43,9 @@ export async function prepareDirectory(dir: string, os: NodeJS.Platform): Promis
     accessSync(dir, constants.W_OK);
     const { bavail, bsize } = statfsSync(dir);
     const freeBytes = bavail * bsize;
-    if (freeBytes < FREE_BYTES_MIN) throw storageFull(dir, undefined, { freeBytes, freeBytesMin: FREE_BYTES_MIN });
+    const hasFiles = [DATA_FILE, LOCK_FILE].every((name) => (statOf(join(dir, name))?.blocks ?? 0) > 0);
+    if (!hasFiles && freeBytes < FREE_BYTES_MIN)
+      throw storageFull(dir, undefined, { freeBytes, freeBytesMin: FREE_BYTES_MIN });
     return await lockDirectory(dir, os);
   } catch (cause) {
     if (cause instanceof HearsayError) throw cause;

@@ -8,9 +8,8 @@ import { forgetLeft } from '../integrity/clean-shutdown.ts';
 import { storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { removeCompaction } from './abandoned-work.ts';
-import { DATA_FILE, statOf } from './directory.ts';
+import { DATA_FILE, LOCK_FILE, statOf } from './directory.ts';
 import { lockDirectory } from './lock.ts';
-import { LOCK_FILE } from './reader-table.ts';
 import { DESTROYED_FILE, SPACES_DIR, spaceDirectories } from './space-directories.ts';
 
 /** The store must be closed. Throws `StorageLocked` if it has been opened again, or `StorageFailed`. */

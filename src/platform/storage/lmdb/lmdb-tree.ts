@@ -218,6 +218,7 @@ export class LmdbTree implements Tree {
   write(entries: Iterable<Entry>, note?: CheckpointPosition | null): Promise<void> {
     if (this.#corrupt !== undefined) return Promise.reject(corruptPageError(this.#settings.dir));
     if (this.#isUnchecked) return this.#writeAfterCheck(entries, note);
+    const format = this.#newFormat;
     let bytes = 0;
     const written = this.#records.batch(() => {
       // Only the batch's promise is meaningful, not those of the writes inside it.
@@ -227,12 +228,15 @@ export class LmdbTree implements Tree {
         else void this.#records.put(key, value);
       }
       if (note !== undefined) this.#note(note);
-      if (this.#newFormat !== null) void this.#root.put(FORMAT_KEY, Buffer.from(this.#newFormat, 'latin1'));
+      if (format !== null) void this.#root.put(FORMAT_KEY, Buffer.from(format, 'latin1'));
     });
-    this.#newFormat = null;
     const durable: Promise<unknown> = this.#settings.needsFullSync ? written.then(() => this.#kept.sync()) : written;
     return durable.then(
-      () => this.#written(note !== undefined),
+      () => {
+        // Only now, because a write that finds the disk full is repeated.
+        if (this.#newFormat === format) this.#newFormat = null;
+        this.#written(note !== undefined);
+      },
       (error: unknown) => this.#rejected(error, bytes),
     );
   }

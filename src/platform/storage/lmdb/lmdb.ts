@@ -3,7 +3,7 @@
  * lmdb-js.
  *
  * Opening a bad store does more harm than failing to open it, so the store is checked before the first write. The
- * directory must be writable, have free space and have no other writer. The file must be a hearsay database of a known
+ * directory must be writable and have no other writer. The file must be a hearsay database of a known
  * format, and intact. Each failure has its own error code.
  *
  * A write-ahead log (WAL, logged-storage.ts) sits in front of LMDB, so a commit costs one append and one sync. LMDB is
@@ -24,6 +24,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Durability, Storage } from '../contract.ts';
+import { DiskRoom } from '../disk-room.ts';
 import { syncStoreDirectory } from '../fsync.ts';
 import { forgetLeft, noteLeft } from '../integrity/clean-shutdown.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
@@ -42,6 +43,8 @@ import { type Lmdb, type LmdbPlatform, loadLmdb, thisMachine } from './platform.
 export interface LmdbOptions extends TreeOptions {
   /** Default `strict`. */
   readonly durability?: Durability;
+  /** If true, commits wait on a full disk instead of failing. The caller must follow `Storage.room`. Default false. */
+  readonly waitsForRoom?: boolean;
 }
 
 /**
@@ -100,6 +103,7 @@ async function openLogged(
     dir,
     isRelaxed: durability === 'relaxed',
     left,
+    room: options.waitsForRoom === true ? new DiskRoom(dir) : undefined,
     pace: platform.logPace,
     afterClose: async (isWhole) => {
       await (isWhole ? noteLeft(dir, join(dir, DATA_FILE)) : forgetLeft(dir));

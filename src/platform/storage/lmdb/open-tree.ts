@@ -17,14 +17,14 @@ import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
 import { isPackedFormat } from '../packed/keys.ts';
 import { corruptPageError, isFull, lmdbFailure, readerUnseen, storageFull } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
-import { DATA_FILE, statOf } from './directory.ts';
+import { DATA_FILE, LOCK_FILE, statOf } from './directory.ts';
 import { openEnvironment } from './environment.ts';
 import { foreign, initFormat, readFormat, RECORDS, refuseFormat, refuseOtherFile, upgradesFrom } from './format.ts';
 import { keyEncoder, LmdbTree, type Records, type Root } from './lmdb-tree.ts';
 import { type DirectoryLock, isLocked } from './lock.ts';
 import { makeOwned } from './owner.ts';
 import type { Lmdb, LmdbPlatform } from './platform.ts';
-import { canRegister, LOCK_FILE, READERS_MAX } from './reader-table.ts';
+import { canRegister, READERS_MAX } from './reader-table.ts';
 import { checkRelaxedMarker, endRelaxed } from './relaxed-marker.ts';
 
 export interface TreeOptions {

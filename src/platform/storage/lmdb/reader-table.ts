@@ -8,9 +8,7 @@
  */
 import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
-import { statOf } from './directory.ts';
-
-export const LOCK_FILE = 'lock.mdb';
+import { LOCK_FILE, statOf } from './directory.ts';
 
 /**
  * The maximum number of readers across all processes. Each takes 64 bytes of the file. Every snapshot uses one slot,

@@ -6,8 +6,8 @@
  * arrival order would rewrite ten times as many pages.
  *
  * ⚑ half-moved: readers must be able to tell that LMDB holds only part of a checkpoint. A position that says the checkpoint has
- * begun is therefore stored with the first slice. The position that says it is complete is stored only once all entries are on
- * disk.
+ * begun is therefore stored with every slice: on a full disk, any of them may be the first that fits. The position that says it
+ * is complete is stored only once all entries are on disk.
  */
 import { soon } from '../../system/timers.ts';
 import type { CheckpointPosition } from './log-frames.ts';
@@ -50,7 +50,7 @@ class Turns {
 }
 
 /**
- * Writes `layers` (newest last) to LMDB. The position `begun` is stored with the first slice, and `done` with the last.
+ * Writes `layers` (newest last) to LMDB. The position `done` is stored with the last slice, and `begun` with the others.
  * `turnMs` is called repeatedly for the current time budget per turn of the event loop. Rejects if an LMDB write fails.
  */
 export async function moveInto(
@@ -66,7 +66,7 @@ export async function moveInto(
   const entries = inTwoPasses(inOrder(layers));
   let slice = sliceOf(entries, sliceEntries);
   for (; slice.length === sliceEntries; slice = sliceOf(entries, sliceEntries)) {
-    const written = tree.write(slice, writes.length === 0 ? begun : undefined);
+    const written = tree.write(slice, begun);
     // A rejection is reported by the awaits below.
     written.catch(() => {});
     writes.push(written);

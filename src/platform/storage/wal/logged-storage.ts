@@ -30,16 +30,20 @@ import type { RowAccess } from '../../../../crdts/row-access.ts';
 import { checkKey, KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
 import { idle, type Timer } from '../../system/timers.ts';
 import type { Snapshot, Storage } from '../contract.ts';
+import type { DiskRoom } from '../disk-room.ts';
 import { packedSnapshot } from '../packed/packed-snapshot.ts';
 import { PackedStore } from '../packed/packed-store.ts';
 import type { LogFiles } from './log-files.ts';
+import type { CheckpointPosition } from './log-frames.ts';
 import { joined, newestOf, rangeOver, SnapshotWithLog } from './layers.ts';
 import { moveInto, SLICE_ENTRIES, CHECKPOINT_STEP_MS } from './checkpoint.ts';
 import { type Entry, TOMBSTONE } from './overlay.ts';
 import { Pending } from './pending.ts';
 import type { LeftLog } from './recovery.ts';
 import { storageClosed } from '../refusals.ts';
+import { retryingFiles } from './retrying-files.ts';
 import { SpareLayers } from './spare-layers.ts';
+import type { Stall } from '../stall.ts';
 import { commitFailure } from '../storage-errors.ts';
 import type { Tree } from './tree.ts';
 import { WriteLog } from './write-log.ts';
@@ -52,6 +56,8 @@ export interface LoggedSettings {
   readonly afterClose: (isWhole: boolean) => Promise<void>;
   /** The part of the previous writer's WAL that is not checkpointed yet. */
   readonly left?: LeftLog | undefined;
+  /** With it, commits and checkpoints wait for room on a full disk. Without it, they fail. */
+  readonly room?: DiskRoom | undefined;
   readonly pace?: Partial<LogPace> | undefined;
 }
 
@@ -135,6 +141,8 @@ export class LoggedStorage implements Storage {
   readonly kind = 'lmdb';
   readonly isCopying = true;
   readonly rowAccess: RowAccess | undefined;
+  readonly room: DiskRoom | undefined;
+  readonly stall: Stall | undefined;
   readonly #tree: Tree;
   readonly #files: LogFiles;
   readonly #settings: Omit<LoggedSettings, 'left'>;
@@ -179,7 +187,9 @@ export class LoggedStorage implements Storage {
   /** Takes ownership of `tree` and `files`, which `takeOver` must have prepared. */
   constructor(tree: Tree, files: LogFiles, { left, ...settings }: LoggedSettings) {
     this.#tree = tree;
-    this.#files = files;
+    this.room = settings.room;
+    this.stall = settings.room?.stall;
+    this.#files = settings.room === undefined ? files : retryingFiles(files, settings.room);
     this.#settings = settings;
     this.#pace = { ...PACE, ...settings.pace };
     this.refuseDamaged = () => tree.refuseDamaged();
@@ -219,6 +229,7 @@ export class LoggedStorage implements Storage {
   /** ⚑ log-first: appends to the same file, because both files may hold frames that are not checkpointed. */
   #goOnWith(left: LeftLog): void {
     this.#log = new WriteLog(this.#files, this.#settings.isRelaxed, left);
+    this.#isFormatDue = left.isFormatDue;
     this.#has = left.has;
     this.#leftLast = left.last;
     this.#logged = [left.entries];
@@ -383,11 +394,21 @@ export class LoggedStorage implements Storage {
     this.#refuseFull(group);
     if (this.#isFormatDue || this.#isLarge(group)) {
       this.#isFormatDue = false;
-      return this.#tree.write(entries.entryViews());
+      return this.#writeDirectly(entries);
     }
     if (this.#log !== undefined) return this.#log.append(entries.pack());
     const isFew = this.#commitCount++ < this.#pace.directCommits && entries.size <= DIRECT_ENTRIES_MAX;
-    return isFew ? this.#tree.write(entries.entryViews()) : this.#begin(entries);
+    return isFew ? this.#writeDirectly(entries) : this.#begin(entries);
+  }
+
+  #writeDirectly(entries: Pending, note?: CheckpointPosition): Promise<void> {
+    return this.#whenRoom(() => this.#tree.write(entries.entryViews(), note));
+  }
+
+  /** Runs a write to LMDB, and repeats it while the disk is full. A failed transaction has changed nothing. */
+  #whenRoom(write: () => Promise<void>): Promise<void> {
+    const { room } = this;
+    return room === undefined ? write() : write().catch((cause: unknown) => room.retry(write, cause));
   }
 
   /** At the size limit, only growth is refused. Otherwise a full store could never be emptied. */
@@ -410,7 +431,7 @@ export class LoggedStorage implements Storage {
   async #begin(entries: Pending): Promise<void> {
     const log = new WriteLog(this.#files, this.#settings.isRelaxed);
     await this.#files.open();
-    await this.#tree.write(entries.entryViews(), log.note(0, 0));
+    await this.#writeDirectly(entries, log.note(0, 0));
     this.#log = log;
   }
 
@@ -486,7 +507,8 @@ export class LoggedStorage implements Storage {
     const { sliceEntries, turnMs } = this.#pace;
     // New commits accumulate in memory meanwhile. The more there are, the more of each turn the checkpoint takes.
     const ofTurn = (): number => turnMs * (1 + CHECKPOINT_SPEEDUP * this.#loggedShare);
-    await moveInto(this.#tree, this.#moving, log.note(this.#has, last), done, sliceEntries, ofTurn);
+    const begun = log.note(this.#has, last);
+    await this.#whenRoom(() => moveInto(this.#tree, this.#moving, begun, done, sliceEntries, ofTurn));
     this.#has = last;
   }
 
@@ -504,6 +526,7 @@ export class LoggedStorage implements Storage {
     if (this.#failure !== undefined) return;
     this.#failure = failure;
     clearTimeout(this.#timer);
+    this.room?.end();
     this.#log?.invalidateInFlight();
     const groups = [this.#writing, this.#queued];
     this.#packed?.forget();
@@ -520,6 +543,7 @@ export class LoggedStorage implements Storage {
   }
 
   async #close(): Promise<void> {
+    this.stall?.giveUp();
     // This runs before `#closing` is set, so the last commit is not rejected.
     const committed = this.#failure === undefined ? this.commit() : undefined;
     try {
@@ -528,6 +552,7 @@ export class LoggedStorage implements Storage {
     } finally {
       clearTimeout(this.#timer);
       await this.#move;
+      this.room?.end();
       for (const spares of Object.values(this.#spares)) spares.drop();
       await this.#tree.close();
       await this.#files.close();

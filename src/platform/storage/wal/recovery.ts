@@ -11,6 +11,7 @@
  * Recovery discards the frames after such a gap. Their numbers must not be reused, because a read-only view may have
  * seen those frames. In this case recovery therefore checkpoints and deletes the WAL before the store opens.
  */
+import { hasCode } from '../../../../crdts/error.ts';
 import type { LogFiles } from './log-files.ts';
 import { type Logged, type CheckpointPosition, readLogged } from './log-frames.ts';
 import { moveInto } from './checkpoint.ts';
@@ -24,6 +25,8 @@ export interface LeftLog extends LogEnd {
   /** LMDB contains the frames up to this one. `entries` holds the later ones. */
   readonly has: number;
   readonly entries: Pending;
+  /** True if the disk was too full to store this build's format version. No frame may be written before it is. */
+  readonly isFormatDue: boolean;
 }
 
 /** Returns the checkpoint position, or null if no WAL is needed. */
@@ -45,17 +48,29 @@ export async function takeOver(dir: string, tree: Tree, files: LogFiles): Promis
   if (note === null) return undefined;
   const logged = readWhole(dir, note, files);
   const { entries, last, ends, hasGap } = logged;
-  if (hasGap || last === note.has) {
+  if (hasGap) {
     await empty(tree, files, note, logged);
     return undefined;
   }
+  if (last === note.has && (await fits(empty(tree, files, note, logged)))) return undefined;
   await files.open();
   for (const turn of [0, 1] as const) await files.cut(turn, ends[turn]?.end ?? 0);
   await syncBoth(files);
   // ⚑ old-builds: LMDB must carry this build's format version before this build writes a frame.
-  await tree.write([], note);
+  const isFormatDue = !(await fits(tree.write([], note)));
   const turn = ends[0]?.number === last ? 0 : 1;
-  return { run: note.run, has: note.has, entries, last, turn, at: ends[turn]?.end ?? 0 };
+  return { run: note.run, has: note.has, entries, last, turn, at: ends[turn]?.end ?? 0, isFormatDue };
+}
+
+/** Resolves with false if a write to LMDB finds the disk full. The store must open all the same, to serve reads. */
+async function fits(write: Promise<void>): Promise<boolean> {
+  try {
+    await write;
+    return true;
+  } catch (error) {
+    if (hasCode(error, ['StorageFull'])) return false;
+    throw error;
+  }
 }
 
 /** Checkpoints the whole WAL and deletes it. Throws the same errors as `takeOver`. */

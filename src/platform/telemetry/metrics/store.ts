@@ -16,7 +16,11 @@ export const IDENTITY: readonly Metric[] = [
     '1 if the node is alone or has compared clocks with a member since it started.',
     (o) => o.store.isReady,
   ),
-  gauge('failed', '1 if storage has failed. The node rejects writes until it is restarted.', (o) => o.store.hasFailed),
+  gauge(
+    'failed',
+    '1 if the node rejects writes, because its disk is full or its storage has failed.',
+    (o) => o.store.hasFailed,
+  ),
   gauge(
     'sync_state',
     '1 for the current state: in sync with every member that is not down, catching up, or cut off from all members.',

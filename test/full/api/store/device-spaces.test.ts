@@ -114,6 +114,7 @@ test.each(['disk', 'memory'])('a leaf on %s opens spaces offline, and its handle
 test('the failure of a space is an error of its store, which stays usable', async () => {
   const leaf = await openLeaf(null, OFFLINE);
   const team = await leaf.space('team:1');
+  for (const name of ['x', 'y']) await team.register(name).set(1);
   const error = new Promise((resolve) => leaf.on('error', resolve));
   const storage = hostOf(team).context?.observed?.engine.store ?? expect.unreachable();
   vi.spyOn(storage, 'put').mockImplementation(() => {
@@ -121,6 +122,7 @@ test('the failure of a space is an error of its store, which stays usable', asyn
   });
   expect(await outcomeOf((async () => team.register('a').set(1))())).not.toBe('ok');
   expect(await error).toMatchObject({ facts: { space: 'team:1' } });
+  expect(await leaf.device.list()).toMatchObject([{ unsent: 2, failure: { code: 'StorageFailed' } }]);
   await write(leaf, 'team:2');
   expect(leaf.status().state).toBe('open');
 });
@@ -257,7 +259,10 @@ test('a space that the list has lost is found again, and one that cannot be read
   writeFileSync(join(spaceDirectory(broken, 'team:2'), DATA_FILE), 'not a database'.repeat(1_000));
   const third = await openLeaf(null, { dir: broken, ...OFFLINE });
   expect(await outcomeOf(third.device.saved())).toBe('FormatForeign');
-  expect(await third.device.list()).toMatchObject([{ failure: null }, { failure: { code: 'FormatForeign' } }]);
+  expect(await third.device.list()).toMatchObject([
+    { failure: null },
+    { unsent: 1, failure: { code: 'FormatForeign' } },
+  ]);
   expect(await outcomeOf(third.destroy())).toBe('WritesUnsent');
   await third.device.drop('team:2', { isForced: true });
   await third.device.saved();

@@ -561,7 +561,10 @@ describe('lmdb: failure', () => {
     await expect(filling).rejects.toMatchObject({ code: 'StorageFull' });
     expect(acknowledged).toBeGreaterThan(10);
     await storage.close();
-    await expect(openStore({ dir })).rejects.toMatchObject({ code: 'StorageFull', facts: { freeBytesMin: 262_144 } });
+    await expect(openStore({ dir: join(dir, 'new') })).rejects.toMatchObject({
+      code: 'StorageFull',
+      facts: { freeBytesMin: 262_144 },
+    });
     const reader = await openStore({ dir, readOnly: true });
     const kept = Array.from(reader.range('', '\u0100'), ([key]) => key).length;
     expect(kept).toBe(acknowledged);

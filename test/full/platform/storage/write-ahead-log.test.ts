@@ -5,10 +5,11 @@
  */
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Key } from '../../../../crdts/store.ts';
 import { compactLmdb } from '../../../../src/platform/storage/lmdb/compact.ts';
 import type { Storage } from '../../../../src/platform/storage/contract.ts';
+import { DiskRoom } from '../../../../src/platform/storage/disk-room.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { PackedStore } from '../../../../src/platform/storage/packed/packed-store.ts';
 import { type LogPace, LoggedStorage } from '../../../../src/platform/storage/wal/logged-storage.ts';
@@ -161,6 +162,35 @@ describe('[log-first] the write-ahead log', () => {
       expect(Math.min(...ENDS.map((end) => ended.get(`${end}: StorageFailed`) ?? 0))).toBeGreaterThan(runs(400) / 10);
     });
   }
+});
+
+test('[log-first] a disk that is full now and then fails no commit, and a crash meanwhile loses no durable one', async () => {
+  let stallCount = 0;
+  for (let seed = 1; seed <= runs(60); seed++) {
+    const random = Random.of(seed, 2);
+    const history = new History();
+    let platter = EMPTY;
+    for (const end of ['kill', 'power cut', 'kill'] as const) {
+      const disk = new TornDisk(platter, random, end, 20 + random.int(200));
+      disk.isFull = () => random.int(8) === 0;
+      let freeBytes = 0;
+      const room = new DiskRoom('/data', { measure: () => ({ freeBytes: freeBytes++, totalBytes: 0 }), pollMs: 1 });
+      room.stall.follow(() => (stallCount += Number(room.stall.error !== undefined)));
+      const left = await takeOver('/data', disk.tree, disk.files);
+      const settings = { dir: '/data', isRelaxed: false, afterClose: async () => {}, pace: paceOf(random) };
+      const storage = new LoggedStorage(disk.tree, disk.files, { ...settings, left, room });
+      const close = vi.spyOn(storage, 'close');
+      history.goOnFrom(history.find(listed(storage), history.acknowledged));
+      const code = await writeOn(storage, history, random).catch(codeOf);
+      // Only closing gives up on a full disk.
+      if (code === 'StorageFull') expect(close, `seed ${seed}`).toHaveBeenCalled();
+      room.end();
+      platter = disk.platter();
+      const { contents } = await recovered(platter);
+      expect(history.find(contents, history.acknowledged), `seed ${seed}`).toBeGreaterThanOrEqual(0);
+    }
+  }
+  expect(stallCount).toBeGreaterThan(runs(60));
 });
 
 describe('checkpoints that fall behind', () => {

@@ -176,19 +176,19 @@ describe('members with agreement on', () => {
     expect([value, version > before]).toEqual(['kept', true]);
   });
 
-  test('a full disk stops one member’s agreement, but not its data or the others', async () => {
+  test('a broken voting file stops one member’s agreement, but not its data or the others', async () => {
     const { errors, logger } = recordingLogger();
     const [a, b, c] = await cluster(3, { logger });
     await a.agreement.init();
     await a.agreed('x').set(0, PATIENT);
     const write = Reflect.get(VotingFile.prototype, 'write');
-    const full = vi.spyOn(VotingFile.prototype, 'write').mockImplementation(function (this: VotingFile, ...values) {
+    const broken = vi.spyOn(VotingFile.prototype, 'write').mockImplementation(function (this: VotingFile, ...values) {
       if (values[0] !== idOf(c)) return write.apply(this, values);
-      return Promise.reject(Object.assign(new Error('no space left on device'), { code: 'ENOSPC' }));
+      return Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }));
     });
-    later(() => full.mockRestore());
+    later(() => broken.mockRestore());
     await a.agreed('x').set(1, PATIENT);
-    await eventually(() => expect(c.agreement.status().failure?.code).toBe('StorageFull'));
+    await eventually(() => expect(c.agreement.status().failure?.code).toBe('StorageFailed'));
     expect(errors).toEqual(['agreement has stopped on this member']);
     await expect(c.agreed('x').get({ timeoutMs: 50 })).rejects.toMatchObject({ code: 'NoMajority' });
     await expect(c.leave()).rejects.toThrow('hearsay agreement voters');
