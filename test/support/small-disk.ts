@@ -27,7 +27,7 @@ export function smallDisk(context: TestContext): SmallDisk {
   return {
     root,
     dir: join(root, 'store'),
-    fill: () => expect(() => appendFileSync(filler, new Uint8Array(DISK_BYTES))).toThrow(/ENOSPC/),
+    fill: () => expect(() => appendFileSync(filler, new Uint8Array(DISK_BYTES + 1))).toThrow(/ENOSPC/),
     free: () => rmSync(filler),
   };
 }
