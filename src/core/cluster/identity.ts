@@ -23,6 +23,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import type { Path } from '../../../crdts/path.ts';
 import { Clock } from '../../../crdts/clock.ts';
 import type { StoredRecord } from '../../../crdts/record.ts';
+import { Lineage } from './lineage.ts';
 import { isCurrent, isEstablished, MEMBER_STATUSES, type MemberEntry } from './membership.ts';
 import { encodeRuns, type NodeRecord, pathOfNode, REMOVALS, type Run } from './node-record.ts';
 import { NodeTable } from './node-table.ts';
@@ -73,6 +74,8 @@ export interface ClusterClaim {
   readonly cluster: string | null;
   /** True if the sender is the only node in its cluster. */
   readonly isLone: boolean;
+  /** See lineage.ts. */
+  readonly generation: number;
 }
 
 /** The identity to use where the store has none saved. */
@@ -111,8 +114,9 @@ export class Identity {
   isRekeyed?: boolean;
   /** Set by the platform when the cluster key changes, in place of the option `founding`. */
   founding?: string;
-  /** Set by the platform when the user names a node to join (replica/links/founding.ts). */
+  /** True once the user has named a node to join (replica/links/founding.ts). */
   isJoining?: boolean;
+  readonly lineage: Lineage;
   readonly #engine: Engine;
   readonly #options: IdentityOptions;
   #node: string;
@@ -130,6 +134,8 @@ export class Identity {
   #isReportedRemoved: boolean;
   /** True if the store has taken a peer's cluster in this run. That peer may count it as a member before its own record arrives. */
   #hasAdopted = false;
+  /** The seeds to list in the node record, if they have changed in this run. */
+  #seeds: readonly string[] | undefined;
   /** The last name that the user chose. */
   readonly #chosenName: string | undefined;
 
@@ -137,6 +143,7 @@ export class Identity {
     this.#engine = engine;
     this.#options = options;
     this.#nodes = new NodeTable(engine);
+    this.lineage = new Lineage(engine.store, this.#nodes);
     const saved = engine.store.get(IDENTITY_KEY);
     const [node, cluster, interests, role, isRejoining, isRemoved, disowned, name] =
       saved === undefined ? [] : readIdentity(saved);
@@ -213,8 +220,64 @@ export class Identity {
    * Such a store may join another cluster.
    */
   get isLone(): boolean {
-    const isBound = this.hasSpaces || this.isRekeyed || this.#hasAdopted || this.#options.cluster !== undefined;
-    return !isBound && this.#nodes.countUpToTwo <= (this.isKnown ? 1 : 0);
+    return !this.#isBound && !this.#hasAdopted && this.#nodes.countUpToTwo <= (this.isKnown ? 1 : 0);
+  }
+
+  get #isBound(): boolean {
+    return this.hasSpaces || this.isRekeyed === true || this.#options.cluster !== undefined;
+  }
+
+  /** Call when the user names a node to join. */
+  join(address: string): void {
+    const { role, founding } = this.#options;
+    this.isJoining = true;
+    if (role === 'member' && founding === undefined && this.isLone) this.lineage.addSeed(address);
+  }
+
+  /** Whether this node would lead its cluster into the one that answers at a join address (lineage.ts). */
+  leadsTo(address: string | undefined): boolean {
+    return address !== undefined && this.lineage.awaits(address) && !this.isLone && this.#mayLead;
+  }
+
+  get #mayLead(): boolean {
+    return this.#cluster !== null && !this.#isBound && this.lineage.mayLead(this.#node, this.#cluster);
+  }
+
+  /** Passes the right to lead on to the seeds that were reached. Returns true if the node record must be rewritten. */
+  intendSeeds(): boolean {
+    const seeds = this.lineage.reachedSeeds;
+    if (seeds.length === 0 || seeds.length <= this.#listedSeeds.length || !this.#mayLead) return false;
+    this.#seeds = seeds;
+    return true;
+  }
+
+  get #listedSeeds(): readonly string[] {
+    return this.#seeds ?? this.#nodes.get(this.#node)?.seeds ?? [];
+  }
+
+  /**
+   * Leads or follows into the cluster of a peer without a key, if this node should (lineage.ts). `address` is the join
+   * address at which the peer has answered. Call it before `agreeOnCluster`.
+   */
+  moveTowards(peer: ClusterClaim, peerNode: string, address: string | undefined): void {
+    const { lineage } = this;
+    const mine = this.#cluster;
+    const theirs = peer.cluster;
+    if (address !== undefined) lineage.answered(address, peerNode);
+    if (mine === null || theirs === null || mine === theirs || peer.isLone || this.isLone || this.#isBound) return;
+    const isPeerAhead = isAhead(peer, this.#claim);
+    const hasFounderMoved = mine === peerNode;
+    // The peer will follow this node, its founder. If each has founded the other's cluster, only one may move.
+    if (theirs === this.#node && !(hasFounderMoved && this.#node > peerNode)) return;
+    const isFollowing = hasFounderMoved || (isPeerAhead && lineage.follows(peerNode));
+    if (!isFollowing && !this.leadsTo(address)) return;
+    // The rest of the old cluster follows only a node that is ahead of it.
+    lineage.raise(isPeerAhead ? peer.generation : lineage.generation + 1);
+    this.#belongTo(theirs);
+  }
+
+  get #claim(): ClusterClaim {
+    return { cluster: this.#cluster, isLone: this.isLone, generation: this.lineage.generation };
   }
 
   /**
@@ -224,7 +287,7 @@ export class Identity {
   introduce(isFounder: boolean): ClusterClaim {
     const founding = this.founding ?? this.#options.founding;
     if (this.#cluster === null && (isFounder || founding !== undefined)) this.#belongTo(founding ?? this.#node);
-    return { cluster: this.#cluster, isLone: this.isLone };
+    return this.#claim;
   }
 
   /**
@@ -248,7 +311,11 @@ export class Identity {
     }
     const isPeers = peer.isLone && (!advertised.isLone || this.#node < peerNode);
     if (mine !== null && isPeers) return 'agreed';
-    if (mine !== null && !advertised.isLone && mine !== peerNode) return theirs === this.#node ? 'agreed' : 'other';
+    if (mine !== null && !advertised.isLone) {
+      if (theirs === this.#node) return 'agreed';
+      const willPeerFollow = isAhead(advertised, peer) && this.#nodes.has(peerNode);
+      if (mine !== peerNode) return willPeerFollow ? 'anew' : 'other';
+    }
     this.#belongTo(theirs);
     this.#hasAdopted = true;
     return 'agreed';
@@ -257,6 +324,7 @@ export class Identity {
   #belongTo(cluster: string): void {
     this.#cluster = cluster;
     this.#save();
+    this.lineage.save();
   }
 
   /** Takes a new node id, because the directory was cloned and the other copy keeps the old one. */
@@ -380,7 +448,8 @@ export class Identity {
     const { incarnation } = this.self;
     const { status, addresses } = this.#intent;
     const next = this.isKnown && this.#isIntended(this.self) ? incarnation : incarnation + 1;
-    const value: Value = [name, role, encodeRuns(runs), next, MEMBER_STATUSES.indexOf(status), [...addresses]];
+    const value: Value[] = [name, role, encodeRuns(runs), next, MEMBER_STATUSES.indexOf(status), [...addresses]];
+    if (this.#listedSeeds.length > 0) value.push([...this.#listedSeeds]);
     write(setRegister(pathOfNode(this.#node), value, 0));
   }
 
@@ -475,6 +544,12 @@ export class Identity {
     if (this.#options.role === 'member' && !this.isKnown) members.add(this.#node);
     return members;
   }
+}
+
+/** Whether `one` results from a later move than `other`. Nobody has moved in generation 0. */
+function isAhead(one: ClusterClaim, other: ClusterClaim): boolean {
+  if (one.generation !== other.generation) return one.generation > other.generation;
+  return one.generation > 0 && (one.cluster ?? '') < (other.cluster ?? '');
 }
 
 type SavedValue = [string, string | null, string[] | null, Role, boolean?, boolean?, Uint8Array?, string?];

@@ -33,7 +33,12 @@ export interface NodeRecord {
   readonly entry: MemberEntry;
   /** Oldest first. */
   readonly runs: readonly Run[];
+  /** The ids of the seeds that the node has reached, if it may lead its cluster (lineage.ts). */
+  readonly seeds?: readonly string[];
 }
+
+/** The most seeds per node. Further join addresses are dialled too, but cannot move a cluster. */
+export const SEEDS_MAX = 64;
 
 /** The path prefixes of node records and removal records. The node id follows the prefix. */
 export const NODES: Path = `${SYSTEM}n`;
@@ -54,14 +59,16 @@ export function encodeRuns(runs: readonly Run[]): Uint8Array {
 /** Several processes may have written the record concurrently. Their lists of runs are merged. */
 export function recordOf(node: string, row: StoredRecord | null | undefined): NodeRecord | undefined {
   let entry: MemberEntry | undefined;
+  let seeds: NodeRecord['seeds'];
   const runs = new Map<Actor, Run>();
   for (const { kind, body } of row?.entries ?? []) {
     const version = kind === 'live' ? readRecord(node, body) : null;
     if (version === null) continue;
     entry = entry === undefined ? version.entry : mergeEntries(entry, version.entry);
     for (const run of version.runs) addRun(runs, run);
+    seeds ??= version.seeds;
   }
-  return entry && { entry, runs: [...runs.values()] };
+  return entry && { entry, runs: [...runs.values()], ...(seeds && { seeds }) };
 }
 
 function addRun(runs: Map<Actor, Run>, { actor, sinceMs, ended }: Run): void {
@@ -73,7 +80,7 @@ export function readRecord(node: string, body: Uint8Array): NodeRecord | null {
   try {
     // Records from the earliest builds end after the runs.
     const items = decodeValue(body) as unknown[];
-    const [name, role, packed, incarnation = 0, rank = MEMBER_STATUSES.indexOf('up'), addresses = []] = items;
+    const [name, role, packed, incarnation = 0, rank = MEMBER_STATUSES.indexOf('up'), addresses = [], seeds] = items;
     if (typeof name !== 'string' || (role !== 'member' && role !== 'leaf') || !(packed instanceof Uint8Array))
       return null;
     const status = statusOf(rank);
@@ -85,7 +92,7 @@ export function readRecord(node: string, body: Uint8Array): NodeRecord | null {
     // Reports repeat a name for each of the node's writes.
     const shown = name.slice(0, NAME_CHARS_MAX);
     const entry: MemberEntry = { node, name: shown, role, incarnation: incarnation as number, status, addresses };
-    return { entry, runs: [...runs.values()] };
+    return { entry, runs: [...runs.values()], ...(isSeedList(seeds) && { seeds }) };
   } catch {
     return null;
   }
@@ -108,6 +115,11 @@ function statusOf(rank: unknown): MemberStatus | null {
   const status = MEMBER_STATUSES[rank as number];
   return status === undefined || status === 'removed' ? null : status;
 }
+
+const isSeedList = (value: unknown): value is string[] =>
+  Array.isArray(value) &&
+  value.length <= SEEDS_MAX &&
+  value.every((node) => typeof node === 'string' && /^[\da-f]{32}$/.test(node));
 
 const isAddressList = (value: unknown): value is string[] =>
   Array.isArray(value) &&

@@ -17,6 +17,7 @@ import { unreachable } from './unreachable.ts';
 import {
   type Hello,
   LINKED_MAX,
+  GENERATION_MAX,
   MESSAGE_BYTES_MAX,
   type Message,
   NAME_CHARS_MAX,
@@ -49,6 +50,8 @@ const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
 const READS_COMPRESSED = 2048;
 const RELAYS = 16384;
+/** Bits 25 to 30 of the flags hold the generation. */
+const GENERATION_SHIFT = 25;
 
 const CODES = {
   hello: 1,
@@ -115,6 +118,7 @@ function itemsOf(m: Message): unknown[] {
         // The flags share one item, because a tuple has at most 15.
         (m.role === 'leaf' ? LEAF : 0) +
           (m.isLone ? LONE : 0) +
+          ((m.generation ?? 0) << GENERATION_SHIFT) +
           (m.readsGone ? READS_GONE : 0) +
           (m.rests ? RESTS : 0) +
           (m.agrees ? AGREES : 0) +
@@ -311,6 +315,7 @@ function readHello(items: Items): Hello {
   const [versionMin, versionMax] = [items.count(), items.count()];
   const [cluster, node, name] = [items.bytesOrEmpty(16), items.bytes(16), items.text(NAME_CHARS_MAX)];
   const flags = items.count();
+  const generation = (flags >> GENERATION_SHIFT) & GENERATION_MAX;
   return {
     type: 'hello',
     versionMin,
@@ -327,6 +332,7 @@ function readHello(items: Items): Hello {
     shard: items.count(),
     clockHash: items.bytes(8),
     floorsHash: items.bytes(8),
+    ...(generation > 0 && { generation }),
     ...((flags & READS_GONE) !== 0 && { readsGone: true }),
     ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
     ...((flags & READS_COMPRESSED) !== 0 && { readsCompressed: true }),

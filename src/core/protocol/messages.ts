@@ -76,6 +76,8 @@ export interface Hello {
   readonly floorsHash: Uint8Array;
   /** True if the sender is alone in its cluster, so it may join the receiver's. */
   readonly isLone: boolean;
+  /** Rises when clusters without a key merge (cluster/lineage.ts). Absent for 0. */
+  readonly generation?: number;
   /** The sender understands `Alive.gone`. */
   readonly readsGone?: true;
   /** The sender understands `Ask.retries`, `Entries.sketches` and `Alive.clockHash`. */
@@ -109,6 +111,9 @@ export interface Hello {
   /** The sender understands `want`, `gave`, `reclaim` and `consent`, and may be given shares of stocks. */
   readonly keepsStocks?: true;
 }
+
+/** A hello has six bits for the generation. Each merge of two clusters adds about one. */
+export const GENERATION_MAX = 63;
 
 /** Requests the peer's clock or GC watermarks, because the hashes differ. */
 export interface Ask {

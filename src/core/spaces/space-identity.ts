@@ -53,7 +53,7 @@ export class CopyIdentity extends Identity {
   }
 
   override introduce(): ClusterClaim {
-    return { cluster: this.cluster, isLone: false };
+    return { cluster: this.cluster, isLone: false, generation: 0 };
   }
 
   /** A leaf that has this node's id as its cluster met it before it joined another one. That leaf follows it. */

@@ -95,7 +95,7 @@ export interface Refusal {
 
 /** Reports the events of one connection to the mesh. */
 export interface MeshLink {
-  /** The nodes known to have the dialled address. Undefined if there are none or the connection was accepted. */
+  /** What is known of the dialled address. Undefined if the connection was accepted. */
   readonly expected?: Expected | undefined;
   /** Reports the node id and the flag `relays` from the hello. Later calls are ignored. */
   identified(node: string, relays?: boolean): void;
@@ -135,6 +135,7 @@ interface Link extends MeshLink {
 
 /** A join URL: the addresses that it expands to, and its target. */
 interface Join {
+  readonly url: string;
   readonly urls: readonly string[];
   target: Target;
 }
@@ -214,7 +215,7 @@ export class Mesh {
       throw new HearsayError('TooManyPeers', text, { url, limit: TARGETS_MAX });
     }
     target.book.set('join', urls);
-    const join = { urls, target };
+    const join = { url, urls, target };
     for (const each of urls) this.#joins.set(each, join);
     this.#evaluate(target);
   }
@@ -435,11 +436,11 @@ export class Mesh {
     return link;
   }
 
-  #expectedAt(url: string): Expected | undefined {
+  #expectedAt(url: string): Expected {
     const nodes = [...this.#targets.all()].flatMap(({ node, book }) =>
       node !== null && book.names(url) ? [node] : [],
     );
-    return nodes.length === 0 ? undefined : { nodes, isJoin: this.#joins.has(url) };
+    return { nodes, join: this.#joins.get(url)?.url };
   }
 
   #watch(connection: Connection, link: Link): void {

@@ -199,7 +199,7 @@ export class Peers implements Network {
 
   join(url: string): void {
     this.mesh.join(url);
-    this.#node.subject().identity.isJoining = true;
+    this.#node.subject().identity.join(url);
   }
 
   redial(): void {

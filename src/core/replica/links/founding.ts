@@ -1,5 +1,5 @@
 /**
- * Keeps new members from founding several clusters when they start together without a cluster key. Two clusters never merge.
+ * Keeps new members from founding several clusters when they start together without a cluster key.
  *
  * ⚑ one-founder: a member that has no cluster and is about to join one *holds* each connection that it accepts. It says hello once
  * it has a cluster, so the id travels back along the `join` addresses from the one member that joins nobody. A hello that names a
@@ -8,7 +8,8 @@
  * There may be no such member: it is down, or all members list each other. A member therefore founds a cluster after a wait. The
  * wait is longer once it has held a peer with a lower id.
  *
- * Limitation: members that join each other in a ring, or cannot reach each other for longer than the wait, can still found two.
+ * Members that join each other in a ring, or cannot reach each other for longer than the wait, still found several clusters.
+ * Those merge later (cluster/lineage.ts).
  */
 import type { Identity } from '../../cluster/identity.ts';
 import { decodeFrame } from '../../protocol/codec.ts';

@@ -11,7 +11,8 @@
  *
  * There are two exceptions to sending the `hello` at once. A node that dials the address of a known node first waits for
  * the peer's `hello`, to see who has answered. An unrelated store may have taken over the address. If that store knows
- * no other node, it would join the cluster of whoever sends it a `hello`. The other exception is a new member,
+ * no other node, it would join the cluster of whoever sends it a `hello`. A member that may move to its seed's cluster
+ * waits in the same way (cluster/lineage.ts). The other exception is a new member,
  * which delays its `hello` until it has a cluster (founding.ts).
  *
  * The side that closes a link gives the reason in its `bye`. Unlike other messages, a `bye` does not wait for the disk,
@@ -59,12 +60,12 @@ type Refusal = readonly [code: string, reason: string];
 
 /** What is known of an address that was dialled. */
 export interface Expected {
-  /** The nodes that had this address. */
+  /** The nodes that had this address, if any. */
   readonly nodes: readonly string[];
   /**
-   * The user also gave it as an address to join. An empty store, such as a wiped one, is then accepted in their place.
+   * The address as the user gave it to join, if so. An empty store, such as a wiped one, is then accepted in their place.
    */
-  readonly isJoin: boolean;
+  readonly join?: string | undefined;
 }
 
 export interface HelloExchangeParts {
@@ -93,7 +94,7 @@ export class HelloExchange {
   readonly #core: Core;
   /** Links that this side has opened. */
   readonly #dialled = new WeakSet<Link>();
-  /** Links on which this side says hello only after it has checked the peer's. */
+  /** What is known of the addresses that were dialled without a key. */
   readonly #expected = new WeakMap<Link, Expected>();
   /** What this side's hello said about its cluster. */
   readonly #introductions = new WeakMap<Link, ClusterClaim>();
@@ -107,8 +108,9 @@ export class HelloExchange {
   opened(link: Link, isDialer: boolean, now: Now, expected?: Expected): void {
     if (isDialer) this.#dialled.add(link);
     // A peer that has proven the cluster key is not unrelated.
-    if (expected === undefined || link.proven !== null) this.#greet(link, now);
-    else this.#expected.set(link, expected);
+    if (expected === undefined || link.proven !== null) return this.#greet(link, now);
+    this.#expected.set(link, expected);
+    if (expected.nodes.length === 0 && !this.#core.identity.leadsTo(expected.join)) this.#greet(link, now);
   }
 
   #greet(link: Link, { wallMs }: Now): void {
@@ -131,6 +133,7 @@ export class HelloExchange {
       shard: engine.shard,
       ...comparing.hashes(),
       isLone: introduction.isLone,
+      ...(introduction.generation > 0 && { generation: introduction.generation }),
       readsGone: true,
       readsSketches: true,
       readsPartial: true,
@@ -161,12 +164,8 @@ export class HelloExchange {
   greeted(link: Link, hello: Hello, now: Now): void {
     if (link.state !== 'hello') throw new HearsayError('HelloRepeated', 'The peer sent a second hello.');
     const expected = this.#expected.get(link);
-    if (expected !== undefined) {
-      this.#expected.delete(link);
-      if (this.#isUnrelated(hello, expected)) return this.hangUp(link, ...UNRELATED);
-      this.#greet(link, now);
-    }
-    const refusal = this.#refusalOf(hello, link);
+    if (expected !== undefined && this.#isUnrelated(hello, expected)) return this.hangUp(link, ...UNRELATED);
+    const refusal = this.#incompatibilityOf(hello) ?? this.#settleCluster(link, hello, now);
     if (refusal === 'wait') return;
     if (refusal !== null) return this.hangUp(link, ...refusal);
     const node = hex(hello.node);
@@ -218,13 +217,13 @@ export class HelloExchange {
 
   // ---------------------------------------------------------------- refusals
 
-  #isUnrelated({ cluster, node, hasKeys }: Hello, { nodes, isJoin }: Expected): boolean {
-    if (hex(cluster) === this.#core.identity.cluster || nodes.includes(hex(node))) return false;
-    return !isJoin || hasKeys === true;
+  #isUnrelated({ cluster, node, hasKeys }: Hello, { nodes, join }: Expected): boolean {
+    if (nodes.length === 0 || hex(cluster) === this.#core.identity.cluster || nodes.includes(hex(node))) return false;
+    return join === undefined || hasKeys === true;
   }
 
-  #refusalOf(hello: Hello, link: Link): Refusal | 'wait' | null {
-    const { engine, identity, role } = this.#core;
+  #incompatibilityOf(hello: Hello): Refusal | null {
+    const { engine, role } = this.#core;
     if (hello.versionMin > VERSION_MAX || hello.versionMax < VERSION_MIN) {
       return [
         'VersionMismatch',
@@ -234,11 +233,28 @@ export class HelloExchange {
     if (hello.role === 'leaf' && role === 'leaf')
       return ['LeafToLeaf', 'Leaves sync only with members. Join a member.'];
     if (hello.shard !== engine.shard) return ['ShardUnknown', `This node holds no shard ${hello.shard}.`];
+    return null;
+  }
+
+  /** Takes the peer's cluster if this node should, and says hello if it has waited. Returns null if the two now agree. */
+  #settleCluster(link: Link, hello: Hello, now: Now): Refusal | 'wait' | null {
+    const { identity, space } = this.#core;
+    const { lineage } = identity;
+    const node = hex(hello.node);
     const theirs = hello.cluster.length === 0 ? null : hex(hello.cluster);
-    const before = identity.cluster;
-    const claim = { cluster: theirs, isLone: hello.isLone };
-    const agreement = identity.agreeOnCluster(claim, hex(hello.node), this.#introductions.get(link) as ClusterClaim);
-    if (before !== identity.cluster) this.reconnect(link);
+    const claim = { cluster: theirs, isLone: hello.isLone, generation: hello.generation ?? 0 };
+    const before = { cluster: identity.cluster, generation: lineage.generation };
+    const hasLineage = link.proven === null && !space && node !== identity.node;
+    if (hasLineage) this.#moveTowards(link, claim, node);
+    if (!this.#introductions.has(link)) this.#greet(link, now);
+    const agreement = identity.agreeOnCluster(claim, node, this.#introductions.get(link) as ClusterClaim);
+    if (hasLineage && identity.cluster === theirs) {
+      lineage.raise(claim.generation);
+      if (before.cluster !== theirs) lineage.adoptedFrom(node);
+    }
+    lineage.save();
+    // Peers must have the new generation before they learn of the old cluster's members, or they might follow those.
+    if (before.cluster !== identity.cluster || before.generation !== lineage.generation) this.reconnect(link);
     if (agreement === 'anew') return FOUNDED;
     if (agreement === 'wait') return 'wait';
     if (agreement === 'other') {
@@ -248,6 +264,19 @@ export class HelloExchange {
       ];
     }
     return null;
+  }
+
+  #moveTowards(link: Link, claim: ClusterClaim, node: string): void {
+    const { identity } = this.#core;
+    const { nodes = [], join } = this.#expected.get(link) ?? {};
+    // A stranger at the address of a known member is not the seed.
+    const seed = nodes.length === 0 || nodes.includes(node) ? join : undefined;
+    // The node record may have to list this seed.
+    if (seed !== undefined && identity.lineage.awaits(seed)) this.#parts.cluster.tableChanged();
+    const before = identity.cluster;
+    identity.moveTowards(claim, node, seed);
+    if (identity.cluster !== before)
+      this.#core.log('info', 'this cluster merges with that of a seed', { before, cluster: identity.cluster });
   }
 
   /** Call when this store's cluster has changed. Closes the links on which it has said hello, so that those peers can follow. */

@@ -208,6 +208,8 @@ export class ClusterState {
     this.#parts.effect({ type: 'members' });
     this.#parts.roster.checkPeers();
     if (this.#identity.isRemoved) return this.#removed();
+    // ⚑ leave-heard: a node that has left writes nothing more.
+    if (this.#identity.self.status !== 'left' && this.#identity.intendSeeds()) this.#write();
     for (const link of [...this.#core.links.values()]) {
       const refusal = link.info === null ? null : this.refusalOf(link.info);
       if (refusal !== null) this.#parts.hangUp(link, ...refusal);

@@ -112,7 +112,7 @@ describe('a member that has yet to reach the cluster that it joins', () => {
     const [b, other] = [newMember(world, 'b', false), world.node('other')];
     const { replica } = other;
     const connect = replica.connect.bind(replica);
-    replica.connect = (link, now) => connect(link, now, true, null, { nodes: ['f'.repeat(32)], isJoin: false });
+    replica.connect = (link, now) => connect(link, now, true, null, { nodes: ['f'.repeat(32)] });
     world.connect(other, b);
     world.run(5_000);
     expect([other.closed, b.replica.cluster]).toEqual([['ClusterMismatch'], null]);
