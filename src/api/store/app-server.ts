@@ -9,7 +9,7 @@ import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { appReportOf, setAppReport } from '../../core/cluster/web-app.ts';
-import { type Interfaces, lanAddressesOf } from '../../platform/discovery/addresses.ts';
+import { type Interfaces, lanAddressesOf, links6Of } from '../../platform/discovery/addresses.ts';
 import type { LanAddress } from '../../platform/discovery/contract.ts';
 import type { NameHolders, SharedName } from '../../platform/discovery/shared-name.ts';
 import { idleTimers } from '../../platform/system/timers.ts';
@@ -61,8 +61,9 @@ export async function startAppServer(parts: AppServerParts): Promise<() => Promi
   let isStopped = false;
 
   const refresh = (): void => {
-    const addresses = lanAddressesOf(where.host, interfaces());
-    responder?.update(holdersOf(node, name, addresses));
+    const current = interfaces();
+    const addresses = lanAddressesOf(where.host, current);
+    responder?.update({ ...holdersOf(node, name, addresses), links6: links6Of(current) });
     const mdns = responder && name !== null ? { name, ...responder.status } : null;
     warnOfConflict(mdns?.conflicts.join(', ') ?? '');
     warnOfFailure(mdns?.failure ?? '');

@@ -4,7 +4,7 @@
  * Link-local IPv6 addresses (fe80::…) are excluded. They need the name of the dialer's network interface, which a URL
  * cannot carry. Link-local IPv4 addresses (169.254.…) are kept, because two laptops joined by a cable have no others.
  */
-import { isIPv4, isIPv6 } from 'node:net';
+import { BlockList, isIPv4, isIPv6 } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 import type { LanAddress } from './contract.ts';
 
@@ -50,6 +50,40 @@ function subnetOf(address: string, bitCount: number): string {
 
 export const isInSubnet = (address: string, subnet: string): boolean =>
   isIPv4(address) && subnetOf(address, Number(subnet.split('/')[1])) === subnet;
+
+/** The IPv6 side of a network interface. */
+export interface Link6 {
+  /** What follows the `%` of its link-local addresses: its name, or its number on Windows. */
+  readonly zone: string;
+  /** Its number, which changes when an adapter is plugged in again. */
+  readonly index: number;
+  /** Its addresses with their prefix lengths, such as `fd00::5/64`. */
+  readonly subnets: readonly string[];
+}
+
+/** Returns the IPv6 side of each interface that has one, by each of the interface's IPv4 addresses. */
+export function links6Of(interfaces: Interfaces, os: string = process.platform): Map<string, Link6> {
+  const links = new Map<string, Link6>();
+  for (const [name, infos = []] of Object.entries(interfaces)) {
+    const index = infos.find(({ address }) => isLinkLocal6(address))?.scopeid;
+    if (index === undefined) continue;
+    const subnets = infos.flatMap(({ family, cidr }) => (family === 'IPv6' && cidr !== null ? [cidr] : []));
+    const link = { zone: os === 'win32' ? String(index) : name, index, subnets };
+    for (const { family, address } of infos) if (family === 'IPv4') links.set(address, link);
+  }
+  return links;
+}
+
+/** Whether the sender of an IPv6 packet is on the link. */
+export function isOnLink6(sender: string, { zone, subnets }: Link6): boolean {
+  if (sender.includes('%') || isLinkLocal6(sender)) return sender.endsWith(`%${zone}`);
+  const list = new BlockList();
+  for (const subnet of subnets) {
+    const [address = '', bitCount] = subnet.split('/');
+    list.addSubnet(address, Number(bitCount), 'ipv6');
+  }
+  return list.check(sender, 'ipv6');
+}
 
 export function urlOf(host: string, port: number, isTls: boolean): string {
   return `${isTls ? 'https' : 'http'}://${isIPv6(host) ? `[${host}]` : host}:${port}`;

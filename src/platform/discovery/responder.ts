@@ -14,6 +14,7 @@
  * - The package probes for name conflicts and prints them to the console. Probing is turned off, which is safe because
  *   names here contain the node id.
  */
+import { createSocket } from 'node:dgram';
 import BonjourService from 'bonjour-service';
 import type { Announcement } from './contract.ts';
 import { hostOf, SERVICE_NAME, SERVICE_TYPE, textOf } from './dns-sd.ts';
@@ -76,8 +77,15 @@ interface PackageSocket {
 
 export const openResponder: OpenResponder = open;
 
-/** Like `openResponder`. */
+/** Like `openResponder`. For IPv6, `address` is `::%` and the zone of an interface. */
 export const openSocket: (...values: Parameters<OpenResponder>) => Socket = open;
+
+function familyOptionsOf(address: string): object {
+  if (!address.startsWith('::%')) return { bind: '0.0.0.0' };
+  // The package's own socket would also take IPv4 packets.
+  const socket = createSocket({ type: 'udp6', reuseAddr: true, ipv6Only: true });
+  return { type: 'udp6', ip: 'ff02::fb', bind: '::', socket };
+}
 
 function open(address: string, port: number, events: ResponderEvents): Responder & Socket {
   let isOver = false;
@@ -89,7 +97,7 @@ function open(address: string, port: number, events: ResponderEvents): Responder
   };
   let bonjour: BonjourService;
   try {
-    const options = { interface: address, bind: '0.0.0.0', port };
+    const options = { interface: address, port, ...familyOptionsOf(address) };
     bonjour = new BonjourService(options as Partial<ConstructorParameters<typeof BonjourService>[0] & object>, fail);
   } catch (error) {
     fail(error);

@@ -12,16 +12,19 @@
  *
  * Each interface answers only with addresses of its own subnet, because a client could not reach the others.
  *
+ * Android asks over IPv6 first, and waits two seconds before it tries IPv4. So an interface with IPv6 gives the same
+ * answers there. A failure of that socket is not reported, because the name still resolves.
+ *
  * An address for the name that no member has is a *conflict*. A member probes before it first answers, and stays silent
  * while there is one. Once it answers it never gives way, because another name would be another origin.
  *
  * Sources: RFC 6762 §6.1 (negative responses), §6.6 (cooperating responders), §6.7 (one-shot queries, as Android sends
  * them), §8 (probing), §10 (goodbyes and cache flushes). It departs from §9, which would rename after a conflict.
- * Known limit: IPv4 only, like mdns.ts.
+ * Known limit: the name has only IPv4 addresses.
  */
 import { isIPv4 } from 'node:net';
 import { idleTimers, type Timers } from '../system/timers.ts';
-import { isInSubnet } from './addresses.ts';
+import { isInSubnet, isOnLink6, type Link6 } from './addresses.ts';
 import type { LanAddress } from './contract.ts';
 import { recordsOf } from './dns-sd.ts';
 import { MDNS_PORT, RETRY_MS, socketFailureOf } from './mdns.ts';
@@ -55,11 +58,16 @@ const UNICASTS_MAX = { each: 8, all: 256 } as const;
 
 const GOODBYE_MS = 500;
 
+/** An IPv6 socket cannot send for a second or two after its interface comes up, so it is soon reopened. */
+const RETRY6_MS = 3_000;
+
 export interface NameHolders {
   /** False while this member cannot serve pages. */
   readonly isServing: boolean;
   /** The addresses at which this member listens. */
   readonly own: readonly LanAddress[];
+  /** The IPv6 side of their interfaces, by address. Default: none. */
+  readonly links6?: ReadonlyMap<string, Link6>;
   /** The addresses of the other members that serve under the name and are connected. */
   readonly alive: readonly string[];
   /** The addresses of all members. They are never a conflict. */
@@ -86,6 +94,9 @@ export interface NameStatus {
 
 interface Interface extends LanAddress {
   readonly socket: Socket;
+  /** Null without IPv6, and after that socket has failed. */
+  ipv6: { readonly socket: Socket; readonly index: number } | null;
+  retry6Ms: number;
   error: Error | null;
   retryMs: number;
   probeCount: number;
@@ -140,7 +151,8 @@ export class SharedName {
       const kept = before.find(({ address, subnet }) => address === own.address && subnet === own.subnet);
       return kept !== undefined && (kept.error === null || nowMs < kept.retryMs) ? kept : this.#openAt(own);
     });
-    for (const each of before) if (!this.#interfaces.includes(each)) each.socket.drop();
+    for (const each of before) if (!this.#interfaces.includes(each)) dropSockets(each);
+    for (const each of this.#interfaces) if (each.error === null) this.#updateIPv6(each, nowMs);
   }
 
   /** Sends a goodbye and closes the sockets. */
@@ -153,7 +165,7 @@ export class SharedName {
       new Promise<void>((late) => (timer = this.#timers.setTimeout(late, GOODBYE_MS))),
     ]);
     this.#timers.clearTimeout(timer);
-    for (const { socket } of interfaces) socket.drop();
+    for (const each of interfaces) dropSockets(each);
   }
 
   #openAt(own: LanAddress): Interface {
@@ -162,6 +174,8 @@ export class SharedName {
       ...own,
       error: null,
       retryMs: 0,
+      ipv6: null,
+      retry6Ms: never,
       probeCount: 0,
       queriedMs: never,
       respondedMs: never,
@@ -175,11 +189,30 @@ export class SharedName {
           entry.error = error;
           entry.retryMs = this.#timers.now() + RETRY_MS;
           entry.answers = [];
-          entry.socket.drop();
+          dropSockets(entry);
         },
       }),
     };
     return entry;
+  }
+
+  /** Opens or closes the IPv6 socket, because IPv6 can come and go while the IPv4 address stays. */
+  #updateIPv6(entry: Interface, nowMs: number): void {
+    const link = this.#holders.links6?.get(entry.address);
+    if (entry.ipv6?.index === link?.index) return;
+    dropIPv6(entry);
+    if (link === undefined || nowMs < entry.retry6Ms) return;
+    const socket = this.#open(`::%${link.zone}`, this.#port, {
+      onQuery: (packet, from) => this.#onQuery(entry, packet, from),
+      // Probes go over IPv4, so only there can a conflict be found and seen to persist.
+      onResponse: () => {},
+      garbage: () => {},
+      failed: () => {
+        entry.retry6Ms = this.#timers.now() + RETRY6_MS;
+        dropIPv6(entry);
+      },
+    });
+    entry.ipv6 = { socket, index: link.index };
   }
 
   // ---------------------------------------------------------------- sending
@@ -217,7 +250,7 @@ export class SharedName {
     if (entry.dueCount === 0 || nowMs - entry.respondedMs < pauseMs) return;
     entry.dueCount--;
     entry.respondedMs = nowMs;
-    entry.socket.send({
+    multicast(entry, {
       ...RESPONSE,
       answers: entry.answers.map((address) => this.#record(address, TTL_S, true)),
       additionals: [this.#onlyIPv4(true)],
@@ -228,7 +261,7 @@ export class SharedName {
     const wasAnswering = entry.answers.length > 0;
     entry.answers = [];
     entry.probeCount = 0;
-    if (wasAnswering) entry.socket.send({ ...RESPONSE, answers: [this.#record(entry.address, 0, false)] }, null, sent);
+    if (wasAnswering) multicast(entry, { ...RESPONSE, answers: [this.#record(entry.address, 0, false)] }, sent);
     else sent();
   }
 
@@ -247,16 +280,22 @@ export class SharedName {
     const asked = questions.filter(({ name }) => name.toLowerCase() === this.#name);
     const [first] = asked;
     if (first === undefined || entry.answers.length === 0) return;
-    // Every socket receives the packets of all interfaces, so only the sender's address tells where one arrived.
-    const isHere = isInSubnet(from.address, entry.subnet);
+    const isHere = this.#isAt(entry, from);
     if (from.port !== this.#port) {
       if (isHere) this.#answerOneShot(entry, id, first, from);
       return;
     }
-    if (!isHere && this.#interfaces.some(({ subnet }) => isInSubnet(from.address, subnet))) return;
+    if (!isHere && this.#interfaces.some((other) => this.#isAt(other, from))) return;
     entry.dueCount = Math.max(entry.dueCount, 1);
     // A device that probes for the name takes it unless it gets an answer within 750 ms.
     this.#respond(entry, authorities.length > 0 ? TICK_MS : RESPONSE_MS);
+  }
+
+  /** Every socket receives the packets of all interfaces, so only the sender's address tells where one arrived. */
+  #isAt(entry: Interface, { address }: Sender): boolean {
+    if (isIPv4(address)) return isInSubnet(address, entry.subnet);
+    const link = this.#holders.links6?.get(entry.address);
+    return link !== undefined && isOnLink6(address, link);
   }
 
   #answerOneShot(entry: Interface, id: number, { name, type }: Question, to: Sender): void {
@@ -264,12 +303,17 @@ export class SharedName {
     if (to.port === 0 || count >= UNICASTS_MAX.each || this.#unicastCount >= UNICASTS_MAX.all) return;
     this.#unicasts.set(to.address, count + 1);
     this.#unicastCount++;
-    const addresses = type === 'A' || type === 'ANY' ? entry.answers : [];
+    const addresses = type === 'A' || type === 'ANY' ? this.#answersFor(entry, to) : [];
     const answers = addresses.map((address) => this.#record(address, TTL_S, false));
-    entry.socket.send(
-      { ...RESPONSE, id, questions: [{ name, type }], answers, additionals: [this.#onlyIPv4(false)] },
-      to,
-    );
+    const socket = isIPv4(to.address) ? entry.socket : entry.ipv6?.socket;
+    socket?.send({ ...RESPONSE, id, questions: [{ name, type }], answers, additionals: [this.#onlyIPv4(false)] }, to);
+  }
+
+  /** An interface may have several subnets, and an IPv6 sender does not show which of them it can reach. */
+  #answersFor(entry: Interface, sender: Sender): readonly string[] {
+    if (isIPv4(sender.address)) return entry.answers;
+    const answers = this.#interfaces.flatMap((each) => (this.#isAt(each, sender) ? each.answers : []));
+    return [...new Set(answers)].slice(0, ANSWERS_MAX);
   }
 
   #onResponse(packet: unknown): void {
@@ -281,6 +325,27 @@ export class SharedName {
         this.#conflicts.set(data, this.#timers.now());
     }
   }
+}
+
+/** Sends to the group of each IP version, because a client may keep a cache for each. */
+function multicast({ socket, ipv6 }: Interface, packet: object, sent?: () => void): void {
+  const sockets = ipv6 === null ? [socket] : [socket, ipv6.socket];
+  let unsentCount = sockets.length;
+  const sentOne = (): void => {
+    unsentCount--;
+    if (unsentCount === 0) sent?.();
+  };
+  for (const each of sockets) each.send(packet, null, sentOne);
+}
+
+function dropSockets(entry: Interface): void {
+  entry.socket.drop();
+  dropIPv6(entry);
+}
+
+function dropIPv6(entry: Interface): void {
+  entry.ipv6?.socket.drop();
+  entry.ipv6 = null;
 }
 
 /** The flag marks the answer as authoritative. */

@@ -1,6 +1,6 @@
 /** The responder for a shared name, on recorded sockets and fake timers. test/full/e2e/browser/tablet.test.ts uses real ones. */
 import { expect, test } from 'vitest';
-import { lanAddressesOf } from '../../../../src/platform/discovery/addresses.ts';
+import { type Interfaces, lanAddressesOf, links6Of } from '../../../../src/platform/discovery/addresses.ts';
 import type { ResponderEvents, Sender } from '../../../../src/platform/discovery/responder.ts';
 import { type NameHolders, SharedName } from '../../../../src/platform/discovery/shared-name.ts';
 import { FakeTimers } from '../../../support/fake-timers.ts';
@@ -50,8 +50,9 @@ function start(first: Partial<NameHolders> = {}) {
       return [...new Set(texts)];
     },
     ask: (address: string, port = 5_353, type = 'A'): void => {
-      for (const events of sockets.values())
-        events.onQuery?.({ id: 7, questions: [{ name: 'SHOP.local', type }] }, { address, port });
+      for (const [at, events] of sockets)
+        if (at.includes(':') === address.includes(':'))
+          events.onQuery?.({ id: 7, questions: [{ name: 'SHOP.local', type }] }, { address, port });
     },
     hear: (data: string, ttl = 120): void => {
       for (const events of sockets.values())
@@ -122,6 +123,51 @@ test('a one-shot query gets a direct answer, only from its own subnet, and one f
   ask('10.0.0.9', 40_000);
   ask('203.0.113.9', 40_000);
   expect(sentWithin(2_000)).toEqual(['10.0.0.5: 10.0.0.5/10 10.0.0.2/10']);
+});
+
+const DUAL_STACK = {
+  eth0: [
+    { family: 'IPv4', address: WIRE.address },
+    { family: 'IPv6', address: 'fe80::5', cidr: 'fe80::5/64', scopeid: 2 },
+    { family: 'IPv6', address: 'fd00::5', cidr: 'fd00::5/64', scopeid: 0 },
+  ],
+  wlan0: [{ family: 'IPv4', address: WIFI.address }],
+} as unknown as Interfaces;
+const links6 = links6Of(DUAL_STACK, 'linux');
+
+test('an interface with IPv6 gives the same answers there at once, only to its own link', async () => {
+  const { sentWithin, ask, responses, name, sockets } = start({ links6 });
+  expect(sentWithin(6_000)).toEqual([ON_WIRE, '::%eth0: 10.0.0.5/10! 10.0.0.2/10!', ON_WIFI]);
+  for (const near of ['fe80::9%eth0', 'fd00::9']) {
+    ask(near, 40_000);
+    expect(sentWithin(0)).toEqual(['::%eth0: 10.0.0.5/10 10.0.0.2/10']);
+  }
+  for (const far of ['fe80::9%wlan0', '2001:db8::9']) ask(far, 40_000);
+  ask('fe80::9%eth0', 40_000, 'AAAA');
+  expect(responses.splice(0)).toMatchObject([
+    { at: '::%eth0', packet: { answers: [], additionals: [{ type: 'NSEC' }] } },
+  ]);
+  ask('fe80::9%eth0');
+  expect(sentWithin(0)).toContain('::%eth0: 10.0.0.5/10! 10.0.0.2/10!');
+  await name.stop();
+  expect(sentWithin(0)).toContain('::%eth0: 10.0.0.5/0');
+  expect(sockets.size).toBe(0);
+  expect(links6Of(DUAL_STACK, 'win32').get(WIRE.address)?.zone).toBe('2');
+});
+
+test('IPv6 can come late, fail and go, while IPv4 keeps answering', () => {
+  const { sentWithin, ask, name, sockets, update } = start();
+  sentWithin(6_000);
+  update({ links6 });
+  sockets.get('::%eth0')!.failed(new Error('The address is still tentative.'));
+  update({ links6 });
+  expect([sockets.has('::%eth0'), name.status.failure]).toEqual([false, null]);
+  ask('10.0.0.9');
+  expect(sentWithin(3_000)).toEqual([ON_WIRE]);
+  update({ links6 });
+  expect(sockets.has('::%eth0')).toBe(true);
+  update({});
+  expect([...sockets.keys()]).toEqual([WIRE.address, WIFI.address]);
 });
 
 test('many queries cause few responses, and another client still gets its own', () => {
