@@ -4,7 +4,9 @@
  */
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
+import { isIP } from 'node:net';
 import { Readable } from 'node:stream';
+import { checkServerIdentity } from 'node:tls';
 import { Client, ClientError, type Fetch, nodeUrl } from '../src/api/client/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine, paint } from './output.ts';
@@ -46,6 +48,22 @@ function tokenOf(file: string | undefined, env = process.env): string | undefine
   return text === undefined || text.trim() === '' ? undefined : text.trim();
 }
 
+/** For members' IP addresses, by origin: the name that the certificate there may have instead. */
+const sharedNames = new Map<string, string>();
+
+/** Lets later requests to a member's address accept a certificate for `name`, because the address may be newer. */
+export function acceptSharedName(url: string, name: string): void {
+  sharedNames.set(parseNodeUrl(url).origin, name);
+}
+
+function identityCheckAt({ origin }: URL): typeof checkServerIdentity {
+  const name = sharedNames.get(origin);
+  return (host, certificate) => {
+    const hasName = name !== undefined && isIP(host) !== 0 && checkServerIdentity(name, certificate) === undefined;
+    return hasName ? undefined : checkServerIdentity(host, certificate);
+  };
+}
+
 /** A stream or a long wait has its own connection, so that it does not hold up the other requests of a command in the shell. */
 const STREAM =
   /\/v1\/(spaces\/[^/]+\/)?(watch|verify|backups?|undelete|export|files\/.+|move|leave|feed-sessions.*|agreement\/(watch|wait))$/;
@@ -64,6 +82,7 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
       port: url.port === '' ? (isTls ? 443 : 80) : Number(url.port),
       // The certificate has the machine's public name, and a loopback connection cannot be intercepted on the network.
       ...(isTls && isLoopbackHost(url.hostname) && { rejectUnauthorized: false }),
+      ...(sharedNames.has(url.origin) && { checkServerIdentity: identityCheckAt(url) }),
       method,
       path: url.pathname + url.search,
       headers: { ...headers, ...(bytes && { 'content-length': bytes.length }) },

@@ -1,7 +1,7 @@
 /** Finds the member that an argument names, and an address at which it answers. */
 import { isIP } from 'node:net';
 import type { Member } from '../src/api/client/index.ts';
-import { connect, type NodeAddress } from './client.ts';
+import { acceptSharedName, connect, type NodeAddress } from './client.ts';
 import { EXIT, Failure, failureOf, usageFailure } from './failure.ts';
 import { note, oneLine } from './output.ts';
 
@@ -50,9 +50,11 @@ export async function urlOfNode(argument: string, via: NodeAddress): Promise<str
   }
   const { node, name, role, isSelf, addresses } = memberOf(members, argument);
   if (isSelf) return via.url;
+  const sharedName = addresses.some((url) => /^(https|wss):/.test(url)) ? await sharedNameOf(node, via) : undefined;
   // The token goes to these addresses, so those that a leaf claims are not used. A name is often also a host name.
   for (const url of [...(role === 'member' ? addresses : []), ...(name === argument ? [name] : [])]) {
     try {
+      if (sharedName !== undefined) acceptSharedName(url, sharedName);
       const status = await connect({ ...via, url }).status({ signal: AbortSignal.timeout(PROBE_MS) });
       if (status.node === node) return url;
     } catch (error) {
@@ -67,6 +69,14 @@ export async function urlOfNode(argument: string, via: NodeAddress): Promise<str
       hint: 'Pass its URL instead. See: hearsay members',
     },
   );
+}
+
+/** Returns the name under which a member serves its app, if the node at `via` tells it. */
+async function sharedNameOf(node: string, via: NodeAddress): Promise<string | undefined> {
+  const status = await connect(via)
+    .status({ signal: AbortSignal.timeout(PROBE_MS) })
+    .catch(() => undefined);
+  return status?.appServers?.find((server) => server.node === node)?.mdns?.name;
 }
 
 /** Throws if nothing answers at `host`, which may be a mistyped name. The command itself reports any other error. */

@@ -1,7 +1,7 @@
 /** The features of a leaf on Node. A member does not load this file. */
 import type { SignIn } from '../../runtime/leaves/sign-in.ts';
-import type { DialOnce } from '../../platform/transport/contract.ts';
 import { sealedDial } from '../../platform/transport/seal.ts';
+import type { dialWebSocket } from '../../platform/transport/ws.ts';
 import type { Peers } from '../../runtime/mesh/peers.ts';
 import { type LeafSpaces, leafSpaces, type SpaceStorages } from './device/leaf-spaces.ts';
 import { memorySpaces } from './device/memory-spaces.ts';
@@ -20,7 +20,7 @@ export { leafSpaceOf } from './features/in-space.ts';
 export interface LeafParts {
   readonly platform: Platform;
   readonly signIn: SignIn | undefined;
-  readonly dial: DialOnce;
+  readonly dial: typeof dialWebSocket;
   readonly peers: () => Peers;
   /** Returns the storages of the named spaces. Undefined if the store has no directory. */
   readonly onDisk: (() => SpaceStorages) | undefined;
@@ -29,10 +29,11 @@ export interface LeafParts {
 /** `space` is the default space. `spaces` is undefined with the option `space`. */
 export function equipLeaf(
   space: LocalSpace,
-  { platform, signIn, dial: dialSocket, peers, onDisk }: LeafParts,
+  { platform, signIn, dial: dialPlain, peers, onDisk }: LeafParts,
 ): [features: StoreFeatures, spaces: LeafSpaces | undefined] {
   const { config } = space;
   const dial: LeafDial = async (self) => {
+    const dialSocket = peers().certificateHosts.wrap(dialPlain);
     const token = signIn?.token ?? null;
     return token === null ? dialSocket : sealedDial(dialSocket, { credentials: { kind: 'leaf', token }, self });
   };

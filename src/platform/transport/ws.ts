@@ -17,7 +17,9 @@
  * Known limit: this layer does not detect a peer that vanishes silently (a pulled cable). The replica's heartbeats do.
  */
 import type { IncomingMessage, Server } from 'node:http';
+import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { checkServerIdentity } from 'node:tls';
 import { type ClientOptions, type ServerOptions, WebSocket, WebSocketServer } from 'ws';
 import { HearsayError } from '../../../crdts/error.ts';
 import { reasonOf } from '../system/network-reason.ts';
@@ -210,6 +212,18 @@ export interface DialOptions {
   readonly bufferBytesMax?: number | undefined;
   /** For `wss:`, the only certificates (PEM) to trust. Default: those that Node trusts. */
   readonly ca?: string | undefined;
+  /** For `wss:` at an IP address, the hosts that the certificate may name instead (certificate-hosts.ts). Default: none. */
+  readonly otherHosts?: readonly string[] | 'any' | undefined;
+}
+
+/** ws passes these on to node:tls, but declares another type for `checkServerIdentity`. */
+function tlsOptionsOf({ ca, otherHosts = [] }: DialOptions): object {
+  const check: typeof checkServerIdentity = (host, certificate) => {
+    const covers = (other: string): boolean => checkServerIdentity(other, certificate) === undefined;
+    if (isIP(host) !== 0 && (otherHosts === 'any' || otherHosts.some(covers))) return undefined;
+    return checkServerIdentity(host, certificate);
+  };
+  return { checkServerIdentity: check, ...(ca !== undefined && { ca }) };
 }
 
 /**
@@ -220,7 +234,7 @@ export function dialWebSocket(
   url: string,
   opened: (connection: Connection) => void,
   failed: (error: HearsayError) => void,
-  { handshakeTimeoutMs = 10_000, bufferBytesMax = BUFFER_BYTES_MAX, ca }: DialOptions = {},
+  { handshakeTimeoutMs = 10_000, bufferBytesMax = BUFFER_BYTES_MAX, ...trust }: DialOptions = {},
 ): Dial {
   let isOver = false;
   const fail = (cause: Error): void => {
@@ -231,7 +245,7 @@ export function dialWebSocket(
     failed(new HearsayError('DialFailed', `Cannot reach ${url}: ${reason}.`, { url }, cause));
   };
   const connect = (options: ClientOptions): WebSocket => {
-    const socket = new WebSocket(url, SUBPROTOCOL, ca === undefined ? options : { ...options, ca });
+    const socket = new WebSocket(url, SUBPROTOCOL, { ...options, ...tlsOptionsOf(trust) });
     socket.on('error', (error) => {
       if (isOver || options === SLOW_OPTIONS || !hasTimedOutAddress(error)) fail(error);
       else webSocket = connect(SLOW_OPTIONS);

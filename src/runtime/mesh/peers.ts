@@ -17,6 +17,7 @@ import { ownUrls } from '../../platform/discovery/addresses.ts';
 import type { Discovery, Sighting } from '../../platform/discovery/contract.ts';
 import { type Machine, watchMachine } from '../../platform/discovery/machine.ts';
 import { Seeker } from '../../platform/discovery/seeker.ts';
+import { CertificateHosts } from '../../platform/transport/certificate-hosts.ts';
 import type { Connection, DialOnce } from '../../platform/transport/contract.ts';
 import type { joinSwarm } from '../../platform/transport/hyperswarm.ts';
 import { REDIAL_CAP_MS } from '../../platform/transport/redial.ts';
@@ -60,6 +61,7 @@ export class Peers implements Network {
   readonly mesh: Mesh;
   readonly #listener: SealListener | null;
   readonly #options: NetworkOptions;
+  readonly certificateHosts: CertificateHosts;
   readonly #dialSocket: DialOnce;
   readonly #users: LinkUsers;
   #listening: Listening | null = null;
@@ -78,7 +80,9 @@ export class Peers implements Network {
     this.#node = node;
     this.#logger = logger;
     const pace = isWan ? 'wan' : 'lan';
-    this.#dialSocket = (url, opened, failed) => dialSocket(url, opened, failed, SOCKET_OPTIONS);
+    this.certificateHosts = new CertificateHosts(keyring !== null);
+    const dialMember = this.certificateHosts.wrap(dialSocket);
+    this.#dialSocket = (url, opened, failed) => dialMember(url, opened, failed, SOCKET_OPTIONS);
     const dial = this.dialAs(node);
     this.mesh = meshInNode({
       self: () => node.id,
@@ -199,6 +203,7 @@ export class Peers implements Network {
 
   join(url: string): void {
     this.mesh.join(url);
+    this.certificateHosts.joined(url);
     this.#node.subject().identity.join(url);
   }
 

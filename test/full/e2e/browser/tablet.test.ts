@@ -31,7 +31,8 @@ const SCRIPT = `
 
 /** A one-shot query, as Android sends it. It prints the addresses in the first response. */
 const ASK = `
-  const socket = require('node:dgram').createSocket('udp4');
+  const isIPv6 = process.argv[2].includes(':');
+  const socket = require('node:dgram').createSocket(isIPv6 ? 'udp6' : 'udp4');
   const question = Buffer.from('abcd00000001000000000000' + '0453484f50056c6f63616c00' + '00010001', 'hex');
   setTimeout(() => process.exit(1), 2000);
   socket.on('message', (bytes) => {
@@ -41,7 +42,7 @@ const ASK = `
   });
   socket.bind(0, () => {
     socket.setMulticastInterface(process.argv[2]);
-    socket.send(question, 5353, '224.0.0.251');
+    socket.send(question, 5353, isIPv6 ? 'ff02::fb' : '224.0.0.251');
   });`;
 
 /** Each attempt starts a process, so this polls slowly. */
@@ -62,9 +63,9 @@ describe.skipIf(!canRunTablets())('a tablet at a name that three members share',
   let other: LanMember;
 
   const addressesOf = (...members: LanMember[]): string => members.map(({ name }) => lan.addressOf(name)).join();
-  const oneShot = async (): Promise<string> => {
+  const oneShot = async (from = lan.addressOf('tablet')): Promise<string> => {
     const decoder = join(import.meta.dirname, '../../../../node_modules/dns-packet');
-    return (await lan.run('tablet', [process.execPath, '-e', ASK, decoder, lan.addressOf('tablet')])).trim();
+    return (await lan.run('tablet', [process.execPath, '-e', ASK, decoder, from])).trim();
   };
   const textsAt = async (member: LanMember): Promise<string> =>
     (await member.findings('app')).map(({ state, text }) => `${state}: ${text}`).join('\n');
@@ -87,7 +88,7 @@ describe.skipIf(!canRunTablets())('a tablet at a name that three members share',
     writeFileSync(join(dir, 'app/app.js'), SCRIPT);
     flags = ['--serve', join(dir, 'app'), '--mdns-name', 'Shop'];
     lan = await Lan.start(['ann', 'bob', 'cem', 'other', 'tablet']);
-    const certificates = mkcert(join(dir, 'ca'), ['shop.local', 'localhost', '10.77.0.1', '10.77.0.2', '10.77.0.3']);
+    const certificates = mkcert(join(dir, 'ca'), ['shop.local', 'localhost']);
     const key = generateKey().text();
     const member = (name: string): LanMember => new LanMember(lan, name, { dir: join(dir, name), key, certificates });
     [ann, bob, cem] = [member('ann'), member('bob'), member('cem')];
@@ -112,6 +113,16 @@ describe.skipIf(!canRunTablets())('a tablet at a name that three members share',
     await eventually(async () => expect(await textsAt(cem)).toBe(`good: ${good}`));
     expect(await cem.run('doctor')).toContain(good);
     await eventually(async () => expect(await oneShot()).toBe(addressesOf(ann, bob, cem)));
+  });
+
+  test('the name is answered over IPv6 too', async () => {
+    await eventually(async () => expect(await oneShot('::%eth0')).toBe(addressesOf(ann, bob, cem)));
+  });
+
+  test('a command reaches another member by an address that the certificate lacks', async () => {
+    const tokenFile = join(dir, 'admin.token');
+    writeFileSync(tokenFile, await ann.run('token', 'create', 'owner', '--mode', 'admin'));
+    await eventually(() => ann.run('diff', 'ann', 'bob', '--token-file', tokenFile));
   });
 
   test('a member that is cut off leaves the answers, and is no conflict when it returns', async () => {

@@ -9,6 +9,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { createApi } from '../../../../src/api/http/api.ts';
 import { readAuthority, readCertificate } from '../../../../src/api/http/server/certificate.ts';
 import { closeHttpServer, createHttpServer, listen } from '../../../../src/api/http/server/server.ts';
+import { CertificateHosts } from '../../../../src/platform/transport/certificate-hosts.ts';
 import type { Connection } from '../../../../src/platform/transport/contract.ts';
 import { sealedDial, SealListener } from '../../../../src/platform/transport/seal.ts';
 import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
@@ -28,9 +29,9 @@ afterEach(async () => {
   for (const step of undo.splice(0).toReversed()) await step();
 });
 
-/** A certificate for 127.0.0.1, signed by itself, and its key. */
-function makeCertificate(name: string): void {
-  const subject = ['-subj', `/CN=${name}`, '-addext', 'subjectAltName=IP:127.0.0.1'];
+/** A certificate for `host`, signed by itself, and its key. */
+function makeCertificate(name: string, host = 'IP:127.0.0.1'): void {
+  const subject = ['-subj', `/CN=${name}`, '-addext', `subjectAltName=${host}`];
   const kind = ['-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2'];
   const files = ['-keyout', file(`${name}.key`), '-out', file(`${name}.pem`)];
   execFileSync('openssl', ['req', ...kind, ...subject, ...files], { stdio: 'pipe' });
@@ -39,6 +40,8 @@ function makeCertificate(name: string): void {
 describe.skipIf(!hasTool('openssl'))('a certificate', () => {
   beforeAll(() => {
     for (const name of ['one', 'two']) makeCertificate(name);
+    makeCertificate('shop', 'DNS:shop.local');
+    makeCertificate('dev', 'DNS:localhost');
     execFileSync(
       'openssl',
       ['ec', '-in', file('one.key'), '-aes256', '-passout', 'pass:x', '-out', file('locked.key')],
@@ -76,9 +79,12 @@ describe.skipIf(!hasTool('openssl'))('a certificate', () => {
     expect(expiresMs - Date.now()).toBeLessThan(3 * 86_400_000);
   });
 
-  async function start(accept: (connection: Connection) => void): Promise<{ server: Server; port: number }> {
+  async function start(
+    accept: (connection: Connection) => void,
+    name = 'one',
+  ): Promise<{ server: Server; port: number }> {
     const api = createApi(new FakeStore(), {});
-    const server = createHttpServer(api, readCertificate(file('one.pem'), file('one.key')));
+    const server = createHttpServer(api, readCertificate(file(`${name}.pem`), file(`${name}.key`)));
     const sync = attachSyncServer(server, { accept });
     undo.push(async () => {
       sync.close();
@@ -135,6 +141,32 @@ describe.skipIf(!hasTool('openssl'))('a certificate', () => {
     expect((await (await there).received(1)).texts).toEqual(['behind two locks']);
     here.close();
     await here.closed();
+  });
+
+  const [OPEN, WRONG_HOST] = ['was opened', 'does not match'];
+  test.each<[string, string, { hasKey?: true; join?: string; host?: string; served?: string; trusted?: string }]>([
+    ['a member accepts it', OPEN, { hasKey: true }],
+    ['a member refuses an unknown authority', 'self-signed', { hasKey: true, trusted: 'two' }],
+    ['a member refuses it under another name', WRONG_HOST, { hasKey: true, host: 'localhost' }],
+    ['a leaf accepts the name that it joins', OPEN, { join: 'https://shop.local:7717' }],
+    ['a leaf refuses another name', WRONG_HOST, { join: 'https://bar.local' }],
+    ['a leaf refuses a name that it joins without TLS', WRONG_HOST, { join: 'http://shop.local' }],
+    ['a leaf refuses localhost', WRONG_HOST, { join: 'https://localhost', served: 'dev' }],
+  ])('that lacks the dialled address: %s', async (_, outcome, options) => {
+    const { hasKey = false, host = '127.0.0.1', served = 'shop', trusted = served } = options;
+    const { port } = await start(() => {}, served);
+    const hosts = new CertificateHosts(hasKey);
+    if (options.join !== undefined) hosts.joined(options.join);
+    const ca = readAuthority(file(`${trusted}.pem`));
+    const result = await new Promise<string>((resolve) => {
+      hosts.wrap(dialWebSocket)(
+        syncUrl(`https://${host}:${port}`),
+        () => resolve(OPEN),
+        ({ message }) => resolve(message),
+        { ca },
+      );
+    });
+    expect(result).toContain(outcome);
   });
 
   test('on the command line: commands reach the node by https, and a member that trusts it joins', async () => {
