@@ -88,7 +88,7 @@ describe.skipIf(!canRunTablets())('a tablet at a name that three members share',
     writeFileSync(join(dir, 'app/app.js'), SCRIPT);
     flags = ['--serve', join(dir, 'app'), '--mdns-name', 'Shop'];
     lan = await Lan.start(['ann', 'bob', 'cem', 'other', 'tablet']);
-    const certificates = mkcert(join(dir, 'ca'), ['shop.local', 'localhost']);
+    const certificates = mkcert(join(dir, 'ca'), ['shop.local', 'localhost', '10.77.0.1', '10.77.0.2', '10.77.0.3']);
     const key = generateKey().text();
     const member = (name: string): LanMember => new LanMember(lan, name, { dir: join(dir, name), key, certificates });
     [ann, bob, cem] = [member('ann'), member('bob'), member('cem')];
@@ -117,12 +117,6 @@ describe.skipIf(!canRunTablets())('a tablet at a name that three members share',
 
   test('the name is answered over IPv6 too', async () => {
     await eventually(async () => expect(await oneShot('::%eth0')).toBe(addressesOf(ann, bob, cem)));
-  });
-
-  test('a command reaches another member by an address that the certificate lacks', async () => {
-    const tokenFile = join(dir, 'admin.token');
-    writeFileSync(tokenFile, await ann.run('token', 'create', 'owner', '--mode', 'admin'));
-    await eventually(() => ann.run('diff', 'ann', 'bob', '--token-file', tokenFile));
   });
 
   test('a member that is cut off leaves the answers, and is no conflict when it returns', async () => {
@@ -198,5 +192,18 @@ describe.skipIf(!canRunTablets())('a tablet at a name that three members share',
       await opened();
       expect(await page.evaluate('globalThis.isNew')).toBe(true);
     });
+  });
+
+  test('members and commands connect at new addresses, which the certificate lacks', async () => {
+    await tablet.close();
+    await lan.setAddress('ann', '10.77.0.101');
+    await lan.setAddress('bob', '10.77.0.102');
+    await lan.plug('bob', true);
+    await bob.start(flags);
+    await isAt(bob, 'tray');
+    await eventually(async () => expect(await oneShot()).toBe(addressesOf(ann, bob)));
+    const tokenFile = join(dir, 'admin.token');
+    writeFileSync(tokenFile, await ann.run('token', 'create', 'owner', '--mode', 'admin'));
+    await eventually(() => ann.run('diff', 'ann', 'bob', '--token-file', tokenFile));
   });
 });
