@@ -148,7 +148,7 @@ function checkCertificate({ certificate, who, page }: Server): Found[] {
   if (!certificate.coversUrl)
     found.push(bad(`The certificate of ${who} is not valid for ${page.hostname}, so browsers refuse it.`, renew));
   if (!certificate.coversAddress) {
-    const text = `The certificate of ${who} is not valid for any of its addresses, so other members and open pages cannot connect to it.`;
+    const text = `The certificate of ${who} is not valid for any of its addresses, so an open page reaches it only by name. Changing to it may take a minute.`;
     found.push(warning(text, renew));
   }
   return found;
