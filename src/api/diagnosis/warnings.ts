@@ -5,11 +5,13 @@
  * Advice about a set-up that may be intended, such as an app without TLS, does not belong here: it would never go away.
  * The texts contain other nodes' names as they are, so a terminal must escape them.
  */
+import type { Duplicate } from '../../core/replica/retries/reports.ts';
 import type { Status } from '../types/responses.ts';
 import type { SpacesStatus } from '../types/status.ts';
 import type { PortFacts, TlsFacts, Warning } from '../types/warnings.ts';
 import { checkApp } from './app.ts';
 import { backupsProblemOf, spanText } from './backups.ts';
+import { duplicateWarnings } from './duplicates.ts';
 import { bytesText, counted } from './text.ts';
 
 /** Each kind of warning, and the check of `doctor` that lists it. */
@@ -27,6 +29,7 @@ export const WARNING_CHECKS = {
   actors: 'node',
   provider: 'sign-in',
   app: 'app',
+  duplicate: 'node',
 } as const;
 
 export type WarningKind = keyof typeof WARNING_CHECKS;
@@ -46,6 +49,8 @@ export interface WarningFacts {
   readonly port?: PortFacts | undefined;
   /** When this leaf's token expires, if nothing renews it. */
   readonly tokenExpiresMs?: number | undefined;
+  /** The retried writes that count twice. */
+  readonly duplicates?: readonly Duplicate[] | undefined;
   /** The cluster's listed tokens that are not revoked. */
   readonly tokens?: readonly { readonly createdMs: number; readonly expiresMs: number | null }[] | undefined;
 }
@@ -79,6 +84,7 @@ export function findWarnings(facts: WarningFacts): Warning[] {
     actors: manyActors(facts),
     provider: failingProviders(facts),
     app: brokenApp(facts),
+    duplicate: duplicateWarnings(facts.duplicates ?? []),
   };
   return Object.entries(found)
     .flatMap(([kind, all]) => all.slice(0, PER_KIND_MAX).map((each) => ({ kind, ...each })))

@@ -2,6 +2,7 @@
 import { statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
+import { type Duplicate, reportsIn } from '../../core/replica/retries/reports.ts';
 import { WORD_BYTES } from '../../platform/storage/integrity/lmdb-file.ts';
 import { MAPPED_BYTES_MAX } from '../../platform/storage/storage-errors.ts';
 import type { Observed } from '../../platform/telemetry/metrics/observed.ts';
@@ -29,6 +30,7 @@ const CACHE_MS_PER_TOKEN = 6;
 export class NodeWarnings {
   readonly #sources: WarningSources;
   #appServers: readonly AppServer[] = [];
+  #duplicates: readonly Duplicate[] = [];
   #tokens: readonly ListedToken[] = [];
   #tokensStaleAtMs = 0;
 
@@ -68,6 +70,7 @@ export class NodeWarnings {
       port: port(),
       tokenExpiresMs: space.config.token?.claims.expiresMs ?? undefined,
       tokens: this.#tokens,
+      duplicates: this.#duplicates,
     });
   }
 
@@ -75,6 +78,7 @@ export class NodeWarnings {
     const { node, config } = this.#sources.space;
     if (node.state !== 'open' || config.role !== 'member') return;
     this.#appServers = appServersOf(node);
+    this.#duplicates = reportsIn(node.subject().engine, Date.now());
     if (performance.now() < this.#tokensStaleAtMs) return;
     try {
       const all = node.tokens(config.keyring?.ids);

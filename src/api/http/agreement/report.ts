@@ -69,7 +69,8 @@ export function statusOf(call: Call): Status {
     ...(keyRotation !== 'single' && { keyRotation }),
     ...(feeds.length > 0 && { feeds }),
     ...(backups && { backups }),
-    ...(warnings && { warnings }),
+    // A duplicate names a key of any space.
+    ...(warnings && { warnings: warnings.filter(({ kind }) => kind !== 'duplicate' || call.caller.mode === 'admin') }),
   };
   const agreement = reportOf(call, status);
   const isSilent = agreement === undefined || (agreement.state === 'off' && agreement.failure === null);

@@ -219,7 +219,7 @@ export class Duplicates {
     for (const each of kept) this.#report(each, loser, now);
   }
 
-  /** ⚑ retry-sole */
+  /** ⚑ retry-sole: whether this is the one member that reverts the loser, and has all that it needs to know. */
   #mayRevert(loser: Attempt): boolean {
     const { holders, identity } = this.#core;
     const listed = holders.listed();

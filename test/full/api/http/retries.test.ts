@@ -1,5 +1,6 @@
 /** Idempotency keys over HTTP: another request under a used key, and one request at two members. */
 import { describe, expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openCluster, openMember } from '../../../support/spaces.ts';
@@ -103,4 +104,10 @@ test.each([undefined, 'shop'])('a sale that two members have confirmed counts on
     data.stock('empties').get(),
   ];
   await eventually(() => expect(books()).toEqual([99, 6, ['tea'], 2]));
+  const where = name === undefined ? '"empties"' : '"empties" in the space "shop"';
+  await eventually(async () => {
+    const { warnings } = await new Client(second.address!).status();
+    const texts = warnings?.filter(({ kind }) => kind === 'duplicate').map(({ text }) => text);
+    expect(texts).toEqual([expect.stringContaining(`added 1 too many to the stock of ${where}.`)]);
+  });
 });

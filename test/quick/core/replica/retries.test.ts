@@ -196,7 +196,7 @@ test('a note waits at most a month for a member', () => {
 test.each(['1', '3'])('in a space, the attempt of member %s is reverted once, and the copies become idle', (writer) => {
   const all = new TestCopies();
   const [a, b, guest] = ['1', '2', '3'].map((name) => all.add(name)) as [TestCopy, TestCopy, TestCopy];
-  all.list({ 1: 'serving', 2: 'serving' }, 2);
+  all.list({ 1: 'ready', 2: 'ready' }, 2);
   for (const copy of [writer === '1' ? a : guest, b]) {
     const operations = new Operations(copy.replica.engine, copy.replica.identity);
     copy.write(...operations.remembered('id', [addToCounter(counter('n'), 5)], all.now.wallMs));
