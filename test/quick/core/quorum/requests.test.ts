@@ -51,7 +51,7 @@ describe('an operation', () => {
     expect(() => operations.remembered('one more', [], OPERATION_TTL_MS - 1_000)).toThrow(
       expect.objectContaining({ code: 'Overloaded', facts }),
     );
-    expect(operations.remembered('one more', [], OPERATION_TTL_MS)).toHaveLength(1);
+    expect(operations.remembered('one more', [], OPERATION_TTL_MS)).toHaveLength(2);
   });
 });
 
