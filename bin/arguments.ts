@@ -11,8 +11,18 @@ export const PORT_DEFAULT = 7717;
 export const URL_DEFAULT = `http://127.0.0.1:${PORT_DEFAULT}`;
 
 const INTEGER = /^-?\d+$/;
-const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
-const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h|d|w|mo|y)$/;
+const DAY_MS = 86_400_000;
+const MS = {
+  ms: 1,
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: DAY_MS,
+  w: 7 * DAY_MS,
+  mo: 30 * DAY_MS,
+  y: 365 * DAY_MS,
+} as const;
 
 /** Over 2,700 years. The current time plus this duration is still a safe integer. */
 const DURATION_MS_MAX = 1_000_000 * MS.d;
@@ -111,11 +121,11 @@ export function readInput(isText: boolean): string {
 /** Matches text in which every second character is NUL, which is almost certainly UTF-16. */
 const HAS_ZEROS_BETWEEN = /^(?:(?:[^\0]\0){2,}|(?:\0[^\0]){2,})$/;
 
-/** Converts a duration such as `30s`, `10m` or `1.5h` to milliseconds. */
+/** Converts a duration such as `30s`, `10m` or `1.5h` to milliseconds. A month has 30 days, and a year 365. */
 export function parseDuration(text: string): number {
   const [, number, unit] = DURATION.exec(text) ?? [];
   if (unit === undefined)
-    throw new InvalidArgumentError('It must be a number with a unit, such as 500ms, 30s, 10m, 2h or 7d.');
+    throw new InvalidArgumentError('It must be a number with a unit, such as 500ms, 30s, 10m, 2h, 7d, 4w, 6mo or 1y.');
   const ms = Number(number) * MS[unit as keyof typeof MS];
   if (ms <= DURATION_MS_MAX) return ms;
   throw new InvalidArgumentError('It must be at most 1000000d. For no expiry, omit --ttl.');

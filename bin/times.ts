@@ -7,6 +7,8 @@ const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(h|hrs?|hours?)$/, 3_600_000],
   [/^(d|days?)$/, 86_400_000],
   [/^(w|weeks?)$/, 604_800_000],
+  [/^(mo|months?)$/, 30 * 86_400_000],
+  [/^(y|years?)$/, 365 * 86_400_000],
 ];
 const NUMBERS = 'zero one two three four five six seven eight nine ten eleven twelve'.split(' ');
 const WEEKDAYS = 'sunday monday tuesday wednesday thursday friday saturday'.split(' ');
@@ -14,25 +16,39 @@ const WEEKDAYS = 'sunday monday tuesday wednesday thursday friday saturday'.spli
 const AMOUNT = /(\d+(?:\.\d+)?) ?([a-z]+)(?:,? (?:and )?)?/gy;
 const DAY = /^(?:(\d{4})[-/](\d\d?)[-/](\d\d?)(?!\d)|(?:last )?([a-z]{3,}))(?:t|,? (?:at )?|$)/;
 const TIME = /^(\d\d?)(?::(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?)? ?(am|pm)? ?(z|utc|[+-]\d\d(?::?\d\d)?)?$/;
+/** The time in the name of a backup's file. */
+const COMPACT = /^(\d{4})(\d\d)(\d\d)t(\d\d)(\d\d)(\d\d)z$/;
+/** A time as `backups list` prints it. */
+const LISTED = /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d{3})?[+-]\d\d:\d\d$/;
 
 const EXAMPLES = 'Use a time such as "2 hours ago", 90m, 14:30, "yesterday 6pm" or "2030-01-31 14:30".';
 
-/** A time in ms since 1970, or the start of a backup's id. An object, so that one command can remember its backup. */
-export type At = { readonly ms: number } | { readonly id: string };
+/**
+ * A time in ms since 1970, or the start of a backup's id. A time in whole seconds lasts until `lastMs`. It is an object,
+ * so that one command can remember its backup.
+ */
+export type At = { readonly ms: number; readonly lastMs: number } | { readonly id: string };
+
+/** It allows for clocks that differ by a minute. */
+export const isFuture = (ms: number, nowMs = Date.now()): boolean => ms > nowMs + 60_000;
 
 export function parseAt(text: string): At {
   const id = /^([0-9a-f]{8})(?:[0-9a-f]{24})?$|-([0-9a-f]{8})\.(?:full|incremental)\.backup$/.exec(text);
   if (id !== null) return { id: (id[1] ?? id[2]) as string };
   if (text.endsWith('.backup')) throw new InvalidArgumentError('To read a backup file, use "hearsay restore".');
-  return { ms: parseTime(text) };
+  const ms = parseTime(text);
+  const isWholeSecond = ms % 1_000 === 0 && !/:\d\d\.\d/.test(text);
+  return { ms, lastMs: isWholeSecond ? ms + 999 : ms };
 }
 
 /** Returns milliseconds since 1970. A day without a time means its start. Throws `InvalidArgumentError`. */
 export function parseTime(typed: string, nowMs = Date.now()): number {
-  const text = typed.trim().toLowerCase().replace(/\s+/g, ' ');
+  const text = typed.trim().toLowerCase().replace(/\s+/g, ' ').replace(COMPACT, '$1-$2-$3 $4:$5:$6+00:00');
   const ms = text === 'now' ? nowMs : (relative(text, nowMs) ?? absolute(text, nowMs));
   if (ms === undefined || Number.isNaN(new Date(ms).getTime())) throw new InvalidArgumentError(EXAMPLES);
-  if (ms > nowMs + 60_000) throw new InvalidArgumentError('That time is in the future. Add the day, or "yesterday".');
+  // The member's clock may have been ahead when it took a backup.
+  if (isFuture(ms, nowMs) && !LISTED.test(text))
+    throw new InvalidArgumentError('That time is in the future. Add the day, or "yesterday".');
   return ms;
 }
 

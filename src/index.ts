@@ -101,7 +101,12 @@ export type { Lost } from './runtime/backup/salvage.ts';
 export type { ExportedItem } from './runtime/backup/export.ts';
 export type { ImportResult } from './core/replica/data/import-items.ts';
 export type { BackupOptions } from './runtime/backup/backup.ts';
-export type { BackupsOperator, BackupsStatus, KeptBackup } from './runtime/backup/history/contract.ts';
+export type {
+  BackupsOperator,
+  BackupsStatus,
+  KeptBackup,
+  TakeBackupOptions,
+} from './runtime/backup/history/contract.ts';
 export type { BackupsOptions } from './runtime/options/backups.ts';
 export type { BackupSpaces } from './runtime/backup/format.ts';
 export type {

@@ -1,7 +1,7 @@
 /** The commands on the backups that a member takes by itself: `backups list`, `backups now`, `diff --at` and `undelete`. */
 import type { BackupChanges, KeptBackup, KeyCount, Undeleted } from '../../src/api/client/index.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
-import { BACKUP_WAIT_MS, backupAt, backupsOf, backupText, secondText } from '../backup-at.ts';
+import { BACKUP_WAIT_MS, backupAt, backupsOf, backupText, listedTimes, secondText } from '../backup-at.ts';
 import { confirm } from '../confirm.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { bytesText, exactCountText } from '../format.ts';
@@ -19,9 +19,10 @@ export async function listBackups({ json, ...options }: NodeOptions): Promise<vo
   if (json) for (const backup of backups) await printJson(backup);
   else if (backups.length === 0) note('No backups yet.');
   else {
-    const rows = backups.map(({ id, createdMs, bytes, file }) => [
+    const times = listedTimes(backups);
+    const rows = backups.map(({ id, bytes, file }, i) => [
       id.slice(0, 8),
-      secondText(createdMs),
+      times[i] as string,
       bytesText(bytes),
       oneLine(file),
     ]);
@@ -29,9 +30,13 @@ export async function listBackups({ json, ...options }: NodeOptions): Promise<vo
   }
 }
 
-export async function takeBackup({ json, ...options }: NodeOptions): Promise<void> {
+export interface TakeOptions extends NodeOptions {
+  readonly acceptDisk?: boolean;
+}
+
+export async function takeBackup({ json, acceptDisk, ...options }: TakeOptions): Promise<void> {
   await using source = await sourceOf(options);
-  const backup = await source.ask<KeptBackup>('POST', '/v1/backups', {}, {}, WAIT);
+  const backup = await source.ask<KeptBackup>('POST', '/v1/backups', {}, { acceptDisk }, WAIT);
   await (json ? printJson(backup) : print(`${oneLine(backup.file)}: ${bytesText(backup.bytes)}`));
 }
 

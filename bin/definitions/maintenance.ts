@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collect, parseCount } from '../arguments.ts';
 import type { BackupOptions } from '../commands/backup.ts';
-import type { UndeleteOptions } from '../commands/backups.ts';
+import type { TakeOptions, UndeleteOptions } from '../commands/backups.ts';
 import type { CompactOptions } from '../commands/compact.ts';
 import type { DoctorOptions } from '../commands/doctor.ts';
 import type { ExportOptions } from '../commands/export.ts';
@@ -87,8 +87,9 @@ standard output.`,
     .addHelpText('after', examples('hearsay backups list'))
     .action(async (options: NodeOptions) => (await import('../commands/backups.ts')).listBackups(options));
   withSpace(nodeCommand(backups, 'now', 'Take a backup at once, such as before a risky change.'))
+    .option('--accept-disk', 'from now on, back up without the disk that is not mounted')
     .addHelpText('after', examples('hearsay backups now'))
-    .action(async (options: NodeOptions) => (await import('../commands/backups.ts')).takeBackup(options));
+    .action(async (options: TakeOptions) => (await import('../commands/backups.ts')).takeBackup(options));
 
   withSpace(nodeCommand(program, 'undelete', 'Bring back deleted keys from a backup, and keep later changes.'))
     .argument('<prefix>', 'bring back the keys with this prefix; "" for all keys')

@@ -106,7 +106,11 @@ export function defineNode(program: Command): void {
     )
     .option('--backups <directory>', 'members: take backups into this directory, for --at and undelete')
     .option('--backup-every <duration>', 'the time between backups; default: 1h', parseDuration)
-    .option('--backup-keep <duration>', 'how far back the backups reach; default: 7d', parseDuration)
+    .option(
+      '--backup-keep <duration>',
+      'how far back the backups reach, such as 4w, 6mo or 1y; default: 7d',
+      parseDuration,
+    )
     .option(
       '--backup-size <size>',
       'the most that backups take, such as 20GB; default: a quarter of the disk',

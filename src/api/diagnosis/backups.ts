@@ -14,15 +14,16 @@ export function spanText(ms: number): string {
   return counted(Math.round(ms / unitMs), unit);
 }
 
-export function backupsText({ ageMs, count, bytes, everyMs }: BackupsStatus): string {
+export function backupsText({ ageMs, count, bytes, everyMs, isOnDataDisk }: BackupsStatus): string {
   const last = ageMs === null ? 'none yet' : `the last good one is ${spanText(ageMs)} old`;
-  return `${last}; ${count.toLocaleString('en-US')} kept (${bytesText(bytes)}), one every ${spanText(everyMs)}`;
+  const where = isOnDataDisk ? ', on the same disk as the data' : '';
+  return `${last}; ${count.toLocaleString('en-US')} kept (${bytesText(bytes)}), one every ${spanText(everyMs)}${where}`;
 }
 
 /** Returns what is wrong and what to do, or undefined. */
 export function backupsProblemOf(status: BackupsStatus): readonly [what: string, todo: string] | undefined {
   const { isFailing, isOverdue, failure, ageMs } = status;
-  const last = ageMs === null ? 'There is no good backup.' : `The last good backup is ${spanText(ageMs)} old.`;
+  const last = ageMs === null ? 'No good backup is available.' : `The last good backup is ${spanText(ageMs)} old.`;
   if (isFailing) return [`The latest backup has failed. ${last}`, failure?.message ?? ''];
   return isOverdue ? [`A backup is overdue. ${last}`, 'Take one with: hearsay backups now'] : undefined;
 }

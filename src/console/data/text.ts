@@ -45,7 +45,16 @@ export function kindOf(value: Value): string {
   return Array.isArray(value) ? 'array' : 'object';
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1e3, m: 6e4, min: 6e4, h: 36e5, d: 864e5 };
+const UNIT_MS: Readonly<Record<string, number>> = {
+  s: 1e3,
+  m: 6e4,
+  min: 6e4,
+  h: 36e5,
+  d: 864e5,
+  w: 7 * 864e5,
+  mo: 30 * 864e5,
+  y: 365 * 864e5,
+};
 
 /** Parses a time to live such as "90s" or "1.5 h". Returns undefined for an empty text, and null for "never". */
 export function ttlOf(text: string): number | null | undefined {

@@ -7,7 +7,10 @@ export interface BackupsOptions {
   readonly dir: string;
   /** The time between backups, at least one second. Default: one hour. */
   readonly everyMs?: number | undefined;
-  /** How far back the backups reach, at most 5,000 times `everyMs`. Default: 7 days, or that maximum. */
+  /**
+   * How far back the backups reach, at most 100,000 times `everyMs`. If it is less than `everyMs`, no backup expires, and
+   * the member logs a warning. Default: 7 days, but from 1 to 5,000 times `everyMs`.
+   */
   readonly keepMs?: number | undefined;
   /** The most bytes that this member's backups may take. Default: a quarter of the disk. */
   readonly bytesMax?: number | undefined;
@@ -22,6 +25,8 @@ export interface BackupsConfig {
 
 /** Each backup is a file, and the directory is listed for every backup. */
 export const BACKUPS_MAX = 5_000;
+/** With one full backup left of each old chain, this many intervals fit `BACKUPS_MAX`. */
+const INTERVALS_MAX = 100_000;
 const HOUR_MS = 3_600_000;
 
 interface Options {
@@ -38,15 +43,17 @@ export function splitBackups<All extends Options>(options: All): [BackupsConfig 
   check('backups', backups, typeof backups === 'object' && backups !== null, "an object such as { dir: './backups' }");
   check('backups', '(an object)', options.role !== 'leaf', 'omitted for a leaf. Back up a member');
   checkNames(backups, ['dir', 'everyMs', 'keepMs', 'bytesMax']);
-  const { dir, everyMs = HOUR_MS, keepMs = Math.min(168 * HOUR_MS, BACKUPS_MAX * everyMs), bytesMax } = backups;
+  const { dir, everyMs = HOUR_MS, keepMs = defaultKeepMs(everyMs), bytesMax } = backups;
   check('backups.dir', dir, isText(dir) && dir !== '' && !dir.includes('\0'), 'the path of a directory');
   const served = (options.listen as { readonly serve?: unknown } | undefined)?.serve;
   const isServed = isText(served) && (resolve(dir) + sep).startsWith(resolve(served) + sep);
   check('backups.dir', dir, !isServed, 'outside the directory of the web app, whose files anybody can download');
   check('backups.everyMs', everyMs, isCount(everyMs, 1_000, 8_760 * HOUR_MS), 'from one second to one year, in ms');
-  const range = 'from 1 ms to 5,000 times the time between backups';
-  check('backups.keepMs', keepMs, isCount(keepMs, 1, BACKUPS_MAX * everyMs), range);
+  const range = 'from 1 ms to 100,000 times the time between backups';
+  check('backups.keepMs', keepMs, isCount(keepMs, 1, INTERVALS_MAX * everyMs), range);
   const isSize = bytesMax === undefined || isCount(bytesMax, 1, Number.MAX_SAFE_INTEGER);
   check('backups.bytesMax', bytesMax, isSize, 'a positive number of bytes');
   return [{ dir, everyMs, keepMs, bytesMax }, others as All];
 }
+
+const defaultKeepMs = (everyMs: number): number => Math.max(everyMs, Math.min(168 * HOUR_MS, BACKUPS_MAX * everyMs));

@@ -15,6 +15,9 @@ test.each([
   ['90m', local(16, 13, 30)],
   ['-1h30m', local(16, 13, 30)],
   ['1 day, 6 hours and 5 min ago', local(15, 8, 55)],
+  ['2 months ago', NOW - 60 * 86_400_000],
+  ['1y', NOW - 365 * 86_400_000],
+  ['20300103T143000Z', Date.UTC(2030, 0, 3, 14, 30)],
   ['14:30', local(16, 14, 30)],
   ['12am', local(16)],
   ['noon', local(16, 12)],
@@ -30,7 +33,7 @@ test.each([
   expect(parseTime(text, NOW)).toBe(ms);
 });
 
-test.each(['', '5', '2 months ago', '01/02/2030', '2029-02-30', '25:00', '13pm', 'soon', '1e99 days ago'])(
+test.each(['', '5', '2 moons ago', '01/02/2030', '2029-02-30', '25:00', '13pm', 'soon', '1e99 days ago'])(
   '%j is refused with examples',
   (text) => expect(() => parseTime(text, NOW)).toThrow('2 hours ago'),
 );

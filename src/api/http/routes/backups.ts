@@ -25,6 +25,7 @@ export const BACKUPS_STATUS = object({
   isOverdue: BOOLEAN,
   isFailing: BOOLEAN,
   failure: orNull(object({ code: TEXT, message: TEXT, atMs: NUMBER })),
+  'isOnDataDisk?': BOOLEAN,
 });
 
 const KEYS = object({ count: COUNT, keys: { ...list(TEXT), description: 'The first 20.' } });
@@ -50,10 +51,12 @@ export const HISTORY_ROUTES: readonly Route[] = [
     path: '/v1/backups',
     summary: 'Take the next scheduled backup at once',
     needs: 'admin',
-    body: object({}),
+    body: object({
+      'acceptDisk?': { ...BOOLEAN, description: 'From now on, back up without the disk that is not mounted.' },
+    }),
     answer: json(BACKUP),
     codes: [...CODES, 'RecordDamaged', 'StorageFull'],
-    handle: async (call) => ({ json: await backupsOf(call).take() }),
+    handle: async (call) => ({ json: await backupsOf(call).take({ acceptDisk: call.body['acceptDisk'] === true }) }),
   },
   {
     method: 'GET',

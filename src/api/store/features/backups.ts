@@ -23,6 +23,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
   const config = { ...options, dir: resolve(options.dir) };
   const schedule: Schedule = new Schedule({
     config,
+    home: local.config.dir === null ? null : resolve(local.config.dir),
     node: () => local.node.id,
     logger: local.config.logger,
     backup: (each) => local.backup(each),
@@ -69,7 +70,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
     operator: {
       status: () => schedule.status(),
       list: () => schedule.list(),
-      take: () => schedule.take(),
+      take: (asked) => schedule.take(asked),
       open: (id, space) => copies.open(id, space),
       changes: async (id, { space, target }, prefix, after) => {
         const { backup, engine, release } = await copies.open(id, space);

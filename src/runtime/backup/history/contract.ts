@@ -29,14 +29,21 @@ export interface BackupsStatus {
   readonly isFailing: boolean;
   /** The last failure since the node started, or null. */
   readonly failure: { readonly code: string; readonly message: string; readonly atMs: number } | null;
+  /** Whether the backups are on the file system of the data directory, and would be lost with it. Older nodes omit it. */
+  readonly isOnDataDisk?: boolean;
+}
+
+export interface TakeBackupOptions {
+  /** Uses the disk that the directory is on now, although the earlier one is not mounted. Later backups do so too. */
+  readonly acceptDisk?: boolean | undefined;
 }
 
 export interface BackupsOperator {
   status(): BackupsStatus;
-  /** Lists the backups that can be restored, oldest first. */
+  /** Lists the backups that can be restored, oldest first. Throws `BackupFailed` if their disk is missing. */
   list(): Promise<KeptBackup[]>;
   /** Takes a backup at once. It has all earlier writes. Throws `BackupFailed`, `StorageFull` or `RecordDamaged`. */
-  take(): Promise<KeptBackup>;
+  take(options?: TakeBackupOptions): Promise<KeptBackup>;
 }
 
 export interface UndeleteOptions {

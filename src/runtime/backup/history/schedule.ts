@@ -11,11 +11,15 @@ import type { Logger } from '../../node/logger.ts';
 import type { BackupsConfig } from '../../options/backups.ts';
 import type { BackupOptions } from '../backup.ts';
 import { backupSince } from '../restore.ts';
-import type { BackupsOperator, BackupsStatus, KeptBackup } from './contract.ts';
+import type { BackupsOperator, BackupsStatus, KeptBackup, TakeBackupOptions } from './contract.ts';
+import { BackupDisk } from './disk.ts';
+import { chainFilesMaxOf, isTooShort } from './retention.ts';
 import { bytesOf, Shelf, type Shelved } from './shelf.ts';
 
 export interface ScheduleParts {
   readonly config: BackupsConfig;
+  /** The data directory, or null for a store in memory. */
+  readonly home: string | null;
   readonly node: () => string;
   readonly logger: Logger;
   readonly backup: (options: BackupOptions) => AsyncIterable<Uint8Array>;
@@ -24,8 +28,6 @@ export interface ScheduleParts {
   readonly tidy: () => Promise<void>;
 }
 
-/** Reading a backup replays its chain, and a corrupt file costs the rest of its chain. */
-const CHAIN_FILES_MAX = 24;
 const TICK_MS_MAX = 10_000;
 const RETRY_MS = 5 * 60_000;
 /** A member that has just started lacks recent writes. One that is cut off must still be backed up. */
@@ -35,6 +37,7 @@ const OVERDUE_SLACK_MS = 60_000;
 export class Schedule implements BackupsOperator {
   readonly shelf: Shelf;
   readonly #parts: ScheduleParts;
+  readonly #disk: BackupDisk;
   readonly #closing = new AbortController();
   readonly #startMs = performance.now();
   #queue: Promise<unknown> = Promise.resolve();
@@ -43,15 +46,23 @@ export class Schedule implements BackupsOperator {
   #taken: { readonly id: string; readonly monoMs: number } | undefined;
   /** The monotonic time of the latest attempt, if it failed. */
   #failedMs: number | undefined;
+  #hasFailedForDisk = false;
   #failure: BackupsStatus['failure'] = null;
 
   constructor(parts: ScheduleParts) {
     this.#parts = parts;
-    this.shelf = new Shelf(parts.config, parts.node, parts.logger);
+    this.#disk = new BackupDisk(parts.config.dir, parts.home, parts.logger);
+    this.shelf = new Shelf(parts.config, this.#disk, parts.node, parts.logger);
   }
 
   /** Never rejects: a node must also start while the disk of its backups is broken. */
   async start(): Promise<void> {
+    const { config, logger } = this.#parts;
+    if (isTooShort(config))
+      logger.warn(
+        { keepMs: config.keepMs, everyMs: config.everyMs },
+        'ignoring --backup-keep (backups.keepMs), which is shorter than the time between backups; no backup expires. Note that m means minutes, and mo months',
+      );
     const prepare = async (): Promise<void> => this.shelf.sweep().then(() => this.shelf.scan());
     await this.inTurn(prepare).catch((error: unknown) => this.#failed(error));
     this.#tickIn(0);
@@ -77,17 +88,29 @@ export class Schedule implements BackupsOperator {
 
   async #tick(): Promise<void> {
     // A failure is in the status and the log.
-    await this.inTurn(async (signal) => this.#isDue() && this.#take(signal)).catch(() => {});
+    await this.inTurn(async (signal) => {
+      if (await this.#isDue()) await this.#take(signal);
+    }).catch(() => {});
     this.#tickIn(Math.min(this.#parts.config.everyMs / 10, TICK_MS_MAX));
   }
 
-  #isDue(): boolean {
+  async #isDue(): Promise<boolean> {
     const { config, isReady } = this.#parts;
     const monoMs = performance.now();
     if (this.#taken === undefined && !isReady() && monoMs - this.#startMs < READY_WAIT_MS) return false;
-    if (this.#failedMs !== undefined) return monoMs - this.#failedMs >= Math.min(config.everyMs, RETRY_MS);
+    if (this.#failedMs !== undefined)
+      return monoMs - this.#failedMs >= Math.min(config.everyMs, RETRY_MS) || this.#isDiskBack();
     const ageMs = this.#ageMs();
     return ageMs === null || ageMs < 0 || ageMs >= config.everyMs;
+  }
+
+  /** A disk that is mounted just after the node has started should not have to wait for the next retry. */
+  async #isDiskBack(): Promise<boolean> {
+    if (!this.#hasFailedForDisk) return false;
+    return this.#disk.check().then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Negative if the backup is from an earlier run, and the wall clock was set back. */
@@ -112,24 +135,26 @@ export class Schedule implements BackupsOperator {
       isOverdue: (ageMs ?? upMs) > 2 * everyMs + OVERDUE_SLACK_MS,
       isFailing: this.#failedMs !== undefined,
       failure: this.#failure,
+      isOnDataDisk: this.#disk.state === 'data-disk',
     };
   }
 
   list(): Promise<KeptBackup[]> {
     return this.inTurn(async () => {
-      await this.shelf.scan().catch((error: unknown) => Promise.reject(this.#errorOf(error)));
+      await this.shelf.scan().catch((error: unknown) => Promise.reject(this.#failed(error)));
       return this.shelf.chains.flat().map(({ backup }) => backup);
     });
   }
 
-  take(): Promise<KeptBackup> {
-    return this.inTurn((signal) => this.#take(signal));
+  take(options?: TakeBackupOptions): Promise<KeptBackup> {
+    return this.inTurn((signal) => this.#take(signal, options));
   }
 
-  async #take(signal: AbortSignal): Promise<KeptBackup> {
+  async #take(signal: AbortSignal, options?: TakeBackupOptions): Promise<KeptBackup> {
     const { shelf } = this;
     try {
       await this.#parts.tidy();
+      if (options?.acceptDisk === true) await this.#disk.accept();
       await shelf.scan();
       await shelf.verifyNewest(signal);
       const monoMs = performance.now();
@@ -148,9 +173,7 @@ export class Schedule implements BackupsOperator {
     const { config, backup } = this.#parts;
     const chain = this.shelf.chains.at(-1) ?? [];
     const last = chain.at(-1);
-    // Chains are deleted whole, so long ones would keep data far beyond the retention.
-    const filesMax = Math.min(CHAIN_FILES_MAX, Math.ceil(config.keepMs / config.everyMs / 2));
-    if (last !== undefined && chain.length < filesMax) {
+    if (last !== undefined && chain.length < chainFilesMaxOf(config)) {
       try {
         return await this.shelf.add(backup({ since: await backupSince(last.path), signal }), signal);
       } catch (error) {
@@ -162,7 +185,7 @@ export class Schedule implements BackupsOperator {
   }
 
   #errorOf(cause: unknown): HearsayError {
-    if (cause instanceof HearsayError && hasCode(cause, ['StorageFull', 'RecordDamaged'])) return cause;
+    if (cause instanceof HearsayError && hasCode(cause, ['BackupFailed', 'StorageFull', 'RecordDamaged'])) return cause;
     const { dir } = this.#parts.config;
     const text = `Cannot keep backups in ${dir} (${messageOf(cause)}). Check the directory and its disk.`;
     return new HearsayError('BackupFailed', text, { dir }, cause);
@@ -171,6 +194,7 @@ export class Schedule implements BackupsOperator {
   #failed(cause: unknown): HearsayError {
     const error = this.#errorOf(cause);
     this.#failedMs = performance.now();
+    this.#hasFailedForDisk = this.#disk.state === 'missing';
     this.#failure = { code: error.code, message: error.message, atMs: Date.now() };
     this.#parts.logger.warn({ code: error.code, reason: error.message }, 'a backup failed');
     return error;

@@ -18,10 +18,12 @@ import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import { syncDirectory } from '../../../platform/storage/fsync.ts';
 import { removePath, renamePath } from '../../../platform/storage/held-files.ts';
 import type { Logger } from '../../node/logger.ts';
-import { BACKUPS_MAX, type BackupsConfig } from '../../options/backups.ts';
+import type { BackupsConfig } from '../../options/backups.ts';
 import { type BackupPiece, readBackup } from '../format.ts';
 import { headerIn } from '../restore.ts';
 import type { KeptBackup } from './contract.ts';
+import type { BackupDisk } from './disk.ts';
+import { retained } from './retention.ts';
 
 export interface Shelved {
   readonly backup: KeptBackup;
@@ -56,14 +58,16 @@ export class Shelf {
   /** What can be restored, oldest first, as of the last `scan`. */
   chains: readonly Chain[] = [];
   readonly #config: BackupsConfig;
+  readonly #disk: BackupDisk;
   readonly #node: () => string;
   readonly #logger: Logger;
   /** All own files in order, also those that are corrupt or lack their predecessor. */
   #files: Shelved[] = [];
   #lastNumber = 0;
 
-  constructor(config: BackupsConfig, node: () => string, logger: Logger) {
+  constructor(config: BackupsConfig, disk: BackupDisk, node: () => string, logger: Logger) {
     this.#config = config;
+    this.#disk = disk;
     this.#node = node;
     this.#logger = logger;
   }
@@ -80,6 +84,7 @@ export class Shelf {
   }
 
   async #names(): Promise<string[]> {
+    await this.#disk.check();
     return readdir(this.#config.dir).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
       throw error;
@@ -150,6 +155,7 @@ export class Shelf {
   /** Stores a backup. Throws `StorageFull`, and the errors of the source and the file system. No file is left then. */
   async add(chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<Shelved> {
     const { dir } = this.#config;
+    await this.#disk.check();
     await mkdir(dir, { recursive: true, mode: 0o700 });
     const part = this.scratch('part');
     try {
@@ -207,22 +213,14 @@ export class Shelf {
     return room;
   }
 
-  /**
-   * Deletes the chains that are not needed to reach back `keepMs`. A gap between two backups counts as at most one
-   * interval, so neither a wall clock that jumps nor a long outage makes the history expire at once.
-   */
+  /** Deletes the backups that retention.ts does not keep. Corrupt files go with the first expired chain after them. */
   async prune(): Promise<void> {
-    const { everyMs, keepMs } = this.#config;
-    let [ageMs, count] = [0, 0];
-    let laterMs: number | undefined;
-    for (const chain of this.chains.toReversed()) {
-      for (const { backup } of chain.toReversed()) {
-        ageMs += Math.max(0, Math.min((laterMs ?? backup.createdMs) - backup.createdMs, everyMs));
-        laterMs = backup.createdMs;
-      }
-      count += chain.length;
-      if (ageMs >= keepMs || count > BACKUPS_MAX) return this.#delete(this.#before(chain));
-    }
+    const kept = retained(this.chains, this.#config);
+    const staying = new Set(kept);
+    const surplus = this.chains.flat().filter((file) => !staying.has(file));
+    if (surplus.length === 0) return;
+    await this.#delete(surplus);
+    await this.#delete(this.#before(kept));
   }
 
   #before(chain: Chain | undefined): Shelved[] {

@@ -939,7 +939,8 @@ describe('helper functions', () => {
 
   test('durations have units', () => {
     expect(['500ms', '30s', '1.5h', '7d'].map(parseDuration)).toEqual([500, 30_000, 5_400_000, 604_800_000]);
-    for (const text of ['5', 's', '-5s', '5 s', '']) expect(() => parseDuration(text)).toThrow();
+    expect(['2w', '6mo', '1y'].map(parseDuration)).toEqual(['14d', '180d', '365d'].map(parseDuration));
+    for (const text of ['6M', '5', 's', '-5s', '5 s', '']) expect(() => parseDuration(text)).toThrow();
     expect(['1ms', '10m'].map(parseTimeout(10))).toEqual([1, 600_000]);
     for (const text of ['0s', '11m', '99d']) expect(() => parseTimeout(10)(text)).toThrow();
   });

@@ -1,6 +1,15 @@
 /** The backups that a member takes by itself: their schedule, retention, limits and status. */
 import { randomBytes } from 'node:crypto';
-import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import type * as Files from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -9,16 +18,24 @@ import { type BackupsOptions, type KeptBackup, open, restore, type Store } from 
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 const disk = vi.hoisted(() => ({ freeBytes: undefined as number | undefined }));
+/** The device number of each mount point. */
+const mounts = vi.hoisted(() => new Map<string, number>());
 vi.mock('node:fs/promises', async (original) => {
   const real = await original<typeof Files>();
   const statfs = async (path: string): Promise<object> =>
     disk.freeBytes === undefined ? real.statfs(path) : { bsize: 1, blocks: 1e9, bavail: disk.freeBytes };
-  return { ...real, statfs };
+  const stat = async (...args: Parameters<typeof real.stat>): Promise<object | undefined> => {
+    const [, dev] = [...mounts].find(([point]) => String(args[0]).startsWith(point)) ?? [];
+    const stats = await real.stat(...args);
+    return stats && Object.assign(stats, dev === undefined ? {} : { dev });
+  };
+  return { ...real, stat, statfs };
 });
 
 afterEachTidy();
 afterEach(() => {
   vi.useRealTimers();
+  mounts.clear();
   disk.freeBytes = undefined;
 });
 
@@ -129,4 +146,86 @@ test('a node starts although its directory of backups is unusable, and refuses i
   const listen = { port: 0, serve: temporaryDir() };
   const served = open({ storage: 'memory', listen, backups: { dir: join(listen.serve, 'backups') } });
   await expect(served).rejects.toThrow('web app');
+});
+
+/** Returns a mounted disk, whose files disappear while it is not mounted. */
+function usbDisk(): { point: string; dir: string; unmount: () => void; mount: () => void } {
+  const point = join(realpathSync(temporaryDir()), 'usb');
+  const away = join(temporaryDir(), 'away');
+  mkdirSync(point);
+  mounts.set(point, -1);
+  return {
+    point,
+    dir: join(point, 'hearsay'),
+    unmount() {
+      renameSync(point, away);
+      mkdirSync(point);
+      mounts.delete(point);
+    },
+    mount() {
+      renameSync(away, point);
+      mounts.set(point, -2);
+    },
+  };
+}
+
+test.each(['the system disk', 'a third disk'])(
+  'with its data on %s, a member waits for the disk of its backups',
+  async (where) => {
+    const [{ point, dir, mount, unmount }, data] = [usbDisk(), temporaryDir()];
+    if (where === 'a third disk') mounts.set(data, -3);
+    await (await member({ dir }, data)).close();
+    unmount();
+    const store = await member({ dir, everyMs: 10_000 }, data);
+    const failure = { code: 'BackupFailed', message: expect.stringContaining(`not mounted at ${point}.`) };
+    expect(store.backups.status()).toMatchObject({ isFailing: true, failure });
+    await store.register('a').set(1);
+    await expect(store.backups.take()).rejects.toMatchObject(failure);
+    await expect(store.backups.list()).rejects.toMatchObject(failure);
+    expect(readdirSync(point)).toEqual([]);
+    mount();
+    await until(() => !store.backups.status().isFailing);
+    expect(await kindsOf(store)).toMatch(/^Fi+$/);
+  },
+);
+
+test('another disk at the mount point is used unasked, and the disk of the data only once it is accepted', async () => {
+  const [{ point, dir, unmount }, data] = [usbDisk(), temporaryDir()];
+  mounts.set(data, -3);
+  const store = await member({ dir }, data);
+  unmount();
+  mounts.set(point, -4);
+  expect(await store.backups.take()).toMatchObject({ isIncremental: false });
+  expect(store.backups.status().isOnDataDisk).toBe(false);
+  // A container sees this if its host has not mounted the disk.
+  mounts.set(point, -3);
+  await expect(store.backups.take()).rejects.toThrow('--accept-disk');
+  await new Client(store.address as string).request('POST', '/v1/backups', { body: { acceptDisk: true } });
+  await store.close();
+  expect((await member({ dir }, data)).backups.status()).toMatchObject({ isFailing: false, isOnDataDisk: true });
+});
+
+test('backups continue if the record of their disk is absent, corrupt, or about another directory', async () => {
+  const [{ dir }, data] = [usbDisk(), temporaryDir()];
+  await (await member({ dir }, data)).close();
+  for (const spoil of [rmSync, (path: string) => writeFileSync(path, '{"d')]) {
+    spoil(join(data, 'backup-disk.json'));
+    const store = await member({ dir }, data);
+    expect(await store.backups.take()).toMatchObject({ isIncremental: true });
+    await store.close();
+  }
+  expect((await member({ dir: temporaryDir() }, data)).backups.status().isFailing).toBe(false);
+});
+
+test('a retention below the interval is warned of, and deletes nothing', async () => {
+  const [dir, data] = [temporaryDir(), temporaryDir()];
+  const before = await member({ dir, keepMs: 4 * HOUR_MS }, data);
+  for (let i = 0; i < 3; i++) await takeAfter(before, HOUR_MS);
+  await before.close();
+  const names = readdirSync(dir);
+  const logger = { debug() {}, info() {}, warn: vi.fn<() => void>(), error() {} };
+  const store = await openStore({ dir: data, backups: { dir, keepMs: 360_000 }, logger });
+  for (let i = 0; i < 2; i++) await takeAfter(store, HOUR_MS);
+  expect(readdirSync(dir)).toEqual(expect.arrayContaining(names));
+  expect(logger.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('--backup-keep'));
 });
