@@ -8,7 +8,7 @@ import { isPlain, isSame, keyOf } from './equality.ts';
 import { schemaOf } from './fields.ts';
 import { Filter } from './filter.ts';
 import { checkName, type Compare, compareRaw, invalidOption, isRaw, rankOf, RANKS } from './sorting.ts';
-import { cannotHold, isMisused } from './value-kinds.ts';
+import { cannotHold, checkBound, isMisused } from './value-kinds.ts';
 
 /** A bound that is undefined is left out. */
 export interface Range<T = unknown> {
@@ -153,17 +153,19 @@ const IS_INSIDE: Readonly<Record<string, (order: number) => boolean>> = {
 export function boundsOf(definition: Shape, range: object, compareValues: Compare<unknown>): Condition[] {
   if (typeof range !== 'object') throw invalidOption('range must be an object, such as { rank: { gte: 1 } }.');
   return Object.entries(range).flatMap(([name, bounds = {}]: [string, unknown]) => {
-    const { type } = columnIn(definition, 'range', name);
+    const column = columnIn(definition, 'range', name);
     const malformed = (): Error => invalidOption(`range.${name} must be an object with gt, gte, lt or lte.`);
     if (typeof bounds !== 'object' || bounds === null || bounds instanceof Date) throw malformed();
     const compare = isRaw(name) ? compareRaw : compareValues;
     return Object.entries(bounds).flatMap(([operator, value]: [string, unknown]): Condition[] => {
       if (!Object.hasOwn(IS_INSIDE, operator)) throw malformed();
       if (value === undefined) return [];
-      if (type === 'set') throw invalidOption(`range.${name} is a set, which has no order. Use where with has().`);
+      if (column.type === 'set')
+        throw invalidOption(`range.${name} is a set, which has no order. Use where with has().`);
       const rank = rankOf(value);
       if (rank === RANKS.absent || rank === RANKS.other || typeof value === 'function' || typeof value === 'symbol')
         throw invalidOption(`range.${name}.${operator} must be a number, a boolean, a date or text.`);
+      checkBound(column, value);
       const isInside = IS_INSIDE[operator]!;
       const test = (shown: unknown): boolean => rankOf(shown) === rank && isInside(compare(shown, value));
       return [{ name, test, bound: { operator: operator as keyof Range, value } }];

@@ -20,6 +20,7 @@ import { type Field, type Fields, type ReferenceField, type ReferenceOptions, ty
 import { type OrderBy, type Sorts, sortsOf } from './sorting.ts';
 import { describe } from './validation.ts';
 import type { Validator } from './validator.ts';
+import { mayHaveText } from './value-kinds.ts';
 
 export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   /** Keeps the rows in a manual order, which `move` changes. Default: false, which sorts them by id. */
@@ -202,6 +203,10 @@ export function defineCollection<F extends Fields>(
     options instanceof Definition ? undefined : Object.keys(options).find((key) => !OPTIONS.includes(key));
   if (unknown !== undefined && isDevelopment())
     console.warn(`hearsay: the option ${unknown} of the collection ${name} is ignored. Use ${OPTIONS.join(', ')}.`);
+  // A search still finds the words of the other fields. It throws if there are none.
+  for (const field of isDevelopment() ? definition.search : [])
+    if (!mayHaveText(definition.columns.get(field)!))
+      console.warn(`hearsay: a search of ${name} finds nothing in the field ${field}, which is not text.`);
   return definition;
 }
 

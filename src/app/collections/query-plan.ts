@@ -18,7 +18,7 @@ import {
   sortsOf,
   withTies,
 } from './sorting.ts';
-import { cannotHold } from './value-kinds.ts';
+import { cannotHold, checkMatch } from './value-kinds.ts';
 import { type Search, searchOf } from './words.ts';
 
 export interface CountOptions<F extends Fields> {
@@ -148,7 +148,8 @@ export function planOfCount(definition: Definition, options: CountOptions<Fields
 
 /** Throws `InvalidOption`. */
 export function planOfSum(definition: Definition, name: string, options: CountOptions<Fields>): QueryPlan {
-  if (cannotHold(columnIn(definition, 'sum', name), 0))
+  const column = columnIn(definition, 'sum', name);
+  if (cannotHold(column, 0) && cannotHold(column, 0n))
     throw invalidOption(`Cannot sum ${name}, which is not a number.`);
   const plan = planOfCount(definition, options);
   // With this condition, an index decides alone only if it has the field.
@@ -175,7 +176,10 @@ function filtersOf(definition: Definition, where: object): Condition[] {
     throw invalidOption('where must be an object with one entry per field, or a function.');
   return Object.entries(where).flatMap(([name, match]: [string, unknown]) => {
     const column = columnIn(definition, 'where', name);
-    return match === undefined ? [] : conditionsOf(column, match);
+    if (match === undefined) return [];
+    const conditions = conditionsOf(column, match);
+    checkMatch(column, match);
+    return conditions;
   });
 }
 

@@ -32,7 +32,7 @@ import type { Definition } from './definition.ts';
 import type { Fields } from './fields.ts';
 import { keepIndexes } from './indexes/member-indexes.ts';
 import { isRemoval } from './proposed-row.ts';
-import { type RowRules, rowRules, type RowRulesOptions } from './row-rules.ts';
+import { type Changed, type RowRules, rowRules, type RowRulesOptions } from './row-rules.ts';
 import { schemaRule, type SchemaRuleOptions } from './rule.ts';
 import {
   type Area,
@@ -210,8 +210,37 @@ function judgedCollection(name: string, definition: Definition, given: unknown):
     definition,
     isUnderAnyPrefix,
     values: schemaRule(definition, { isUnderAnyPrefix, isStrict }),
-    rows: rowRules(definition, functions, { isUnderAnyPrefix, allowsInexactRestores }),
+    rows: rowRules(definition, withCheckedNames(definition, functions), { isUnderAnyPrefix, allowsInexactRestores }),
   };
+}
+
+/**
+ * `!changed.includes('/bdy')` is always true, and would let everybody edit the body. Types cannot catch that, so the call
+ * throws, which refuses the write and logs the reason. Plain `rowRules` allow undeclared keys, so any name may be right there.
+ */
+function withCheckedNames(definition: Definition, rules: RowRules<Fields>): RowRules<Fields> {
+  const { update } = rules;
+  if (typeof update !== 'function') return rules;
+  function includes(this: Changed<Fields>, name: string, start?: number): boolean {
+    const isChanged = Array.prototype.includes.call(this, name, start);
+    if (!isChanged) checkDocumentName(definition, name);
+    return isChanged;
+  }
+  return {
+    ...rules,
+    update: (request) =>
+      update({ ...request, changed: Object.defineProperty([...request.changed], 'includes', { value: includes }) }),
+  };
+}
+
+/** A longer name may be that of a file, or of a row of another collection under this row. */
+function checkDocumentName({ name, documents, files }: Definition, changed: string): void {
+  const [, document] = /^\/([^/]+)$/.exec(changed) ?? [];
+  if (document === undefined || documents.includes(document)) return;
+  const advice = files.includes(document)
+    ? `For its files, look for names that start with '${changed}/'.`
+    : 'Correct the name, or add it to the option documents.';
+  throw invalidOption(`A rule asks whether '${changed}' has changed, but ${name} has no such document. ${advice}`);
 }
 
 function checkFlags(owner: string, flags: Readonly<Record<string, unknown>>): void {

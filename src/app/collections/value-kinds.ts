@@ -1,43 +1,61 @@
 /** Finds out what a field can never show, so that a filter which cannot match is an error instead of an empty list. */
 import type { Column } from './column.ts';
 import { isPlain, isSame } from './equality.ts';
+import { Filter } from './filter.ts';
+import { type Kind, kindOf, outputKindsOf } from './output-kinds.ts';
+import { invalidOption, rankOf, RANKS } from './sorting.ts';
 import { isValid, readingOf } from './validation.ts';
-import type { Validator } from './validator.ts';
 
-interface JsonSchema {
-  readonly type?: string | readonly string[];
-  readonly anyOf?: readonly JsonSchema[];
+/** False if the field, or each element of a set, is known to show no value of the kind of `example`. */
+function mayShow(column: Column, example: unknown): boolean {
+  const kind = kindOf(example);
+  if (kind === undefined || outputKindsOf(column.schema).has(kind)) return true;
+  // A fallback in plain JavaScript can have any type, and a library may count a date as an object.
+  return [example, undefined].some((input) => kindOf(readingOf(column, input)?.output) === kind);
 }
 
-/** Standard JSON Schema, which zod and arktype implement. It throws for a transform, or a type that JSON lacks. */
-interface Described {
-  readonly jsonSchema?: { output(options: { target: string }): JsonSchema };
+/** True if the field is known to show no value of the kind of `example`. */
+export const cannotHold = (column: Column, example: unknown): boolean =>
+  column.type === 'set' || !mayShow(column, example);
+
+/** False if a search can find nothing in the field. */
+export const mayHaveText = (column: Column): boolean => mayShow(column, '') || mayShow(column, []);
+
+/** Throws `InvalidOption` for a value of `where` that is of the wrong kind, such as '1' for a number. */
+export function checkMatch(column: Column, match: unknown): void {
+  const wrong = wrongValueIn(column, match);
+  if (wrong !== undefined) throw wrongKind(`where.${column.name}`, column, wrong);
 }
 
-/** Undefined stands for any type. */
-function typesIn({ type, anyOf }: JsonSchema): (string | undefined)[] {
-  return anyOf?.flatMap(typesIn) ?? [type].flat().map((each) => (each === 'integer' ? 'number' : each));
+/** Like `checkMatch`, for a bound of `range`. Numbers, bigints and booleans compare with each other. */
+export function checkBound(column: Column, bound: unknown): void {
+  const comparable = rankOf(bound) === RANKS.number ? [0, 0n, false] : [bound];
+  if (!comparable.some((each) => mayShow(column, each))) throw wrongKind(`range.${column.name}`, column, bound);
 }
 
-const known = new WeakMap<Validator, readonly (string | undefined)[]>();
-
-function typesOf(schema: Validator): readonly (string | undefined)[] {
-  try {
-    if (!known.has(schema))
-      known.set(schema, typesIn((schema['~standard'] as Described).jsonSchema?.output({ target: 'draft-07' }) ?? {}));
-  } catch {
-    known.set(schema, [undefined]);
+function wrongValueIn(column: Column, match: unknown): unknown {
+  if (!(match instanceof Filter)) {
+    if (column.type === 'set') return wrongElementIn(column, match as unknown[]);
+    return mayShow(column, match) ? undefined : match;
   }
-  return known.get(schema)!;
+  const { operator, operand } = match as Filter;
+  if (operator === 'not') return wrongValueIn(column, operand);
+  if (operator === 'has' && column.type === 'set') return wrongElementIn(column, operand as unknown[]);
+  if (operator !== 'oneOf') return undefined;
+  // A list such as [1, '1'] finds the right rows.
+  const choices = operand as unknown[];
+  const hasRightChoice = choices.some((choice) => wrongValueIn(column, choice) === undefined);
+  return hasRightChoice || choices.length === 0 ? undefined : wrongValueIn(column, choices[0]);
 }
 
-/** True if the field is known to show no value of the type of `example`. */
-export function cannotHold(column: Column, example: unknown): boolean {
-  const standard = column.schema['~standard'];
-  if (column.type === 'set') return true;
-  if (standard.vendor === 'hearsay') return !isValid(column, example);
-  const types = typesOf(column.schema);
-  return !types.includes(undefined) && !types.includes(Array.isArray(example) ? 'array' : typeof example);
+const wrongElementIn = (column: Column, elements: readonly unknown[]): unknown =>
+  elements.map((each) => wrongValueIn({ ...column, type: 'register' }, each)).find((wrong) => wrong !== undefined);
+
+function wrongKind(option: string, { schema }: Column, value: unknown): Error {
+  const kinds = [...outputKindsOf(schema)].join(' or ') || 'null';
+  return invalidOption(
+    `${option} has a value of the type ${kindOf(value) as Kind}, but the field has the type ${kinds}. Convert the value.`,
+  );
 }
 
 /** True for a value that was probably meant as an element of an array, as a list of choices, or as an operator such as `{ gt: 1 }`. */

@@ -11,8 +11,10 @@
  * `Intl.Segmenter` is not used, because its dictionaries differ between devices and releases. See
  * docs/internals/decisions/0034-search.md.
  */
+import type { Shape } from './column.ts';
 import type { AnyRow } from './rows.ts';
 import { invalidOption } from './sorting.ts';
+import { mayHaveText } from './value-kinds.ts';
 
 export interface Search {
   /** A matching row has, for each of these, a key that starts with it. Empty if no row can match. */
@@ -82,13 +84,15 @@ const texts = new WeakMap<AnyRow, string>();
 
 /** Returns undefined if the text matches every row. Throws `InvalidOption`. */
 export function searchOf(
-  { name, search }: { readonly name: string; readonly search: readonly string[] },
+  { name, columns, search }: Shape & { readonly search: readonly string[] },
   text: string | undefined,
 ): Search | undefined {
   if (text === undefined) return undefined;
   if (typeof text !== 'string') throw invalidOption('search must be text.');
   if (search.length === 0) throw invalidOption(`${name} has no fields to search. List them in its option search.`);
   if (text.trim() === '') return undefined;
+  if (!search.some((field) => mayHaveText(columns.get(field)!)))
+    throw invalidOption(`Cannot search ${name}: there is no text in ${search.join(' or ')}. Use where or range.`);
   const words = [...new Set(wordsOf(text))];
   const needles = words.map((word) => (isUnspaced(word) ? word : ` ${word}`));
   return {

@@ -712,3 +712,24 @@ test('a bundle with a client and a collection has no replica, storage or transpo
   const bytes = output.reduce((sum, chunk) => sum + ('code' in chunk ? gzipSync(chunk.code).length : 0), 0);
   expect(bytes).toBeLessThan(94_000);
 });
+
+test('a query that cannot match throws over HTTP as in a store', async () => {
+  const lists = defineCollection('lists', {});
+  const items = defineCollection(
+    'items',
+    { n: 0, due: z.date(), list: ref(lists, { onDelete: 'clear' }) },
+    { search: ['n'] },
+  );
+  const store = await openNode();
+  for (const rows of [collection(store, items), collection(clientOf(store), items)]) {
+    const query = rows.query.bind(rows) as (options: object) => unknown;
+    for (const ask of [
+      async () => query({ where: { n: '1' } }),
+      async () => query({ range: { due: { gt: '2030' } } }),
+      async () => query({ search: '1' }),
+      async () => query({ include: { owner: parent(lists, { by: 'n' }) } }),
+      async () => rows.sum('due' as never),
+    ])
+      await expect(ask()).rejects.toMatchObject({ code: 'InvalidOption' });
+  }
+});

@@ -261,3 +261,13 @@ test("a schema's prefixes are rights, and it describes what they withhold", asyn
     { collection: 'notes', prefix: '', id: 'n', kind: 'insert', values: { text: 'Hi' } },
   ]);
 });
+
+test('a rule that asks about an undeclared document refuses the write', async () => {
+  let name = '';
+  const { member } = await setUp(rulesWith({ tasks: { update: ({ changed }) => !changed.includes(name) } }));
+  const rows = collection(clientOf(member), tasks);
+  const allowed: string[] = [];
+  for (name of ['/body', '/bdy', '/files', '/files/a.png', '/', 'title'])
+    if ((await answerTo(rows.update('a', { title: name }))) === 'ok') allowed.push(name);
+  expect(allowed).toEqual(['/body', '/files/a.png', '/']);
+});
