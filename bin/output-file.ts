@@ -51,6 +51,15 @@ export async function targetOf(file: string, toPrint: string): Promise<string> {
   });
 }
 
+/** Returns 0 if there is no such file. */
+export const sizeOf = async (file: string): Promise<number> => (await stat(file).catch(() => null))?.size ?? 0;
+
+/** For an empty result, which more often comes from a mistyped name than from deleted data. */
+export const notReplaced = (file: string, reason: string): Failure =>
+  new Failure(EXIT.failed, 'OutputFailed', `${reason}, so ${file} was not replaced.`, {
+    hint: 'Check for a mistyped name. To replace the file anyway, add --allow-empty.',
+  });
+
 function systemFailure(file: string, error: unknown): unknown {
   const { syscall, message } = error as NodeJS.ErrnoException;
   if (syscall === undefined) return error;

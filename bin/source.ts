@@ -106,10 +106,12 @@ export async function hasKeys(data: RemoteSpace): Promise<boolean> {
   return json.items.length > 0;
 }
 
-/** A mistyped name is a valid name of an empty space. */
-export async function warnOfEmptySpace({ data }: Source, { space }: SourceOptions): Promise<void> {
+/** A mistyped name is a valid name of an empty space. Returns true if it has warned. */
+export async function warnOfEmptySpace({ data }: Source, { space }: SourceOptions): Promise<boolean> {
   // The caller's rights may not allow the request.
-  if (space && !(await hasKeys(data).catch(() => true))) note(NO_KEYS);
+  if (!space || (await hasKeys(data).catch(() => true))) return false;
+  note(NO_KEYS);
+  return true;
 }
 
 export const dataOf = (client: Client, space: string | undefined): RemoteSpace =>

@@ -3,7 +3,7 @@ import { createWriteStream } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { backupSince } from '../../src/index.ts';
+import { backupInfo, backupSince } from '../../src/index.ts';
 import type { Client } from '../../src/api/client/index.ts';
 import { tableText } from '../agreement-text.ts';
 import { jsonText } from '../controls.ts';
@@ -11,16 +11,20 @@ import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { bytesText, exactCountText } from '../format.ts';
 import { note, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
-import { replaceFile, targetOf } from '../output-file.ts';
+import { notReplaced, replaceFile, sizeOf, targetOf } from '../output-file.ts';
 import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../source.ts';
 
 export interface BackupOptions extends NodeOptions {
   readonly dir?: string;
   readonly since?: string;
   readonly cluster?: boolean;
+  readonly allowEmpty?: boolean;
 }
 
-export async function backup(file: string, { json, since, cluster, ...options }: BackupOptions): Promise<void> {
+export async function backup(
+  file: string,
+  { json, since, cluster, allowEmpty, ...options }: BackupOptions,
+): Promise<void> {
   if (cluster && options.space)
     throw usageFailure('--cluster cannot be used with a space.', 'Omit --space, and unset HEARSAY_SPACE.');
   const target = file === '-' ? file : await targetOf(file, 'use "hearsay backup -"');
@@ -31,7 +35,8 @@ export async function backup(file: string, { json, since, cluster, ...options }:
     });
   await using source = await sourceOf(options);
   await noteLeafSpaces(source, options);
-  await warnOfEmptySpace(source, options);
+  const isEmpty = await warnOfEmptySpace(source, options);
+  if (isEmpty && !allowEmpty && file !== '-') await checkSameSpace(target, options.space);
   if (!cluster && !options.space && !json) await reportMissingSlots(source.client);
   const chunks = await source.data.backup({ ...body, cluster });
   let bytes = 0;
@@ -56,6 +61,13 @@ export async function backup(file: string, { json, since, cluster, ...options }:
   const agreement = await source.client.agreement.status().catch(() => undefined);
   if (agreement === undefined || agreement.state === 'off') return;
   note(`It has this node's view of agreement (${tableText(agreement)}), but no voting state.`);
+}
+
+/** An earlier backup of this space proves that its name is not mistyped. */
+async function checkSameSpace(target: string, space: string | undefined): Promise<void> {
+  if ((await sizeOf(target)) === 0) return;
+  const earlier = await backupInfo(target).catch(() => undefined);
+  if (earlier?.spaces?.name !== space) throw notReplaced(target, 'There is nothing to back up');
 }
 
 async function reportMissingSlots(client: Client): Promise<void> {

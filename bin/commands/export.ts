@@ -1,8 +1,9 @@
 /** `hearsay export`: prints the stored values as JSON Lines or CSV, and reports those that are corrupt. */
 import { createWriteStream } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { csvLine, KEY_HEADER } from '../../src/api/text/cells.ts';
 import { Sheet, type SheetItem } from '../../src/api/text/sheet.ts';
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
@@ -11,7 +12,7 @@ import { count, quoted } from '../import/table.ts';
 import { isTerminal, note, printJson } from '../output.ts';
 import { isRecoded } from '../platform.ts';
 import { Progress } from '../progress.ts';
-import { replaceFile, targetOf } from '../output-file.ts';
+import { notReplaced, replaceFile, sizeOf, targetOf } from '../output-file.ts';
 import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../source.ts';
 import { counted } from '../spaces-text.ts';
 import { textLines } from '../text.ts';
@@ -22,18 +23,19 @@ export interface ExportOptions extends NodeOptions {
   readonly out?: string;
   readonly format?: 'jsonl' | 'csv';
   readonly files?: boolean;
+  readonly allowEmpty?: boolean;
 }
 
 export async function exportValues(
   prefix: string,
-  { out, json, format, files, ...options }: ExportOptions,
+  { out, json, format, files, allowEmpty, ...options }: ExportOptions,
 ): Promise<void> {
   const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
   await using source = await sourceOf(options);
   await noteLeafSpaces(source, options);
   await warnOfEmptySpace(source, options);
   const chunks = await source.data.export(prefix, { files: files !== false && format !== 'csv' });
-  if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json });
+  if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json, allowEmpty });
   // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.
   if (format === undefined && json !== true && /\.csv$/i.test(out ?? ''))
     note('Writing JSON Lines. For CSV, add --format csv.');
@@ -55,7 +57,11 @@ export async function exportValues(
     })(),
   );
   if (target === undefined) await pipeline(seen, process.stdout, { end: false });
-  else await replaceFile(target, (part) => pipeline(seen, createWriteStream(part)));
+  else
+    await replaceFile(target, async (part) => {
+      await pipeline(seen, createWriteStream(part));
+      if (lines === 1 && !allowEmpty) await checkNothingLost(target, prefix, endOf(tail));
+    });
   progress.end();
   const end = endOf(tail);
   reportMissing(end);
@@ -76,7 +82,11 @@ async function exportCsv(
   chunks: AsyncIterable<Uint8Array>,
   prefix: string,
   target: string | undefined,
-  { out, json }: { readonly out: string | undefined; readonly json: boolean | undefined },
+  {
+    out,
+    json,
+    allowEmpty,
+  }: { readonly out: string | undefined; readonly json: boolean | undefined; readonly allowEmpty: boolean | undefined },
 ): Promise<void> {
   const hint = 'Export fewer keys by passing a prefix, or use --format jsonl.';
   const sheet = new Sheet((message) => new Failure(EXIT.failed, 'OutputFailed', message, { hint }));
@@ -95,6 +105,8 @@ async function exportCsv(
   }
   progress.end();
   const { text, rowCount } = sheet.finish();
+  const end = endOf(`${last}\n`);
+  if (target !== undefined && itemCount === 0 && !allowEmpty) await checkNothingLost(target, prefix, end);
   if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
   else await replaceFile(target, (part) => writeFile(part, text));
   if (sheet.leftOutCount > 0)
@@ -103,7 +115,6 @@ async function exportCsv(
     );
   if (sheet.expiringCount > 0)
     note(`CSV cannot hold expiry times. Items written without theirs: ${count(sheet.expiringCount)}.`);
-  const end = endOf(`${last}\n`);
   reportMissing(end);
   if (end.files !== undefined)
     note(`The contents of ${counted(end.files.withoutContents, 'file')} are left out. Use JSON Lines for them.`);
@@ -111,6 +122,18 @@ async function exportCsv(
   if (target === undefined) return;
   if (json) await printJson({ file: out, rows: rowCount, leftOut: sheet.leftOutCount });
   else note(`${out}: ${exactCountText(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`);
+}
+
+const isEmptyExport = (text: string): boolean =>
+  /^\{"export".*\n\{"end".*\n$/.test(text) || text === `\ufeff${csvLine([KEY_HEADER])}`;
+
+/** For an export without items. Throws unless the file is absent, or has no items either. */
+async function checkNothingLost(target: string, prefix: string, end: EndLine): Promise<void> {
+  const bytes = await sizeOf(target);
+  if (bytes === 0 || (bytes < LAST_LINE_CHARS && isEmptyExport(await readFile(target, 'utf8')))) return;
+  reportMissing(end);
+  warnOfWildcards(prefix, 'hearsay export');
+  throw notReplaced(target, prefix === '' ? 'There is nothing to export' : `No key starts with ${quoted(prefix)}`);
 }
 
 function noteNoKeys(prefix: string): void {

@@ -18,6 +18,7 @@ export interface MirrorCommandOptions extends NodeAddress {
   readonly schema: string;
   readonly name: string;
   readonly reload?: boolean;
+  readonly allowEmpty?: boolean;
   readonly once?: boolean;
   readonly logLevel: LogLevel;
   readonly json?: boolean;

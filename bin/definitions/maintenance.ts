@@ -52,6 +52,7 @@ nothing and gives the reason in notRepaired. In that case, run "hearsay diff
   withSpace(readOnlyCommand(program, 'backup', "Write a snapshot of the node's data to a file."))
     .argument('<file>', 'the file to write; - is standard output')
     .option('--since <file>', 'write only the changes since this backup')
+    .option('--allow-empty', 'with --space: replace the file even if the space has no keys')
     .addOption(
       new Option('--cluster', "include all spaces of the cluster, not only this node's").conflicts(['since', 'dir']),
     )
@@ -143,6 +144,7 @@ See docs/lan/BACKUP.md.`,
     .option('-o, --out <file>', 'write to this file')
     .addOption(new Option('--format <format>', 'default: jsonl').choices(['jsonl', 'csv']))
     .addOption(atOption())
+    .option('--allow-empty', 'replace the --out file even if there is nothing to export')
     .option('--no-files', 'leave out the contents of files')
     .addHelpText(
       'after',

@@ -32,6 +32,11 @@ export interface MirrorOptions {
   readonly name?: string | undefined;
   /** Copies all data again. Default: only if the collections or the tables have changed. */
   readonly reload?: boolean | undefined;
+  /**
+   * Deletes the rows that the options no longer cover, even if `spaces` or the name of a collection matches nothing.
+   * Default: false, which throws `MirrorConflict`.
+   */
+  readonly allowEmpty?: boolean | undefined;
   /** Resolves when the mirror has caught up, and rejects at an outage or if it is stopped before. Default: false. */
   readonly once?: boolean | undefined;
   /** Stops the mirror. */
@@ -45,15 +50,23 @@ export interface Settings {
   readonly schema: string;
   readonly name: string;
   readonly scope: FeedScope;
+  readonly allowEmpty: boolean;
 }
 
 export const invalidOption = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 
-export function settingsOf({ to, schema = 'hearsay', name = 'mirror', spaces, defaultSpace }: MirrorOptions): Settings {
+export function settingsOf(options: MirrorOptions): Settings {
+  const { to, schema = 'hearsay', name = 'mirror', spaces, defaultSpace, allowEmpty = false } = options;
   // The message must not quote the URL, which may hold a password.
   if (typeof to !== 'string' || !/^postgres(ql)?:\/\//.test(to))
     throw invalidOption('The mirror needs a URL such as postgres://user@host/database.');
   if (typeof schema !== 'string' || !isIdentifier(schema) || schema.startsWith('pg_'))
     throw invalidOption('The name of a Postgres schema must have 1–63 bytes, and must not start with "pg_".');
-  return { to, schema, name, scope: { spaces: spaces ?? '', defaultSpace: defaultSpace ?? spaces === undefined } };
+  return {
+    to,
+    schema,
+    name,
+    allowEmpty,
+    scope: { spaces: spaces ?? '', defaultSpace: defaultSpace ?? spaces === undefined },
+  };
 }

@@ -51,6 +51,8 @@ export interface Plan {
   readonly sweeps: ReadonlyMap<string, number>;
   /** Deletes all rows that are older than this generation. */
   readonly sweepAll: number | null;
+  /** The tables of collections that are no longer mirrored. Their rows stay until `sweepAll`: see no-match.ts. */
+  readonly retired: readonly string[];
   readonly progress: Progress;
   readonly position: string;
 }
@@ -104,6 +106,7 @@ export function planOf(batch: FeedBatch, before: Progress, collections: Collecti
     problems,
     sweeps,
     sweepAll: batch.isCaughtUp ? reset : null,
+    retired: tables.retired,
     progress: { generation, reset: batch.isCaughtUp ? null : reset, listings: [...listings] },
     position: batch.position,
   };

@@ -45,8 +45,12 @@ export class RowWriter {
       list,
       Array.from(problems.values(), (problem) => putOf(list, problem)),
     );
-    for (const table of tables) await this.#sweep(table, plan);
     return [...problems.values()];
+  }
+
+  /** Deletes the rows that a listing or a reset has not delivered. Call it after `write`. */
+  async sweep(plan: Plan): Promise<void> {
+    for (const table of plan.work.keys()) await this.#sweep(table, plan);
   }
 
   /** Returns those of the problems that `mirror_problems` still has, with their present reasons. */
@@ -142,10 +146,10 @@ export class RowWriter {
     return (await this.#database.query(`SELECT FROM ${this.#path(table)} LIMIT 1`)).length === 0;
   }
 
-  async #sweep({ name }: Table, { sweeps, sweepAll }: Plan): Promise<void> {
+  async #sweep({ name }: Table, { sweeps, sweepAll, retired }: Plan): Promise<void> {
     const from = `DELETE FROM ${this.#path(name)} AS t`;
     if (sweepAll !== null) await this.#database.query(`${from} WHERE ${GENERATION} < $1`, [sweepAll]);
-    if (sweeps.size === 0) return;
+    if (sweeps.size === 0 || retired.includes(name)) return;
     await this.#database.query(
       `${from} USING unnest($1::text[], $2::bigint[]) AS s (space, since) WHERE t.space = s.space AND t.${GENERATION} < s.since`,
       [[...sweeps.keys()], [...sweeps.values()]],

@@ -136,3 +136,8 @@ export async function checkRevision(database: Database, { schema }: Settings, re
 
 export const overtaken = (): HearsayError =>
   new HearsayError('FeedInUse', "The mirror's tables were restored or dropped, or another process has written them.");
+
+/** Makes the next run copy all data, unless another process has written since `revision`. */
+export async function forgetPosition(database: Database, { schema }: Settings, revision: string): Promise<void> {
+  await database.query(`UPDATE ${qualified(schema, STATE)} SET position = NULL WHERE revision = $1`, [revision]);
+}

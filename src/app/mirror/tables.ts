@@ -29,6 +29,8 @@ export class Tables {
   readonly isIntact: boolean;
   readonly otherKeys: Table;
   readonly problems: Table;
+  /** The names of the tables whose collections were removed. */
+  readonly retired: readonly string[];
   readonly #schema: string;
   readonly #catalog: Catalog;
   readonly #own = new Map<string, Table>();
@@ -64,6 +66,8 @@ export class Tables {
       if (definition.isOrdered) this.#ensureColumn(table, POSITION, 'text');
       this.#ensureColumn(table, MORE, 'jsonb');
     }
+    const used = [OTHER_KEYS, PROBLEMS, ...collections.map(({ table }) => table)];
+    this.retired = [...this.#own.keys()].filter((name) => !used.includes(name));
   }
 
   get all(): Table[] {

@@ -2,17 +2,20 @@
  * Writes each plan and its position in one transaction, and checks that nobody else has replaced what it wrote. If Postgres
  * refuses a row, the transaction runs again, carefully (row-writer.ts). Calls run one after another.
  */
+import { hasCode } from '../../../crdts/error.ts';
 import { type Catalog, isUnchanged, readCatalog, type Table, writeLabels } from './catalog.ts';
+import type { Mirrored } from './collections.ts';
 import { Collisions } from './collisions.ts';
 import type { Database } from './database.ts';
 import { rowFaultOf } from './errors.ts';
 import { type Locks, withLocks } from './locks.ts';
 import { GENERATION, PROBLEMS, qualified, STATE } from './names.ts';
+import { checkMatches } from './no-match.ts';
 import type { Settings } from './options.ts';
 import type { Plan, Problem } from './plan.ts';
 import { checkNotDropping } from './restores.ts';
 import { RowWriter } from './row-writer.ts';
-import { checkRevision, overtaken, writeState } from './state.ts';
+import { checkRevision, forgetPosition, overtaken, writeState } from './state.ts';
 
 /** What Postgres had when this process last read or wrote it. */
 export interface Known {
@@ -25,6 +28,7 @@ export interface Known {
 export class Writer {
   readonly #database: Database;
   readonly #settings: Settings;
+  readonly #collections: readonly Mirrored[];
   readonly #signature: string;
   readonly #rows: RowWriter;
   readonly #collisions: Collisions;
@@ -33,9 +37,16 @@ export class Writer {
   #last: Pick<Plan, 'position' | 'progress'> | undefined;
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(database: Database, settings: Settings, signature: string, known: Known) {
+  constructor(
+    database: Database,
+    settings: Settings,
+    collections: readonly Mirrored[],
+    signature: string,
+    known: Known,
+  ) {
     this.#database = database;
     this.#settings = settings;
+    this.#collections = collections;
     this.#signature = signature;
     this.#rows = new RowWriter(database, settings.schema);
     this.#collisions = new Collisions(database, settings.schema);
@@ -44,12 +55,19 @@ export class Writer {
 
   /** Returns the problems that it has recorded. With `mustUnpark`, it leaves no row parked that would fit. */
   write(plan: Plan, mustUnpark: boolean): Promise<Problem[]> {
-    return this.#inTurn(() =>
-      this.#commit(plan, false, mustUnpark).catch((error: unknown) => {
-        if (rowFaultOf(error) === undefined) throw error;
-        return this.#commit(plan, true, mustUnpark);
-      }),
-    );
+    return this.#inTurn(async () => {
+      try {
+        return await this.#commit(plan, false, mustUnpark).catch((error: unknown) => {
+          if (rowFaultOf(error) === undefined) throw error;
+          return this.#commit(plan, true, mustUnpark);
+        });
+      } catch (error) {
+        // The feed has started over with the mistyped prefix. It would refuse the stored position once that is corrected.
+        if (hasCode(error, ['MirrorConflict']))
+          await forgetPosition(this.#database, this.#settings, this.#known.revision);
+        throw error;
+      }
+    });
   }
 
   /** Tries the parked rows, if the last write has left that for later. */
@@ -57,7 +75,15 @@ export class Writer {
     return this.#inTurn(async () => {
       if (this.#last === undefined || !this.#collisions.isDue) return;
       const work = new Map(this.#known.tables.map((table) => [table, { puts: [], deletes: [] }]));
-      const plan = { ...this.#last, work, statements: [], problems: [], sweeps: new Map(), sweepAll: null };
+      const plan = {
+        ...this.#last,
+        work,
+        statements: [],
+        problems: [],
+        sweeps: new Map(),
+        sweepAll: null,
+        retired: [],
+      };
       await this.#commit(plan, false, true);
     });
   }
@@ -105,6 +131,8 @@ export class Writer {
       const isDefined = statements.length === 0 && this.#last !== undefined;
       const catalog = isDefined ? this.#known.catalog : await this.#define(tables, statements);
       const recorded = await this.#rows.write(plan, isCareful, isCareful || this.#collisions.mayHaveRows);
+      await checkMatches(this.#database, this.#settings, this.#collections, plan);
+      await this.#rows.sweep(plan);
       const hasParked = recorded.some(({ parked }) => parked !== undefined);
       if (isCareful || hasParked) this.#collisions.expectRows();
       await this.#collisions.retry(mustUnpark);

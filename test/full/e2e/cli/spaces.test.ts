@@ -142,6 +142,23 @@ test('a backup of the cluster is restored in parts', async () => {
   expect((await run(['restore', 'one', '--dir', 'r'], { cwd })).out).toContain('restored the backup as new node');
 });
 
+test('a mistyped space or prefix replaces no file, unless that is allowed', async () => {
+  const cwd = temporaryDir();
+  const [store] = (await openCluster(1, { copies: 1 })) as [Store];
+  const commands = (more: string) =>
+    ['export --out j', 'export --format csv --out c', 'backup b'].map((each) => `${each} ${more}`);
+  const contents = () => ['j', 'c', 'b'].map((name) => readFileSync(join(cwd, name), 'latin1'));
+  await script(store, ['set k 1 --space a', ...commands('--space a')], cwd);
+  const before = contents();
+  const refused = await script(store, [...commands('--space typo'), 'export typo/ --space a --out j'], cwd);
+  expect([refused.code, refused.err.match(/was not replaced/g)?.length]).toEqual([1, 4]);
+  expect(contents()).toEqual(before);
+  // The second round needs no flag, because the files have nothing to lose.
+  const allowed = await script(store, [...commands('--space new --allow-empty'), ...commands('--space new')], cwd);
+  expect(allowed.code, allowed.err).toBe(0);
+  expect(contents().filter((text) => before.includes(text))).toEqual([]);
+});
+
 test('moves are grouped by member, and each problem names its members', () => {
   const counts = { standing: 'active', isReachable: true, owned: 0, ready: 0, pending: 0, draining: 0, alone: 0 };
   const member = (node: string, more: Partial<MemberPlacement>) => ({ node, ...counts, ...more }) as MemberPlacement;
