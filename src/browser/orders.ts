@@ -173,7 +173,8 @@ export class Orders {
   #write(order: Order, results: OrderResults): Applied {
     const { number, what, shown, since = 0, w, timeoutMs, operationId, reliesOn } = order;
     const demand = { w, timeoutMs, operationId, reliesOn };
-    const made = { dots: new Clock(), additions: [] as Addition[], cancelled: this.#cancelled };
+    const overwrites = this.#host.context.observed?.history?.overwrites;
+    const made = { dots: new Clock(), additions: [] as Addition[], cancelled: this.#cancelled, overwrites };
     const values = shown && new ShownValues(shown, since, results, this.#engine, made);
     if ('removeUnder' in what) return this.#remove(order, what.removeUnder, values, demand);
     const shortage = shortageOf(what, this.#host.stocks.keeper);

@@ -16,12 +16,13 @@ import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { isPresent } from '../../crdts/handles.ts';
 import { endOfPrefix, type Path, typeOf } from '../../crdts/path.ts';
-import { type Entry, ofKind } from '../../crdts/record.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../crdts/record.ts';
 import type { Decision } from '../../crdts/records.ts';
 import { type Chain, chainOf, markOf, readMark, type Totals } from '../../crdts/types/counter.ts';
 import { savedIdentity } from '../core/cluster/identity.ts';
 import { pathOfNode, recordOf } from '../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../core/replica/data/removals.ts';
+import type { Overwrites } from '../core/sync/upload/overwrites.ts';
 import { isProvisional } from '../api/store/space/provisional.ts';
 import { type Addition, clockOfRuns, type OrderResults, toRuns } from './order-results.ts';
 import type { Shown } from './tabs.ts';
@@ -68,6 +69,8 @@ export interface Made {
   readonly additions: readonly Addition[];
   /** By all orders so far. */
   readonly cancelled: Cancelled;
+  /** By all tabs, under this leader. */
+  readonly overwrites: Overwrites | undefined;
 }
 
 function actorsOfDevice(engine: Engine): Set<Actor> {
@@ -131,7 +134,11 @@ export class ShownValues {
     const decide: Edit['decide'] = (entries, dot) => {
       const unseen = entries.filter((entry) => !this.has(path, entry));
       if (unseen.length === 0) return edit.decide(entries, dot);
-      return this.#beside(unseen, edit, entries, dot) ?? this.#repeatedRemoval(path, entries, unseen);
+      return (
+        this.#beside(unseen, edit, entries, dot) ??
+        this.#repeatedRemoval(path, entries, unseen) ??
+        this.#overtakenRemoval(path, entries, unseen)
+      );
     };
     return { ...edit, decide };
   }
@@ -152,9 +159,32 @@ export class ShownValues {
   #repeatedRemoval(path: Path, entries: readonly Entry[], unseen: readonly Entry[]): Decision | null {
     const removals = ofKind(unseen, 'ghost')
       .filter(({ expires }) => expires !== 0 && !isDotName(expires))
-      .filter(({ actor }) => (this.#device ??= actorsOfDevice(this.#engine)).has(actor));
+      .filter((removal) => this.#isOfDevice(removal));
     if (removals.length === 0 || !removals.every((removal) => this.#removesShown(path, removal))) return null;
     return { keep: entries, kind: 'ghost', body: markOf(this.#chains.get(path) ?? []), expires: 0 };
+  }
+
+  /**
+   * Returns a tombstone if another tab has overwritten the value first. That tab's value stays. But a member may refuse
+   * it and put back what it had replaced. The tombstone then removes all of that, so this tab must have shown it all.
+   */
+  #overtakenRemoval(path: Path, entries: readonly Entry[], unseen: readonly Entry[]): Decision | null {
+    if (typeOf(path) === 'counter' || !this.#times.has(path)) return null;
+    if (ofKind(entries, 'live').some((entry) => !unseen.includes(entry))) return null;
+    const ofOtherTabs = unseen.filter((entry) => this.#isOfDevice(entry));
+    if (ofKind(ofOtherTabs, 'live').length === 0 || !ofOtherTabs.every((entry) => this.#replacesShown(entry)))
+      return null;
+    return { keep: entries, kind: 'ghost', body: NO_BYTES, expires: 0 };
+  }
+
+  #replacesShown(overwrite: Entry): boolean {
+    const replaced = this.#made?.overwrites?.replacedBy(overwrite);
+    return replaced?.every(({ actor, n }) => this.#dots.has(actor, n) || this.#results.dots.has(actor, n)) ?? false;
+  }
+
+  #isOfDevice({ actor }: Entry): boolean {
+    this.#device ??= actorsOfDevice(this.#engine);
+    return this.#device.has(actor);
   }
 
   /** A tombstone has the timestamp of its value (crdts/deleted-names.ts). A reset also lists the chains of other actors. */

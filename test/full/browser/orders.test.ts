@@ -163,6 +163,50 @@ test.each(['answers', 'closes without answering'])(
   },
 );
 
+describe("a follower's removal that has not seen the leader's writes", () => {
+  /** The tabs are offline until `judge` is called, so no verdict overtakes an order. */
+  async function lagging(prepare: (leader: Store) => unknown) {
+    const { member } = await setUp();
+    const name = `orders ${++count}`;
+    const [leader] = await newTab({ name });
+    const [follower, ofFollower] = await newTab({ name });
+    await prepare(leader);
+    await arrival(leader, follower);
+    ofFollower.incoming = [];
+    const judge = async (): Promise<void> => {
+      const last = follower.flag('last').enable();
+      ofFollower.release('incoming');
+      await last;
+      leader.join(member.address as string);
+      await until(() => member.flag('last').get());
+    };
+    return { member, leader, follower, judge };
+  }
+
+  test.each([
+    [[2], 2],
+    [[500], undefined],
+    [[2, 500], 2],
+  ])('of %j leaves %s', async (values, left) => {
+    const { member, leader, follower, judge } = await lagging((tab) => tab.register('x').set(1));
+    for (const value of values) await leader.register('x').set(value);
+    void follower.register('x').delete();
+    await judge();
+    expect(member.register('x').get()).toBe(left);
+  });
+
+  test("is not undone on top of the correction of the leader's refused reset", async () => {
+    const { member, leader, follower, judge } = await lagging((tab) => tab.counter('n').add(5));
+    const history = undoHistory(follower);
+    await leader.counter('n').add(1);
+    await leader.batch(() => [leader.counter('n').reset(), leader.register('bad').set(500)]);
+    void follower.counter('n').reset();
+    expect(history.undo()).toBeDefined();
+    await judge();
+    expect(member.counter('n').get()).toBe(6);
+  });
+});
+
 test.each([0, 8])('two tabs that add and reset cancel both additions, beside an unseen %i', async (unseen) => {
   const { name, leader, follower, ofFollower } = await setUp();
   await leader.counter('n').add(1);

@@ -6,6 +6,7 @@ import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Key } from '../../../../crdts/store.ts';
+import type { Overwrites } from '../../../core/sync/upload/overwrites.ts';
 import type { Identity } from '../../../core/cluster/identity.ts';
 import type { IndexSets } from '../../../core/replica/data/index-sets.ts';
 import type { StoredRefusal } from '../../../core/replica/outcomes/stored-refusals.ts';
@@ -42,6 +43,8 @@ export interface Observed {
   readonly isDirty?: boolean;
   /** Absent for a mirror. */
   readonly identity?: Identity;
+  /** A leaf's own recent events. Absent for a mirror. */
+  readonly history?: { readonly overwrites: Overwrites } | null;
   /** A member's write rules. */
   readonly rules?: { readonly isJudging: boolean } | undefined;
 }

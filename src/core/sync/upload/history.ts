@@ -27,6 +27,7 @@ import { readChecksummed } from '../checksummed.ts';
 import type { Core } from '../core.ts';
 import { Dependencies } from './dependencies.ts';
 import { diff, patch } from './diff.ts';
+import { Overwrites } from './overwrites.ts';
 import { OwnRuns } from './own-runs.ts';
 import { Unjudged } from './unjudged.ts';
 
@@ -67,6 +68,7 @@ export class History {
   readonly runs: OwnRuns;
   readonly dependencies: Dependencies;
   readonly unjudged: Unjudged;
+  readonly overwrites = new Overwrites();
   readonly #core: Core;
   readonly #bytesMax: number;
   /** Null if the store has not recorded it. All events count as unsent then. */
@@ -100,8 +102,10 @@ export class History {
     const decide: Edit['decide'] = (seen, dot) => (decision = edit.decide((before = seen), dot));
     const dot = this.#core.engine.apply({ ...edit, decide }, time);
     if (dot !== null) this.#saveStart();
-    if (dot !== null && decision !== null && before.length > decision.keep.length)
+    if (dot !== null && decision !== null && before.length > decision.keep.length) {
+      if (!edit.isOwnOnly) this.overwrites.add(dot, without(before, decision.keep));
       this.#keep(edit.path, before, decision, dot);
+    }
     return dot;
   }
 
