@@ -19,10 +19,11 @@ export const ASK_AGAIN = 'PrefixesChanged';
 /** The most names in one question. The longest ones then fill 52 kB. */
 export const NAMES_MAX = 256;
 
-export type Loss = 'NotPermitted' | 'SpaceDeleted';
+/** With `Partial`, `authorize` lets the user read only some keys, and the device may have others. Earlier releases ignore it. */
+export type Loss = 'NotPermitted' | 'SpaceDeleted' | 'Partial';
 
 /** Undefined means that the space is not lost, or that the member cannot tell. */
-const LOSSES: readonly (Loss | undefined)[] = [undefined, 'NotPermitted', 'SpaceDeleted'];
+const LOSSES: readonly (Loss | undefined)[] = [undefined, 'NotPermitted', 'SpaceDeleted', 'Partial'];
 
 export function encodeNames(names: readonly string[]): Uint8Array {
   const writer = new Writer();

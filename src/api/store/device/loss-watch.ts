@@ -4,6 +4,9 @@
  *
  * After a `reauthorize`, the member has the device ask again, but only if it has answered about the named space. So the
  * device also asks about each space that it adds.
+ *
+ * If the user may read only part of a space, the answer does not say whether that part has shrunk. Such a space is loaded
+ * after a `reauthorize`, and after each new connection, which may have missed one. The regular question leaves it alone.
  */
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';
@@ -34,30 +37,30 @@ export function watchLosses(
 
   const later = (work: () => unknown, ms: number): Timer | undefined =>
     isStopped ? undefined : idle(setTimeout(work, ms));
-  const askAllIn = (ms: number): void => {
+  const askAllIn = (pause: keyof typeof PAUSE_MS): void => {
     clearTimeout(timer);
-    timer = later(askAll, ms);
+    timer = later(() => askAll(pause === 'answered'), PAUSE_MS[pause]);
   };
   const doubted = (): void => {
     stopWaiting = undefined;
     isDoubted = true;
-    askAllIn(PAUSE_MS.news);
+    askAllIn('news');
   };
   /** The wait begins before the question, so that no `reauthorize` falls between them. Resolves with whether it was answered. */
-  const ask = (names: readonly string[]): Promise<boolean> => {
+  const ask = async (names: readonly string[], isRegular = false): Promise<boolean> => {
     if (names.length > 0) stopWaiting ??= network.onDoubt(doubted);
-    return network.lostSpaces(names).then(
-      (losses) => (spaces.suspect(losses.keys()), true),
-      () => false,
-    );
+    const losses = await network.lostSpaces(names).catch(() => undefined);
+    if (losses === undefined) return false;
+    spaces.suspect([...losses.keys()].filter((name) => losses.get(name) !== 'Partial' || !isRegular));
+    return true;
   };
-  const askAll = async (): Promise<void> => {
+  const askAll = async (isRegular = false): Promise<void> => {
     clearTimeout(timer);
     stopWaiting?.();
     stopWaiting = undefined;
     isDoubted = false;
-    const isAnswered = await ask(spaces.heldNames());
-    if (!isDoubted) askAllIn(isAnswered ? PAUSE_MS.answered : PAUSE_MS.failed);
+    const isAnswered = await ask(spaces.heldNames(), isRegular);
+    if (!isDoubted) askAllIn(isAnswered ? 'answered' : 'failed');
   };
   const askAdded = (): void => {
     void ask([...added]);

@@ -5,7 +5,7 @@
  * Invariant: a loss is reported only if it is certain, because the device then erases the space.
  */
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { SpaceAccess } from '../../../core/cluster/space-grants.ts';
+import { grantIn, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { isSpaceName } from '../../../core/cluster/space-name.ts';
 import { decodeNames, encodeLosses, type Loss } from '../../../core/protocol/lost-spaces.ts';
 import type { Connection } from '../../../platform/transport/contract.ts';
@@ -61,10 +61,19 @@ export function lostSpacesServer(node: Node, spaces: MemberSpaces, config: Confi
       const answer: Answer = async (names, isOver) => {
         const refusal = grant && server.refusalOf(grant);
         if (refusal !== undefined) throw refusal;
-        const rights = grant && (await readable(names, (name) => spaces.rights.access(grant, name), isOver));
+        if (grant === undefined) return deletedOf(spaces, names);
+        const prefixes = await readable(names, (name) => spaces.rights.access(grant, name), isOver);
         // A user learns nothing about a space that they may not read.
-        const losses = await deletedOf(spaces, rights === undefined ? names : names.filter((name) => rights.get(name)));
-        for (const [name, isReadable] of rights ?? []) if (!isReadable) losses.set(name, 'NotPermitted');
+        const losses = await deletedOf(
+          spaces,
+          names.filter((name) => prefixes.get(name)?.length),
+        );
+        for (const [name, read] of prefixes) {
+          // The device follows the rights in its token by itself.
+          const isPartial = !read.includes('') && grantIn(grant, name) === null;
+          if (read.length === 0) losses.set(name, 'NotPermitted');
+          else if (isPartial && !losses.has(name)) losses.set(name, 'Partial');
+        }
         return losses;
       };
       return serve(channel, answer, ended);
@@ -73,18 +82,18 @@ export function lostSpacesServer(node: Node, spaces: MemberSpaces, config: Confi
   return server;
 }
 
-/** Leaves out the names whose lookup failed. */
+/** Returns the readable key prefixes of each space. Leaves out the names whose lookup failed. */
 async function readable(
   names: readonly string[],
   rightsIn: (name: string) => Promise<SpaceAccess>,
   isOver: () => boolean,
-): Promise<Map<string, boolean>> {
-  const answers = new Map<string, boolean>();
+): Promise<Map<string, readonly string[]>> {
+  const answers = new Map<string, readonly string[]>();
   const rest = [...names];
   const work = async (): Promise<void> => {
     for (let name = rest.pop(); name !== undefined && !isOver(); name = rest.pop()) {
       const rights = await rightsIn(name).catch(() => undefined);
-      if (rights !== undefined) answers.set(name, rights.read.length > 0);
+      if (rights !== undefined) answers.set(name, rights.read);
     }
   };
   await Promise.all(Array.from({ length: LOOKUPS_MAX }, work));
