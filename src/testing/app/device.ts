@@ -8,6 +8,7 @@ import { openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/store/space/positions.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
+import type { StoreStatus } from '../../api/types/status.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
 import { collectionsOf, Copy, type CopyParts, type Opened, STATUS_LAG_MS } from './copy.ts';
@@ -114,7 +115,7 @@ export class Device {
   }
 
   readableIn(space: TestedSpace): readonly string[] {
-    const { read = [], write = [] } = this.store.status().signIn ?? {};
+    const { read = [], write = [] } = this.status().signIn ?? {};
     return space.name === undefined ? [...read, ...write] : space.readableBy(this.user);
   }
 
@@ -149,13 +150,18 @@ export class Device {
 
   /** The status says that no space has anything left to send. */
   get isSent(): boolean {
-    const { leaf, device } = this.store.status();
+    const { leaf, device } = this.status();
     return leaf?.onlyHere === 0 && (device === undefined || (device?.unsent === 0 && device.uncounted === 0));
+  }
+
+  /** Reading a status can start a commit. That must be a task of the app's process, so that a crash ends it. */
+  status(data: Store | Space = this.store): StoreStatus {
+    return this.process.run(() => data.status());
   }
 
   /** A page's outbox has a file that is neither uploaded nor handed back. `status().leaf` does not count those. */
   get hasUnsentFiles(): boolean {
-    const { local } = this.store.status();
+    const { local } = this.status();
     const isLost = this.isLockedOut || (local !== undefined && local.state !== 'held');
     return this.#waitingFiles(this.home).some((upload) => !isWithheld(upload, isLost));
   }
@@ -166,7 +172,7 @@ export class Device {
 
   /** Its token does not cover the space, so it will never hear that a member has a write. */
   get isLockedOut(): boolean {
-    const { space, signIn } = this.store.status();
+    const { space, signIn } = this.status();
     return space?.state === 'refused' && signIn?.read.length === 0;
   }
 
@@ -177,11 +183,14 @@ export class Device {
       this.isSent &&
       this.copies.every(({ space, opened }) => {
         if (opened === undefined) return true;
-        const { links, local } = opened.data.status();
+        const { links, local, sync } = this.status(opened.data);
         if (space.isDeleted) return local?.state !== 'held';
         if (space.name !== undefined && space.readableBy(this.user).length === 0) return local?.state === 'lost';
         if (links.length === 0) return false;
-        return space.hasAllEvents(opened.data) || (this.named.length > 0 && space.hasAllWrites(opened.data));
+        return (
+          space.hasAllEvents(opened.data) ||
+          (this.named.length > 0 && sync === 'in sync' && space.hasAllWrites(opened.data))
+        );
       })
     );
   }
@@ -367,7 +376,7 @@ export class Device {
     const { data } = copy.opened;
     const { note } = this.#parts;
     note(`${this.#where} closes ${copy.space.name}`, 'spaces closed');
-    if (data.status().local?.unsent !== 0) note(null, 'spaces closed with unsent writes');
+    if (this.status(data).local?.unsent !== 0) note(null, 'spaces closed with unsent writes');
     copy.collect();
     copy.tabs.delete(this.process);
     await this.process.run(() => data.close());
@@ -478,16 +487,16 @@ export class Device {
     for (const copy of this.copies) {
       if (copy.opened === undefined) continue;
       copy.collect();
-      const { leaf, local } = copy.opened.data.status();
+      const { leaf, local } = this.status(copy.opened.data);
       if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved('its status', isFinal);
     }
-    if (this.named.length === 0 || this.store.status().device?.isSaved !== true) return;
+    if (this.named.length === 0 || this.status().device?.isSaved !== true) return;
     this.#parts.note(null, 'times all spaces were saved');
     for (const copy of this.copies) copy.checkSaved('status().device');
   }
 
   #checkFilesCounted(): void {
-    const { device, unsaved = device } = this.store.status();
+    const { device, unsaved = device } = this.status();
     if (unsaved === undefined || unsaved.unsent + unsaved.withheld + (device?.uncounted ?? 0) > 0) return;
     const isOld = ({ description }: Upload): boolean =>
       description.storedMs < this.process.run(() => Date.now()) - STATUS_LAG_MS;
@@ -518,7 +527,7 @@ export class Device {
 
   /** Checks law 5 for each closed space in which the device's list shows no work. */
   async checkListed(): Promise<void> {
-    if (this.named.length === 0 || this.store.status().device?.uncounted !== 0) return;
+    if (this.named.length === 0 || this.status().device?.uncounted !== 0) return;
     if (this.#browser?.databases.fault !== undefined) return;
     const listed = await this.process.run(() => this.store.device.list());
     for (const copy of this.named) {

@@ -56,7 +56,7 @@ export class TestedSpace {
   hasAllWrites(copy: Store | Space): boolean {
     const { clock } = engineOf(copy);
     const stored = this.ledger.batches.flatMap(({ writes }) => writes.filter(({ isStored }) => isStored));
-    return copy.status().sync === 'in sync' && stored.every(({ entry }) => clock.has(entry.actor, entry.n));
+    return stored.every(({ entry }) => clock.has(entry.actor, entry.n));
   }
 
   /** Describes a record in which a member or one of the devices differs from the first member. */

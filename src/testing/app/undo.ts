@@ -12,6 +12,7 @@
 import type { Clock } from '../../../crdts/clock.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
+import { encodeValue } from '../../../crdts/types/register.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { type FileChange, UndoFiles } from '../../app/live/undo-files.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';
@@ -21,7 +22,7 @@ import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { violation } from './laws.ts';
 import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
-import { isCounter, isDocument, nameOf, NOTHING, shown, textOfSum } from './values.ts';
+import { isCounter, isDocument, nameOf, NOTHING, shown, textOfBody, textOfSum } from './values.ts';
 
 type Verb = 'undo' | 'redo';
 
@@ -252,6 +253,7 @@ export class UndoCheck {
       write.fields.length <= 1 && !(isEditedFlag(write) && write.after === NOTHING && !batch.writes.some(isRowId));
     const isInDoubt = (other: Batch): boolean => other.isErased && other.intended.some(({ key }) => keys.has(key));
     if (step.isOpen || step.origin?.batch.isRefused || [...this.#own].some(isInDoubt)) return undefined;
+    if (changes.some((write) => this.#isInUse(write))) return undefined;
     const disturbing = neighbours.filter(isDisturbing);
     const isWhole = batch.writes.some((write) => isRowId(write) || !isPlain(write));
     const isKept = ({ key, path, isReset }: Write): boolean =>
@@ -270,6 +272,20 @@ export class UndoCheck {
         .map((write) => [write.path, this.#reverted(write)]),
     );
     return [...expected].some(([path, values]) => !values.includes(this.#read(path))) ? expected : undefined;
+  }
+
+  /** Whether the write inserts a row that undo keeps, because another batch refers to it or has added a key under it. */
+  #isInUse(insert: Write): boolean {
+    if (!isRowId(insert) || insert.before !== NOTHING) return false;
+    const { key, batch } = insert;
+    const id = textOfBody(encodeValue(key.slice(key.lastIndexOf('/') + 1)));
+    const uses = (write: Write): boolean => {
+      if (write.key.startsWith(`${key}/`)) return !this.#own.has(write.batch) && this.#read(write.path) !== NOTHING;
+      const isReference = write.key !== key && !isRowId(write) && write.after === id;
+      return isReference && this.#read(write.path) === id;
+    };
+    const isOutside = ({ path }: Write): boolean => !batch.writes.some((write) => write.path === path);
+    return this.#ledger.batches.flatMap(({ writes }) => writes).some((write) => isOutside(write) && uses(write));
   }
 
   #reverted({ batch, path, key, before, after, seen }: Write): readonly string[] {

@@ -491,8 +491,9 @@ export class World {
     await this.#limited('The return of the members', () => this.#startMembers());
     this.#note('all devices are online, and sync');
     const devices = [...this.#devices.values()];
-    for (const { line, process, store } of devices) {
-      if (!line.isUp || store.status().signIn?.reason === 'RenewalFailed') {
+    for (const device of devices) {
+      const { line, process, store } = device;
+      if (!line.isUp || device.status().signIn?.reason === 'RenewalFailed') {
         line.isUp = true;
         await process.run(() => store.renewToken());
       }
