@@ -7,8 +7,9 @@ export interface AppMutant {
   readonly fault: string;
   /** Makes the fault likely, and turns off what would make another law fail as a consequence. */
   readonly options: board.BoardOptions;
-  /** A story that shows it. If stories change, the test tries the following seeds. */
+  /** A story that shows it. */
   readonly seed: number;
+  readonly replay: readonly number[];
   readonly patches: readonly Patch[];
 }
 
@@ -30,6 +31,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf merges its batches although the member judges them',
     options: {},
     seed: 1,
+    replay: [26, 27, 28, 29, 30],
     patches: [['core/replica/links/hello-exchange', 'this.#parts.appliesRules(link)', 'false']],
   },
   {
@@ -37,6 +39,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a member stores a batch that its rules refuse',
     options: { isOnlyVoting: true },
     seed: 1,
+    replay: [1, 2, 3],
     patches: [
       [
         'core/replica/rules/judge',
@@ -50,6 +53,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf sends its offline work record by record',
     options: { hasRules: false },
     seed: 2,
+    replay: [11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40],
     patches: [['core/replica/links/hello-exchange', 'hello.readsUploads === true', 'false']],
   },
   {
@@ -57,6 +61,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'an update takes a shown value for an input',
     options: {},
     seed: 1,
+    replay: [1, 2, 3],
     patches: [['app/collections/edits', 'isSame(value, shown.output)', 'false']],
   },
   {
@@ -64,6 +69,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a refused step stays in the undo history',
     options: { isOnlyVoting: true },
     seed: 1,
+    replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10],
     patches: [['app/live/undo', 'dots.some(isIn)', 'false']],
   },
   {
@@ -71,6 +77,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf does not hand back its edit of a deleted row',
     options: { isOnlyEditing: true, hasRules: false, hasUndo: false },
     seed: 2,
+    replay: [11, 12, 13, 14, 15],
     patches: [['core/replica/outcomes/lost-edits', 'this.#touched.add(map)', 'null']],
   },
   {
@@ -78,6 +85,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a member refuses a batch without a notice',
     options: { hasUndo: false },
     seed: 1,
+    replay: [31, 32, 33, 34, 35, 36, 37, 38, 39, 40],
     patches: [['core/replica/rules/rules', 'this.#notices.add(leaf, changes, refusal, token)', 'null']],
   },
   {
@@ -85,6 +93,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a notice has the wrong amount',
     options: { isOnlyVoting: true, hasUndo: false },
     seed: 1,
+    replay: [5, 6, 7, 8],
     patches: [['core/replica/rules/notices', 'Number(newValue) - Number(oldValue ?? 0)', 'Number(newValue)']],
   },
   {
@@ -92,6 +101,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a closed space does not upload',
     options: VOTING_TEAMS,
     seed: 3,
+    replay: [13, 14, 15, 16, 17, 18, 19, 20],
     patches: [['api/store/device/background', '(slot.tally?.unsent ?? 0) > 0', 'false']],
   },
   {
@@ -99,6 +109,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'the status forgets closed spaces',
     options: VOTING_TEAMS,
     seed: 1,
+    replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16],
     patches: [
       [
         'api/store/device/device-spaces',
@@ -112,6 +123,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a sign-out ignores the work in named spaces',
     options: VOTING_TEAMS,
     seed: 12,
+    replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 22, 23, 24, 25, 26, 27, 28],
     patches: [['api/store/destroying', 'spaces?.unsavedCount()', '0']],
   },
   {
@@ -119,6 +131,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a sign-out leaves the storages',
     options: VOTING_TEAMS,
     seed: 1,
+    replay: [36, 37, 38, 39],
     patches: [['api/store/open-in', 'environment.directories.erase(home)', 'Promise.resolve()']],
   },
   {
@@ -132,6 +145,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
       },
     },
     seed: 5,
+    replay: [1, 2, 3, 4, 5, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20],
     patches: [['api/store/device/device-spaces', 'slot.mustSync = true', 'null']],
   },
   {
@@ -139,6 +153,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a handle leads to another loaded space',
     options: VOTING_TEAMS,
     seed: 1,
+    replay: [1, 2, 3],
     patches: [
       ['api/store/device/leaf-spaces', 'device.retain(name)', 'device.retain([...device.loaded()][0]?.name ?? name)'],
     ],
@@ -148,6 +163,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a page gives up when its storage fails for a moment',
     options: { ...VOTING, tabs: 1, faults: ['storage'] },
     seed: 1,
+    replay: [7, 8, 9, 10, 11, 12, 19, 20, 21, 22, 23, 24, 25],
     patches: [['platform/storage/indexeddb/indexeddb-frames', '!mayPass(error)', 'true']],
   },
   {
@@ -155,6 +171,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: "a follower's space does not count its pending writes",
     options: { ...VOTING_TEAMS, tabs: 2 },
     seed: 4,
+    replay: [13, 14, 15, 16],
     patches: [['browser/tab-status', 'local.unsent + count', 'local.unsent']],
   },
   {
@@ -162,6 +179,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: "the leader tab ignores a follower's removals",
     options: { hasUndo: false, hasRules: false, tabs: 2 },
     seed: 1,
+    replay: [22, 23, 24, 28],
     patches: [
       [
         'browser/orders',
@@ -175,6 +193,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'the next leader tab answers a repeated write without its dots',
     options: { ...VOTING, tabs: 2 },
     seed: 10,
+    replay: [6, 7, 8, 9],
     patches: [['browser/orders', 'dotsOfRuns(result.runs)', '[]']],
   },
   {
@@ -182,6 +201,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a quorum confirms a refused write',
     options: VOTING,
     seed: 1,
+    replay: [1, 2, 3],
     patches: [['core/replica/components', 'this.roleHooks.outcomes', 'undefined']],
   },
   {
@@ -189,6 +209,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a member refuses a batch without asking the rules',
     options: VOTING,
     seed: 1,
+    replay: [1],
     patches: [['core/replica/rules/gate', 'isSurplus ? SURPLUS : undefined', 'SURPLUS']],
   },
   {
@@ -196,6 +217,10 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf gives up its batches while a member is away',
     options: { ...VOTING, members: 2, faults: ['outage'] },
     seed: 29,
+    replay: [
+      1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31,
+      32, 33, 34, 35, 36, 37, 38, 39, 40,
+    ],
     patches: [['core/sync/upload/upload', 'postponed !== this.#postponed || this.#mayAwaitMember()', 'false']],
   },
   {
@@ -203,6 +228,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: "the leader tab lets a follower's write replace everything",
     options: { hasUndo: false, tabs: 2 },
     seed: 1,
+    replay: [13, 14, 15, 16],
     patches: [['browser/orders', 'new ShownValues(shown, since, results, this.#engine, made)', 'undefined']],
   },
   {
@@ -210,6 +236,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a live query keeps the children of a row that is gone',
     options: ORPHANS,
     seed: 1,
+    replay: [3, 4, 7, 8, 9, 10],
     patches: [['app/collections/parents', 'this.#withDependents(paths)', 'paths']],
   },
   {
@@ -217,6 +244,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a leaf does not hand back its orphans',
     options: ORPHANS,
     seed: 1,
+    replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10],
     patches: [['app/collections/parts', 'definition.references.some(isCascading)', 'false']],
   },
   {
@@ -224,6 +252,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a member accepts a unique value that is taken',
     options: DUPLICATES,
     seed: 2,
+    replay: [11, 12, 13, 14, 15],
     patches: [['app/collections/relation-rules', 'issues.length === 0', 'true']],
   },
   {
@@ -231,6 +260,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'the row with the highest id wins a unique value',
     options: { ...DUPLICATES, hasRules: false },
     seed: 2,
+    replay: [11, 12, 13, 14, 15],
     patches: [
       [
         'app/collections/unique',
@@ -242,5 +272,6 @@ export const APP_MUTANTS: readonly AppMutant[] = [
 ];
 
 /** Returns a function that activates one mutant, or none, and returns the app. */
-export const loadMutants = (): Promise<(mutant?: AppMutant) => typeof board> =>
-  bundleMutants('test/support/board-app.ts', APP_MUTANTS);
+export const loadMutants = <Mutant extends Pick<AppMutant, 'patches'>>(
+  mutants: readonly Mutant[],
+): Promise<(mutant?: Mutant) => typeof board> => bundleMutants('test/support/board-app.ts', mutants);

@@ -12,6 +12,9 @@ if (!(EFFORT > 0)) throw new RangeError('HEARSAY_TEST_EFFORT must be a number ab
 export const SEED = Number(process.env['HEARSAY_TEST_SEED'] ?? 1);
 if (!Number.isSafeInteger(SEED) || SEED < 0) throw new RangeError('HEARSAY_TEST_SEED must be a whole number');
 
+/** Guards assertions that random runs have reached a rare fault or branch. Another seed may miss it by chance. */
+export const isDefaultSeed = SEED === 1;
+
 /** Guards scenarios that take about ten seconds or more. A run at effort 1 skips them. */
 export const isThorough = EFFORT >= FULL_EFFORT;
 

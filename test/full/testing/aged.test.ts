@@ -16,7 +16,7 @@ import {
   simulate,
 } from '../../../src/testing/index.ts';
 import type { Step } from '../../../src/testing/core/schedule.ts';
-import { EFFORT, isThorough, SEED } from '../../support/effort.ts';
+import { EFFORT, isDefaultSeed, isThorough, SEED } from '../../support/effort.ts';
 
 /** The effort of `npm run test:explore`. */
 const EXPLORE_EFFORT = 20;
@@ -24,6 +24,7 @@ const EXPLORE_EFFORT = 20;
 function expectInvariants(profile: ProfileName, runs: number, actorsEach: number): void {
   const { failures, counts } = simulate({ seed: SEED, runs, profile, kept: [], isShrinking: false });
   expect(failures.map((failure) => `${failure.code}: ${failure.message} ${failure.command}`)).toEqual([]);
+  if (!isDefaultSeed) return;
   expect(counts.get('actor: begun')).toBeGreaterThanOrEqual(runs * actorsEach);
   for (const name of ['depart', 'watch', 'crash', 'session']) expect(counts.get(name), name).toBeGreaterThan(0);
 }

@@ -14,7 +14,7 @@ import {
   patchedSources,
   RUNS_MAX,
 } from '../../support/agreement-mutants.ts';
-import { isThorough, runs, SEED, sample } from '../../support/effort.ts';
+import { isDefaultSeed, isThorough, runs, SEED, sample } from '../../support/effort.ts';
 
 const timeout = 600_000;
 
@@ -41,7 +41,7 @@ test('every invariant holds under random faults', { timeout }, async () => {
     reached.push('answers: forgotten', 'answers: lost', 'key calls: unknown', 'key calls: refused', 'dead letters');
     reached.push('grants lost while in use', 'voters succeeded', 'recover succeeded');
   }
-  expect(reached.filter((name) => !counts.has(name))).toEqual([]);
+  if (isDefaultSeed) expect(reached.filter((name) => !counts.has(name))).toEqual([]);
 });
 
 test.each(AGREEMENT_PROFILES.filter((profile) => !/^(mixed|storm|leaves|wan)$/.test(profile)))(

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import type * as simulation from '../../../src/testing/spaces/simulate.ts';
 import { bundleMutants } from '../../support/bundled-mutants.ts';
-import { isThorough, runs, SEED } from '../../support/effort.ts';
+import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
 import { FEED_MUTANTS } from '../../support/feed-mutants.ts';
 import type { SpacesMutant } from '../../support/spaces-mutants.ts';
 
@@ -24,7 +24,7 @@ async function passing(profile: string, count: number, seed: number): Promise<Re
 test("after any faults, what was delivered is the cluster's data", { timeout }, async () => {
   const counts = await passing('feed', runs(isThorough ? 4 : 2), SEED * 1_000);
   const reached = ['feed: set', 'feed: delete', 'feed: listing-ends', 'feed: caught up', 'consumer: late'];
-  expect(reached.filter((name) => !counts.has(name))).toEqual([]);
+  if (isDefaultSeed) expect(reached.filter((name) => !counts.has(name))).toEqual([]);
 });
 
 test('a seed gives the same run each time', async () => {

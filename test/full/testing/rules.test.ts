@@ -7,7 +7,7 @@ import {
   simulateUploads,
   UPLOAD_SCRIPT_NAMES,
 } from '../../support/rules/scripts.ts';
-import { runs, SEED } from '../../support/effort.ts';
+import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
 
 /** Seeds that once failed. */
 const KEPT = [85, 314, 439];
@@ -34,7 +34,7 @@ describe.each([
         throw new Error(`simulateRules(${seed}) failed.`, { cause: error });
       }
     });
-    expect(refusedCounts.filter((count) => count > 0).length).toBeGreaterThan(seeds.length / 2);
+    if (isDefaultSeed) expect(refusedCounts.filter((count) => count > 0).length).toBeGreaterThan(seeds.length / 2);
   });
 });
 

@@ -15,7 +15,7 @@ import {
   simulate,
   testConvergence,
 } from '../../../src/testing/index.ts';
-import { isThorough, runs, SEED } from '../../support/effort.ts';
+import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
 
 /** A schedule takes about 40 ms. */
 const RANDOM_RUNS = runs(isThorough ? 400 : 60);
@@ -28,7 +28,7 @@ describe('random schedules', () => {
     const report = simulate({ seed: SEED, runs: RANDOM_RUNS, kept: [...SCRIPTS, ...rot] });
     console.log(formatReport(report));
     expect(report.failures.map(formatFailure).join('\n')).toBe('');
-    if (isThorough) expect(missingFrom(report)).toEqual([]);
+    if (isThorough && isDefaultSeed) expect(missingFrom(report)).toEqual([]);
   });
 
   // aged.test.ts has the long profiles.

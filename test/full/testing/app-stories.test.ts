@@ -1,0 +1,22 @@
+/** The laws of `testApp` on random stories. With seed 1, they follow those of app-laws.test.ts. */
+import { beforeEach, expect, test, vi } from 'vitest';
+import { loadMutants } from '../../support/app-mutants.ts';
+import { APP_SETTINGS, FIRST_STORY_COUNT, isWholeBoard } from '../../support/app-settings.ts';
+import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
+
+/** As one bundle, the app runs much faster than through the test runner's imports. */
+const { testBoard } = (await loadMutants([]))();
+
+// The previous version warns about each card whose state it does not know.
+beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
+
+test.each(APP_SETTINGS)('every law holds in %s', { timeout: 1_200_000 }, async (_, options, count) => {
+  const { counts } = await testBoard(options, {
+    seed: SEED * 1_000 + FIRST_STORY_COUNT,
+    runs: Math.max(1, runs(count) - FIRST_STORY_COUNT),
+  });
+  const expected = ['batches written'];
+  if (isDefaultSeed && isThorough && isWholeBoard(options))
+    expected.push('undos of certain steps', 'crashes', 'devices lost', 'changes of rights', 'action type');
+  expect(expected.filter((name) => counts[name] === undefined)).toEqual([]);
+});

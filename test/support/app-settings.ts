@@ -1,0 +1,27 @@
+/** The settings in which the laws of `testApp` are checked on random stories. */
+import { TEAMS } from './app-mutants.ts';
+import type { BoardOptions } from './board-app.ts';
+
+/** So many stories of each setting run at every change. */
+export const FIRST_STORY_COUNT = 2;
+
+/** Each with its number of stories per unit of effort. */
+export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count: number][] = [
+  ['the default space', {}, 6],
+  ['the default space without rules', { hasRules: false }, 3],
+  ['a named space', { space: 'team:7' }, 3],
+  ['several spaces per device', { spaces: TEAMS }, 6],
+  ['the default space of three members', { members: 3 }, 3],
+  ['two tabs, with redo and failing storage', { tabs: 2, hasRedo: true, faults: ['storage'] }, 6],
+  ['the spaces of two tabs, which may be deleted', { tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] }, 3],
+  ['the default space of two members that stop', { members: 2, faults: ['outage'] }, 3],
+  ['a named space of three members', { space: 'team:7', members: 3 }, 3],
+  ['several spaces per device, on four members', { spaces: TEAMS, members: 4 }, 3],
+  ['an app without rules whose edits meet deletes', { isOnlyEditing: true, hasRules: false }, 2],
+  ['an app with relations', { relations: 'all' }, 1],
+  ['an app with relations and no rules', { relations: 'all', hasRules: false }, 1],
+  ['an app with relations, in two tabs with redo', { relations: 'all', tabs: 2, hasRedo: true }, 1],
+];
+
+export const isWholeBoard = ({ relations, isOnlyEditing }: BoardOptions): boolean =>
+  relations === undefined && !isOnlyEditing;
