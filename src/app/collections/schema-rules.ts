@@ -134,10 +134,11 @@ class SchemaJudge implements BatchRule {
   readonly #keys: JudgedKeys[] = [];
 
   constructor(schema: Schema, rules: Readonly<Record<string, unknown>>, allowsOtherSpaces: boolean) {
+    const documents = Object.values(schema.entries).flatMap((entry) => (isDefinition(entry) ? entry.documents : []));
     for (const area of schema.areas) {
       const { name } = area;
       const [entry, given] = [schema.entries[name], Object.hasOwn(rules, name) ? rules[name] : undefined];
-      if (isDefinition(entry)) this.#collections.push(judgedCollection(name, entry, given));
+      if (isDefinition(entry)) this.#collections.push(judgedCollection(name, entry, given, documents));
       else if (typeof given === 'function') this.#keys.push({ ...area, rule: given as KeyRule });
       else
         throw invalidOption(`The entry ${name} needs a function as its rule. To refuse all writes, pass () => false.`);
@@ -199,7 +200,12 @@ class SchemaJudge implements BatchRule {
   }
 }
 
-function judgedCollection(name: string, definition: Definition, given: unknown): JudgedCollection {
+function judgedCollection(
+  name: string,
+  definition: Definition,
+  given: unknown,
+  documents: readonly string[],
+): JudgedCollection {
   if (!isRecord(given))
     throw invalidOption(
       `The collection ${name} needs rules: { insert, update, delete }. To refuse all writes, pass {}.`,
@@ -210,20 +216,29 @@ function judgedCollection(name: string, definition: Definition, given: unknown):
     definition,
     isUnderAnyPrefix,
     values: schemaRule(definition, { isUnderAnyPrefix, isStrict }),
-    rows: rowRules(definition, withCheckedNames(definition, functions), { isUnderAnyPrefix, allowsInexactRestores }),
+    rows: rowRules(definition, withCheckedNames(definition, functions, documents), {
+      isUnderAnyPrefix,
+      allowsInexactRestores,
+    }),
   };
 }
 
 /**
  * `!changed.includes('/bdy')` is always true, and would let everybody edit the body. Types cannot catch that, so the call
  * throws, which refuses the write and logs the reason. Plain `rowRules` allow undeclared keys, so any name may be right there.
+ *
+ * `documents` are those of the whole schema, because collections with different documents may share one rule.
  */
-function withCheckedNames(definition: Definition, rules: RowRules<Fields>): RowRules<Fields> {
+function withCheckedNames(
+  definition: Definition,
+  rules: RowRules<Fields>,
+  documents: readonly string[],
+): RowRules<Fields> {
   const { update } = rules;
   if (typeof update !== 'function') return rules;
   function includes(this: Changed<Fields>, name: string, start?: number): boolean {
     const isChanged = Array.prototype.includes.call(this, name, start);
-    if (!isChanged) checkDocumentName(definition, name);
+    if (!isChanged) checkDocumentName(definition, name, documents);
     return isChanged;
   }
   return {
@@ -234,7 +249,7 @@ function withCheckedNames(definition: Definition, rules: RowRules<Fields>): RowR
 }
 
 /** A longer name may be that of a file, or of a row of another collection under this row. */
-function checkDocumentName({ name, documents, files }: Definition, changed: string): void {
+function checkDocumentName({ name, files }: Definition, changed: string, documents: readonly string[]): void {
   const [, document] = /^\/([^/]+)$/.exec(changed) ?? [];
   if (document === undefined || documents.includes(document)) return;
   const advice = files.includes(document)

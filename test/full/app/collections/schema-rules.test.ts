@@ -271,3 +271,14 @@ test('a rule that asks about an undeclared document refuses the write', async ()
     if ((await answerTo(rows.update('a', { title: name }))) === 'ok') allowed.push(name);
   expect(allowed).toEqual(['/body', '/files/a.png', '/']);
 });
+
+test('collections may share a rule about a document that only one of them has', async () => {
+  const shared = {
+    ...ALL,
+    update: ({ changed }: { changed: { includes(name: '/body'): boolean } }) => !changed.includes('/body'),
+  };
+  const { member } = await setUp(rulesWith({ tasks: shared, notes: shared }));
+  const rows = collection(clientOf(member), notes);
+  await rows.insert({ id: 'n' });
+  expect(await answerTo(rows.update('n', { text: 'Hi' }))).toBe('ok');
+});
