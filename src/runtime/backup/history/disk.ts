@@ -92,7 +92,8 @@ export class BackupDisk {
 }
 
 function isMissing(expected: Location, found: Location): boolean {
-  if (expected.isOnDataDisk) return false;
+  // The system disk is always mounted, also after the data has moved onto it.
+  if (expected.isOnDataDisk || expected.mountPoint === '/') return false;
   // In a container, the directory stays a mount point even if the host has not mounted the disk.
   if (found.isOnDataDisk) return true;
   return !join(found.mountPoint, sep).startsWith(join(expected.mountPoint, sep));

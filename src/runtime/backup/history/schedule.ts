@@ -63,8 +63,7 @@ export class Schedule implements BackupsOperator {
         { keepMs: config.keepMs, everyMs: config.everyMs },
         'ignoring --backup-keep (backups.keepMs), which is shorter than the time between backups; no backup expires. Note that m means minutes, and mo months',
       );
-    const prepare = async (): Promise<void> => this.shelf.sweep().then(() => this.shelf.scan());
-    await this.inTurn(prepare).catch((error: unknown) => this.#failed(error));
+    await this.inTurn(() => this.shelf.scan()).catch((error: unknown) => this.#failed(error));
     this.#tickIn(0);
   }
 

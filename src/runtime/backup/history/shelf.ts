@@ -64,6 +64,7 @@ export class Shelf {
   /** All own files in order, also those that are corrupt or lack their predecessor. */
   #files: Shelved[] = [];
   #lastNumber = 0;
+  #isSwept = false;
 
   constructor(config: BackupsConfig, disk: BackupDisk, node: () => string, logger: Logger) {
     this.#config = config;
@@ -72,14 +73,17 @@ export class Shelf {
     this.#logger = logger;
   }
 
-  /** Returns a new path for temporary data. `sweep` removes it after a kill. */
+  /** Returns a new path for temporary data. After a kill, the first `scan` removes it. */
   scratch(kind: 'part' | 'reading'): string {
     return join(this.#config.dir, `hearsay-${this.#node().slice(0, 8)}-${randomBytes(8).toString('hex')}.${kind}`);
   }
 
-  /** Call it only while no temporary data is in use. */
-  async sweep(): Promise<void> {
-    for (const name of await this.#names())
+  /** Runs when the directory is first readable, which may be long after the start. No temporary data is in use yet. */
+  async #sweep(): Promise<void> {
+    const names = await this.#names();
+    // A file that cannot be removed must not stop later backups.
+    this.#isSwept = true;
+    for (const name of names)
       if (SCRATCH.exec(name)?.[1] === this.#node().slice(0, 8)) await removePath(join(this.#config.dir, name));
   }
 
@@ -93,6 +97,7 @@ export class Shelf {
 
   /** Reads the directory again, because an operator may have removed files or swapped the disk. */
   async scan(): Promise<void> {
+    if (!this.#isSwept) await this.#sweep();
     const known = new Map(this.#files.map((file) => [file.path, file]));
     const files: Shelved[] = [];
     try {

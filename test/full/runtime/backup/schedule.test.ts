@@ -229,3 +229,25 @@ test('a retention below the interval is warned of, and deletes nothing', async (
   expect(readdirSync(dir)).toEqual(expect.arrayContaining(names));
   expect(logger.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('--backup-keep'));
 });
+
+test('the temporary data of a killed member is removed from a disk that is mounted late', async () => {
+  const [{ dir, mount, unmount }, data] = [usbDisk(), temporaryDir()];
+  const before = await member({ dir }, data);
+  const [, node] = (await before.backups.take()).file.split('-');
+  const leftover = `hearsay-${node}-${'0'.repeat(16)}.part`;
+  await before.close();
+  writeFileSync(join(dir, leftover), 'x');
+  unmount();
+  const store = await member({ dir }, data);
+  mount();
+  await store.backups.take();
+  expect(readdirSync(dir)).not.toContain(leftover);
+});
+
+test('backups on the system disk continue after the data has moved there', async () => {
+  const [dir, data] = [temporaryDir(), temporaryDir()];
+  mounts.set(data, -3).set('/', -1);
+  await (await member({ dir }, data)).close();
+  mounts.delete(data);
+  expect((await member({ dir }, data)).backups.status()).toMatchObject({ isFailing: false, isOnDataDisk: true });
+});
