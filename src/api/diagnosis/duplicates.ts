@@ -12,7 +12,12 @@ export function duplicateWarnings(duplicates: readonly Duplicate[]): Omit<Warnin
   return Array.from(sums, ([subject, sum]) => {
     const [what, fix] = describe(sum);
     const text = `${what} The latest was at ${new Date(sum.atMs).toJSON()}.`;
-    return { subject, state: 'warning', text, todo: `${fix} Do that once: this warning stays for a week.` };
+    return {
+      subject,
+      state: 'warning',
+      text,
+      todo: `${fix} Leave out what you have already corrected: this warning covers the last week.`,
+    };
   });
 }
 
