@@ -227,6 +227,9 @@ export const watchedIn = (mirror: Mirror): Watched => ({
   get clock() {
     return mirror.engine.clock;
   },
+  get store() {
+    return mirror.engine.store;
+  },
   unadvertisedUpTo: (actor) => mirror.engine.unadvertisedUpTo(actor),
   get hasCausalContext() {
     return mirror.engine.hasCausalContext;

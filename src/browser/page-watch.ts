@@ -39,6 +39,11 @@ export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
     return this.#watch.held;
   }
 
+  /** See `Watch.isOpen`. A space's handle ends the open watches when it closes. */
+  get isOpen(): boolean {
+    return !this.#isOver && this.#options.signal?.aborted !== true;
+  }
+
   [Symbol.asyncIterator](): this {
     return this;
   }
@@ -49,7 +54,7 @@ export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
       if (result !== null) return result;
       const before = eitherOf(this.#heldAtBegin, this.#watch.held);
       const watch = (this.#watch = this.#begin({ ...this.#options, since: this.#clock }));
-      // A cursor does not show that keys were evicted during the move.
+      // A leader of 0.3.0 does not number its evictions, so the cursor may not show one during the move.
       this.#heldAtBegin = watch.held;
       watch.held = before;
       watch.holds(this.#heldAtBegin);

@@ -55,7 +55,7 @@ export interface WatchChange {
 /**
  * Starts a full listing, which lasts until `listing-ends`. A watch sends one for `since: 'start'`, or if `since` is so
  * old that later tombstones have been garbage-collected. Anything under the prefix that the listing omits does not
- * exist.
+ * exist in this store. A leaf also sends one after it has evicted keys, which still exist on the members.
  */
 export interface ListingBegins {
   readonly type: 'listing-begins';

@@ -88,7 +88,7 @@ export interface BackupHeader extends BackupClocks {
   readonly spacesLeftOut?: number | undefined;
 }
 
-export const HOLDING_KEYS: readonly Key[] = ['h\0\0', 'w\0\0'];
+export const HOLDING_KEYS: readonly Key[] = ['h\0\0', 'w\0\0', 'h\0\0E'];
 
 /** The dots that the store holds between the index keys `from` (inclusive) and `to` (exclusive). */
 export interface Alive {

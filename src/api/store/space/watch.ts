@@ -9,25 +9,19 @@
 import { readStored } from '../../../../crdts/corruption.ts';
 import { isCorruptionError } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
 import { keyRange, type ParsedPath, type Path, parsePath } from '../../../../crdts/path.ts';
-import type { Clock } from '../../../../crdts/clock.ts';
 import { type Entry, liveEntries } from '../../../../crdts/record.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { isTransferPath, stockRecordAt } from '../../../../crdts/stock-path.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Commit } from '../../../runtime/node/group-commit.ts';
 import { soon } from '../../../platform/system/timers.ts';
-import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
 import { check, isCount } from '../../../platform/system/checks.ts';
 import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../../../runtime/node/limits.ts';
 import { bothOf, holdsAll, type Prefixes } from '../../../core/cluster/prefixes.ts';
 import { placeOfCorrupt } from '../../../core/inspect/names.ts';
 import { plainNumber, valueOf } from '../../../core/inspect/reading.ts';
-import { untagged } from '../../../core/quorum/space-tag.ts';
 import {
-  decodePosition,
-  encodePosition,
   Feed,
   type FeedItem,
   type FeedPage,
@@ -35,6 +29,7 @@ import {
   type FeedSource,
 } from '../../../core/replica/data/feed.ts';
 import type { WatchOptions, WatchChange, WatchItem } from '../../types/data.ts';
+import { type Cursor, cursorOf, textOf } from './cursor.ts';
 
 /** The maximum number of records or dots per page. Larger pages block the event loop for longer. */
 const PAGE_MAX = 256;
@@ -51,6 +46,10 @@ export interface WatchHost {
   /** See `Node.atBatchClose`. */
   atBatchClose(callback: (commit: Commit) => void): void;
   nowMs(): number;
+  /** See `evictionNumberIn`. */
+  evictionNumber(): number;
+  /** The prefixes that the store holds. */
+  interests(): Prefixes;
   /** Called with `Feed.isUnsettled` after every read. */
   setUnsettled(watch: Watch, isUnsettled: boolean): void;
   /** Called when the watch ends. */
@@ -75,11 +74,15 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   readonly #host: WatchHost;
   readonly #feed: Feed;
   readonly #signal: AbortSignal | undefined;
-  readonly #begin: string | Clock;
+  readonly #begin: string | Cursor;
   readonly #items: WatchItem[] = [];
   readonly #readers: Reader[] = [];
   #isReading = false;
   #isListing = false;
+  /** See `Cursor`. */
+  #evictionNumber: number;
+  /** The store's number when the last listing began. It becomes the reader's when that listing ends. */
+  #listedNumber = 0;
   #state: 'open' | 'ended' | HearsayError = 'open';
 
   /** Throws `InvalidClock`, `InvalidOption`, `PathTooLong`. */
@@ -91,22 +94,36 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
     this.held = [(this.#prefix = prefix)];
     this.#host = host;
     this.#signal = signal;
+    const cursor = since === undefined || since === 'start' ? undefined : cursorOf(since, host.tag);
     this.#feed = new Feed(
       host.source,
-      { ...keyRange(prefix), since: positionOf(since, host.tag), bufferMax },
+      { ...keyRange(prefix), since: cursor?.position ?? (since === 'start' ? since : 'now'), bufferMax },
       host.positions,
     );
-    this.#begin = since ?? this.#feed.position;
+    this.#evictionNumber = host.evictionNumber();
+    if (cursor !== undefined && this.#mayHaveMissedEviction(cursor)) {
+      this.#evictionNumber = cursor.evictionNumber;
+      this.#feed.list();
+    }
+    this.#begin = since ?? { tag: host.tag, position: this.#feed.position, evictionNumber: this.#evictionNumber };
     host.setUnsettled(this, this.#feed.isUnsettled);
     if (signal?.aborted === true) this.end();
     else signal?.addEventListener('abort', this.#abort);
+  }
+
+  #mayHaveMissedEviction({ evictionNumber }: Cursor): boolean {
+    const interests = this.#host.interests();
+    // A device erases a lost space together with its number.
+    if (interests?.length === 0) return true;
+    // If the whole prefix is held again after an eviction, the feed lists it because of that widening.
+    return evictionNumber !== this.#evictionNumber && !holdsAll(interests, [this.#prefix]);
   }
 
   readonly #abort = (): void => this.end();
 
   /** The watch's starting position. Pass it as `since` to resume if no item has arrived yet. */
   get clock(): string {
-    return typeof this.#begin === 'string' ? this.#begin : this.#host.tag + textOf(this.#begin);
+    return typeof this.#begin === 'string' ? this.#begin : textOf(this.#begin);
   }
 
   [Symbol.asyncIterator](): this {
@@ -225,13 +242,15 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
     const last = reported.at(-1);
     const items: WatchItem[] = [];
     for (const item of reported) {
-      const position = item === last ? after : before;
+      if (item.type === 'listing-begins') this.#listedNumber = this.#host.evictionNumber();
+      if (item.type === 'listing-ends') this.#evictionNumber = this.#listedNumber;
+      const cursor = { tag, position: item === last ? after : before, evictionNumber: this.#evictionNumber };
       if (item.type === 'state') {
         const stock = stockRecordAt(item.path)?.map;
         const change =
           stock === undefined
-            ? changeOf(item.path, item.entries, this.#host.nowMs(), position, tag)
-            : stockChangeOf(this.#host.source, stock, item.path, position, tag);
+            ? changeOf(item.path, item.entries, this.#host.nowMs(), cursor)
+            : stockChangeOf(this.#host.source, stock, item.path, cursor);
         // A listing omits absent records, such as expired ones.
         if (change.isPresent || !this.#isListing) items.push(change);
       } else {
@@ -241,7 +260,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
           visible({
             type,
             get clock() {
-              return tag + textOf(position);
+              return textOf(cursor);
             },
           }),
         );
@@ -251,27 +270,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   }
 }
 
-const texts = new WeakMap<Clock, string>();
-
-/** A position is encoded on first use. All items and watches at that position share the text. */
-function textOf(position: Clock): string {
-  const text = texts.get(position) ?? toBase64Url(encodePosition(position));
-  texts.set(position, text);
-  return text;
-}
-
-function positionOf(since: string | undefined, tag: string): Clock | 'start' | 'now' {
-  if (since === undefined) return 'now';
-  if (since === 'start') return since;
-  const text = untagged(since, tag);
-  if (text !== null) return decodePosition(fromBase64Url(text) ?? NO_BYTES);
-  throw new HearsayError(
-    'InvalidClock',
-    "The feed position is from another space. Pass one of this space, or 'start'.",
-  );
-}
-
-function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position: Clock, tag: string): WatchChange {
+function changeOf(path: Path, entries: readonly Entry[], nowMs: number, cursor: Cursor): WatchChange {
   const { key, fields, type, element } = placeIn(path);
   const isPresent =
     type === 'register' || type === 'counter'
@@ -287,7 +286,7 @@ function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position
       return stateOf(path, entries, nowMs);
     },
     get clock() {
-      return tag + textOf(position);
+      return textOf(cursor);
     },
   });
   if (!isPresent) return change;
@@ -310,7 +309,7 @@ function withStocksOnce(items: readonly FeedItem[]): FeedItem[] {
 }
 
 /** `path` is that of any record of the stock. Throws `RecordDamaged`. */
-function stockChangeOf(source: FeedSource, map: Path, path: Path, position: Clock, tag: string): WatchChange {
+function stockChangeOf(source: FeedSource, map: Path, path: Path, cursor: Cursor): WatchChange {
   const scan = (start: Path, end: Path): [Path, readonly Entry[]][] =>
     Array.from(source.records(start, end), ([each, { entries }]) => [each, entries]);
   const { exists, amount } = new Ledger({ scan }, map);
@@ -323,7 +322,7 @@ function stockChangeOf(source: FeedSource, map: Path, path: Path, position: Cloc
     ...(exists && { value: plainNumber(amount) }),
     state: `${map}\0stock ${exists && amount}`,
     get clock() {
-      return tag + textOf(position);
+      return textOf(cursor);
     },
   });
 }

@@ -11,6 +11,7 @@ import { keysPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 import type { Prefixes } from '../../../core/cluster/prefixes.ts';
 import type { FeedPositions, FeedSource } from '../../../core/replica/data/feed.ts';
+import { evictionNumberIn } from '../../../core/replica/leaves/holding.ts';
 import { ExpiryClock } from './expiry-clock.ts';
 import { SharedRows } from './shared-rows.ts';
 import { Watch, type WatchHost } from './watch.ts';
@@ -31,7 +32,7 @@ const QUIET_BATCHES = 256;
 export type BatchClosing = Pick<Node, 'atBatchClose'>;
 
 /** The watched data: a node's engine, or a mirror of it. */
-export type Watched = FeedSource & Pick<Engine, 'expired'>;
+export type Watched = FeedSource & Pick<Engine, 'expired' | 'store'>;
 
 /** What a leaf holds. */
 export interface Held {
@@ -68,6 +69,8 @@ export class Watches {
       tag,
       atBatchClose: (callback) => node.atBatchClose(callback),
       nowMs: Date.now,
+      evictionNumber: () => evictionNumberIn(engine.store),
+      interests: held.interests,
       setUnsettled: (watch, isUnsettled) => this.#unsettled[isUnsettled ? 'add' : 'delete'](watch),
       ended: (watch) => this.#ended(watch),
     };

@@ -31,7 +31,7 @@ import { endOfPrefix, keyRange, type Path, SYSTEM } from '../../../../crdts/path
 import { EMPTY_RECORD } from '../../../../crdts/record.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/value.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { type Grant, prefixesOf } from '../../cluster/grants.ts';
 import { bothOf, eitherOf, holdsAll, type Prefixes } from '../../cluster/prefixes.ts';
 import type { Core, Now } from '../../sync/core.ts';
@@ -46,6 +46,8 @@ export const PREFIXES_MAX = 100;
 const SLICE_RECORDS = 500;
 /** The next slice waits while more than this many batches are not durable. */
 const BATCHES_AHEAD = 2;
+
+const EVICTION_NUMBER: Key = 'h\0\0E';
 
 const CHANGED = ['PrefixesChanged', 'This leaf changed its prefixes.'] as const;
 
@@ -311,16 +313,19 @@ export class Holding {
 
   #letGo(count: number): void {
     const { engine, identity } = this.#core;
+    let evictedCount = 0;
     this.#isEvicting = true;
     try {
       for (const [start, end] of outside(this.#leaving ?? null, identity.interests)) {
         for (const [path] of engine.records(start, end)) {
-          if (count-- <= 0) return;
+          if (evictedCount === count) return;
           engine.restore(path, EMPTY_RECORD);
+          evictedCount++;
         }
       }
     } finally {
       this.#isEvicting = false;
+      if (evictedCount > 0) engine.store.put(EVICTION_NUMBER, encodeValue(evictionNumberIn(engine.store) + 1));
     }
     this.#leaving = undefined;
     this.#save();
@@ -338,6 +343,18 @@ function savedIn(engine: Engine): Saved {
 
 /** Whether the store still has some records of a prefix that it has dropped. */
 export const isEvictionPending = (engine: Engine): boolean => savedIn(engine)[2] === true;
+
+/** Returns a number that grows with each slice of evicted records. A watch's cursor carries it. */
+export function evictionNumberIn(store: OrderedStore): number {
+  try {
+    const stored = store.get(EVICTION_NUMBER);
+    const number = stored && decodeValue(stored);
+    return typeof number === 'number' && Number.isSafeInteger(number) && number > 0 ? number : 0;
+  } catch {
+    // It is corrupt. Watches whose cursor has another number send a listing.
+    return 0;
+  }
+}
 
 const keyPathsOf = (prefixes: Prefixes): readonly Path[] => (prefixes ?? ['']).map((prefix) => keyRange(prefix).start);
 

@@ -4,6 +4,7 @@ import { cpSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { open as openPage } from '../../../../src/browser/open.ts';
+import { decodePosition } from '../../../../src/core/replica/data/feed.ts';
 import { generateKey, issueToken, type Space, type Store } from '../../../../src/index.ts';
 import { openProxied } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
@@ -17,7 +18,21 @@ afterEachTidy();
 
 const key = generateKey();
 const WIDE = issueToken(key, { user: 'ann', write: ['ann/', 'note'], spaces: [{ prefix: 'team:', mode: 'write' }] });
+const NARROW = issueToken(key, { user: 'ann', write: ['ann/'] });
 let pageCount = 0;
+
+/** Expects a listing. Returns its keys, and the cursors of its first and last item. */
+async function listingOf(space: Space | Store, since: string, prefix = '') {
+  await using watch = space.watch(prefix, { since });
+  const first = (await watch.next()).value;
+  expect(first?.type).toBe('listing-begins');
+  const keys: string[] = [];
+  for await (const item of watch) {
+    if (!('key' in item)) return { keys, begin: first?.clock as string, end: item.clock };
+    keys.push(item.key);
+  }
+  return expect.unreachable();
+}
 
 describe.each([
   ['Node', 'default'],
@@ -66,6 +81,32 @@ describe.each([
     expect(leaf?.offlineSinceMs).toBeLessThanOrEqual(closedMs);
     await (await reopen()).counter('note').add(1);
     expect((await reopen()).status().leaf).toEqual({ ...leaf, onlyHere: 1, savedOn: 0 });
+  });
+
+  test('a resumed watch learns of an eviction', async () => {
+    const { member, proxy, reopen } = await setUp();
+    const held = await spaceOf(member);
+    await Promise.all(['ann/a', 'note'].map((each) => held.register(each).set(1)));
+    const wide = await reopen();
+    await wide.synced();
+    const before = await listingOf(wide, 'start');
+    expect(before.keys).toEqual(['ann/a', 'note']);
+    const narrow = await reopen(NARROW);
+    await until(() => !narrow.has('note'));
+    const after = await listingOf(narrow, before.end);
+    expect(after.keys).toEqual(spaceName === 'default' ? ['ann/a'] : []);
+    // A reader that stops during the listing gets it again.
+    expect((await listingOf(narrow, after.begin)).keys).toEqual(after.keys);
+    if (spaceName !== 'default') return;
+
+    // Older releases have only this decoder.
+    expect(() => decodePosition(Buffer.from(after.end, 'base64url'))).not.toThrow();
+    proxy.cut();
+    const again = await reopen(NARROW);
+    const unaffected = [again.watch('', { since: after.end }), again.watch('ann/', { since: before.end })];
+    await again.register('ann/b').set(1);
+    for (const watch of unaffected) expect((await watch.next()).value).toMatchObject({ key: 'ann/b' });
+    expect((await listingOf(await reopen(), before.end, 'note')).keys).toEqual([]);
   });
 });
 
