@@ -67,6 +67,11 @@ export class EarlierClocks {
     return seen;
   }
 
+  /** Whether `path` was added by a widening whose sync has not ended. */
+  isAdded(path: Path): boolean {
+    return this.#all.some(({ prefixes }) => !prefixes.some((prefix) => path.startsWith(prefix)));
+  }
+
   /** Returns the union of all earlier clocks. */
   union(): Clock {
     const union = new Clock();

@@ -605,6 +605,11 @@ export class Engine extends Records {
     return Math.max(this.watermarks.max(actor), this.#earlier.widenings.max(actor));
   }
 
+  /** True if the replica has begun to hold `path`, and may not have received its records yet. */
+  isAwaited(path: Path): boolean {
+    return this.#earlier.isAdded(path);
+  }
+
   /** True while more has been seen of some paths than the clock says. */
   get isWidened(): boolean {
     return !this.#earlier.isEmpty;

@@ -32,6 +32,7 @@ interface DeletesParts {
   readonly reader: KeeperReader;
   readonly writer: () => Writer;
   readonly isFollowing: () => boolean;
+  readonly isEvicted: () => boolean;
   readonly isStopped: () => boolean;
   readonly guarded: (read: () => void) => void;
 }
@@ -106,7 +107,8 @@ export class KeeperDeletes {
   reportDelete(): void {
     // A refused first write leaves an empty log too.
     if (this.#isDeleteReported || this.#parts.writer().hasUnwritten || this.#parts.isStopped()) return;
-    if (this.#parts.writer().isWriting) return this.compareLater();
+    // So does a lost right. Whether the document exists is unknown until the store has fetched it again.
+    if (this.#parts.writer().isWriting || this.#parts.isEvicted()) return this.compareLater();
     this.#isDeleteReported = true;
     this.#parts.library.deleted();
   }

@@ -19,7 +19,6 @@
  * busy.
  */
 import { DocumentLog } from '../../../crdts/document-log.ts';
-import { holdsAll } from '../../core/cluster/prefixes.ts';
 import { soon } from '../../platform/system/timers.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
@@ -29,6 +28,7 @@ import { KeeperReader } from './keeper-reader.ts';
 import { codeOf, KeeperRefusals } from './keeper-refusals.ts';
 import { KeeperWriter } from './keeper-writer.ts';
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
+import { isEvicted } from './refused-edits.ts';
 
 /** Keeps a library's in-memory document equal to its log in the store. */
 export class Keeper {
@@ -88,6 +88,7 @@ export class Keeper {
       ...shared,
       reader: this.#reader,
       writer: () => this.#writer,
+      isEvicted: () => isEvicted(store, key),
       isStopped: () => this.refusal !== null,
       guarded: (read) => this.#guarded(read),
     });
@@ -177,10 +178,8 @@ export class Keeper {
     try {
       for await (const item of watch) {
         // A listing replaces changes that were missed, and does not name deletes.
-        if (!('key' in item)) {
-          // An evicted document has not been deleted.
-          if (holdsAll(watch.held, [this.#key])) this.#readFields(undefined);
-        } else if (item.key === this.#key) {
+        if (!('key' in item)) this.#readFields(undefined);
+        else if (item.key === this.#key) {
           // Changes that arrive together are applied together.
           if (this.#changedFields.size === 0) soon(() => this.#readChanged());
           this.#changedFields.add(item.fields[0] ?? '');

@@ -12,6 +12,7 @@ import { fieldPrefix, keyPrefix, typed } from '../../../crdts/path.ts';
 import { NO_BYTES, writeStoredRecord } from '../../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
+import { holdsAll } from '../../core/cluster/prefixes.ts';
 import { idOf } from '../../core/cluster/notices.ts';
 import { FINAL, WITHHELD } from '../../core/replica/outcomes/withholding.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
@@ -73,6 +74,14 @@ export const withheldDots = (store: DocumentStore, key: string, kind: string): D
 export function mayRead(store: DocumentStore, key: string): boolean {
   const read = spaceOf(store).status().signIn?.read;
   return read === null || read?.some((prefix) => key.startsWith(prefix)) === true;
+}
+
+/** Whether the store has evicted the key, and has not fetched it again. The keys of a deleted space count as deleted. */
+export function isEvicted(store: DocumentStore, key: string): boolean {
+  const observed = contextOf(store)?.observed;
+  if (observed === undefined) return false;
+  if (holdsAll(observed.interests ?? null, [key])) return observed.engine.isAwaited(keyPrefix(key));
+  return spaceOf(store).status().space?.state !== 'deleted';
 }
 
 const randomActor = (): Actor => String.fromCharCode(...crypto.getRandomValues(new Uint8Array(8))) as Actor;

@@ -128,6 +128,27 @@ describe.each([
     await until(() => other.text === 'base one two three');
   });
 
+  test('a lost right is no delete, but a delete in the meantime is reported when the right returns', async () => {
+    const { member, space, editor, other, grant } = await setUp();
+    /** The clock is virtual. An editor compares its document with the store within 1.5 s. */
+    const compared = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 2_000));
+    await type(editor, ' sent');
+    await space.synced();
+    await grant('none');
+    await until(() => !space.has('note'));
+    await compared();
+    await type(other, ' more');
+    await grant('write');
+    await eventually(() => expect(editor.text).toBe(other.text));
+    await compared();
+    expect(editor.told).toEqual([]);
+    await grant('none');
+    other.close();
+    await (await spaceOf(member)).delete('note');
+    await grant('write');
+    await eventually(() => expect(editor.told).toEqual(['deleted']));
+  });
+
   test.runIf(where === 'a leaf')('an editor stops even if the app dismisses the edit before it notices', async () => {
     const { proxy, space, editor, grant } = await setUp();
     // As in a frozen tab, the editor learns nothing until the edit is dismissed.
