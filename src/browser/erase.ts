@@ -19,6 +19,7 @@ import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
 import { partingKeyOf } from './parting-time.ts';
 import { nameInSpace } from './space-names.ts';
+import { ownerKeyOf } from './space-owner.ts';
 import type { SpacesOfTab } from './spaces-of-tab.ts';
 import { filesOf, NO_TAB, readStored, type Stored, storedSpaces, uploadCountOf, viewsOf } from './stored.ts';
 import { leaderChannel } from './tabs.ts';
@@ -89,6 +90,7 @@ async function abandonIfSent(tabs: Tabs, name: string, spaces: OwnSpaces): Promi
     await Promise.all([flushUnlessStalled(tabs), tabs.spaces?.flush()]);
     await waitForUpload(() => isUploading(tabs, name));
   }
+  if (!hasFailed) tabs.work?.checkAnswered();
   const found = [...(await spaces.find()).values()];
   // Before the outboxes are read, because a file may be moving there.
   const busyCount = tabs.work?.busy.length ?? 0;
@@ -165,7 +167,7 @@ export async function guardViews(name: string, agreement: AgreementFeature): Pro
 async function erase(name: string): Promise<void> {
   try {
     const own = (key: string): boolean =>
-      [placeOf, writtenKeyOf, partingKeyOf].some((keyOf) => key === keyOf(name)) ||
+      [placeOf, writtenKeyOf, partingKeyOf, ownerKeyOf].some((keyOf) => key === keyOf(name)) ||
       key.startsWith(`hearsay: ${name} (unsaved) `);
     for (const key of Object.keys(localStorage).filter(own)) localStorage.removeItem(key);
   } catch {

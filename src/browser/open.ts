@@ -114,6 +114,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
       },
     });
     if (storage === null) spaces?.markWrites(opened.space, markWritten);
+    if (storage === null && home.signIn) spaces?.followOwner(storedName, home.signIn);
     return { ...opened, home };
   };
   if (storage !== null) {

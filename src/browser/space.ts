@@ -3,3 +3,4 @@ export { leafSpaceOf } from '../api/store/features/in-space.ts';
 export { nameInSpace } from './space-names.ts';
 export { tallySpace } from './space-tally.ts';
 export { markWrites, setWrittenMark } from './written-mark.ts';
+export { followOwner } from './space-owner.ts';

@@ -13,6 +13,7 @@ import { UnsentWrites } from '../runtime/leaves/unsent-writes.ts';
 import { Mirror } from './mirror.ts';
 import { rescued } from './rescue.ts';
 import { spacesAmong } from './space-names.ts';
+import { ownerOf } from './space-owner.ts';
 import { tabChannel } from './tabs.ts';
 
 /** How long to wait for a leader tab's status. Without an answer, the count on the disk applies. */
@@ -37,7 +38,7 @@ export async function storedSpaces(name: string): Promise<string[]> {
 }
 
 export interface Stored {
-  /** Undefined if no user was ever named, or if the database cannot be read. */
+  /** Undefined if no user was ever named, or if the database cannot be read and has no recorded owner. */
   readonly user: string | undefined;
   /** Returns the number of writes and files that are on no member. A database that cannot be read counts as one. */
   unsentCount(): Promise<number>;
@@ -63,6 +64,7 @@ export async function readStored(name: string): Promise<Stored> {
       other += orders.filter(({ number }) => number > (marks.get(tab) ?? 0)).length;
   } catch (error) {
     if (!isCleared(error)) other++;
+    user ??= ownerOf(name);
   } finally {
     mirror.close();
   }

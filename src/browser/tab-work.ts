@@ -4,15 +4,20 @@
  *
  * A tab reports when it gets unwritten work, when it is asked, and when what it has reported is durable. An ordinary write
  * causes no report, because the write itself reaches the leader as soon. Tabs of 0.2.0 take no part.
+ *
+ * A tab that exists but does not answer is *silent*. It may have begun to hang before it could report, so nothing is erased
+ * without force, and it counts as busy. A hidden tab that was idle does not count as busy: phones suspend such tabs without
+ * notice, and `device.saved()` would never resolve there.
  */
+import { HearsayError } from '../../crdts/error.ts';
 import type { Unwritten } from '../api/store/space/unwritten.ts';
 import { idle, soon, type Timer } from '../platform/system/timers.ts';
 import { workChannelOf } from './older-tabs.ts';
-import { WorkLock } from './work-lock.ts';
+import { type TabState, WorkLock } from './work-lock.ts';
 
-/** A tab that does not answer in this time has crashed or hangs. Its lock then tells whether it is busy. */
+/** A tab that does not answer in this time has crashed or hangs. Its lock then tells which. */
 const ANSWER_MS = 2_000;
-/** Without Web Locks, a busy tab counts until it has been silent this long. After a crash, nothing is saved for as long. */
+/** Without Web Locks, a tab counts until it has been silent this long. After a crash, nothing is saved for as long. */
 export const CRASHED_MS = 300_000;
 /** How often a busy tab is asked whether it still exists. */
 const PROBE_MS = 10_000;
@@ -28,6 +33,7 @@ interface Report {
   readonly tab: string;
   /** Null if the tab has closed the store. */
   readonly busy: readonly string[] | null;
+  readonly isHidden?: boolean | undefined;
   /** Asks every tab for a report that has this id in `answers`. */
   readonly asks?: string;
   /** With `asks`: the tabs first write their unwritten work. */
@@ -51,13 +57,15 @@ export class TabWork {
   readonly #channel: BroadcastChannel;
   readonly #spaces: () => (readonly [name: string, work: SpaceWork])[];
   /** The last report of each tab, including this one. */
-  readonly #reports = new Map<string, readonly string[]>();
-  /** Without Web Locks: when each silent tab first failed to answer. Monotonic. */
+  readonly #reports = new Map<string, TabState>();
+  /** When each silent tab first failed to answer. Monotonic. */
   readonly #silentSinceMs = new Map<string, number>();
   readonly #listeners = new Set<(report: Report) => void>();
   readonly #flushing = new Set<SpaceWork>();
   #askCount = 0;
   #isReportDue = false;
+  /** True between `pagehide` and `pageshow`. */
+  #hasLeft = false;
   #isClosed = false;
 
   /** `spaces` returns those that this tab has open. The default space is ''. With `only`, this tab ignores the others. */
@@ -68,14 +76,17 @@ export class TabWork {
     this.#channel = workChannelOf(name);
     this.#channel.onmessage = ({ data }) => this.#received(data as Report);
     globalThis.addEventListener?.('pagehide', this.#leave);
-    globalThis.addEventListener?.('pageshow', this.update);
+    globalThis.addEventListener?.('pageshow', this.#return);
+    globalThis.addEventListener?.('visibilitychange', this.#announce);
     this.#send({ busy: [], asks: this.#tab });
     void this.#readLocks(new Set());
   }
 
   /** The spaces that are busy in any tab. */
   get busy(): string[] {
-    return [...new Set([...this.#reports.values()].flat())].filter((name) => name === (this.#only ?? name));
+    return [...new Set([...this.#reports.values()].flatMap(({ busy }) => busy))].filter(
+      (name) => name === (this.#only ?? name),
+    );
   }
 
   /** The spaces that have unwritten work in this tab, reported or not. */
@@ -85,7 +96,7 @@ export class TabWork {
 
   /** This tab's part of `busy`. */
   get reportedHere(): readonly string[] {
-    return this.#reports.get(this.#tab) ?? [];
+    return this.#reports.get(this.#tab)?.busy ?? [];
   }
 
   /** Call when this tab's work may have changed. */
@@ -99,7 +110,21 @@ export class TabWork {
   };
 
   /** Resolves when `busy` has the work that any tab had at the time of the call. */
-  gather(mustWrite: boolean): Promise<void> {
+  async gather(mustWrite: boolean): Promise<void> {
+    const hasFoundTabs = await this.#ask(mustWrite);
+    if (hasFoundTabs) await this.#ask(mustWrite);
+  }
+
+  /** Call after `gather`. Throws `WritesUnsent` while a tab is silent. */
+  checkAnswered(): void {
+    const count = this.#silentSinceMs.size;
+    if (count === 0) return;
+    const text = 'Another tab does not answer, and may have unsaved work. Switch to it or close it, or set isForced.';
+    throw new HearsayError('WritesUnsent', text, { count, tabs: count });
+  }
+
+  /** Waits for the answers of the known tabs. Resolves with whether the locks show further ones. */
+  #ask(mustWrite: boolean): Promise<boolean> {
     const asks = `${this.#tab} ${++this.#askCount}`;
     this.#report({ asks, mustWrite }, mustWrite);
     const silent = new Set(this.#reports.keys());
@@ -121,26 +146,31 @@ export class TabWork {
     });
   }
 
-  /** Takes the reports of the silent tabs, and of those that have never answered, from their locks. */
-  async #readLocks(silent: ReadonlySet<string>): Promise<void> {
+  /** Takes the reports of the silent tabs, and of those that have never answered, from their locks. Returns whether there are any of the latter. */
+  async #readLocks(silent: ReadonlySet<string>): Promise<boolean> {
     const heard = new Set([...this.#reports.keys()].filter((tab) => !silent.has(tab)));
     const listen = ({ tab }: Report): void => void heard.add(tab);
     this.#listeners.add(listen);
     const holders = await this.#lock.holders();
     this.#listeners.delete(listen);
-    for (const tab of [...silent, ...holders.keys()])
-      if (!heard.has(tab)) this.#note({ tab, busy: holders.get(tab) ?? this.#presumedOf(tab) });
+    for (const tab of silent) if (!heard.has(tab)) this.#noteSilent(tab, holders.get(tab));
+    const found = [...holders].filter(([tab]) => !heard.has(tab) && !silent.has(tab));
+    for (const [tab, state] of found) this.#note({ tab, ...state });
+    return found.length > 0;
   }
 
-  /** Returns the report that stands for a silent tab that holds no lock. */
-  #presumedOf(tab: string): Report['busy'] {
-    const busy = this.#reports.get(tab);
-    if (this.#lock.isAvailable || !busy?.length) return null;
+  /** `locked` is what the tab's lock says, if it holds one. */
+  #noteSilent(tab: string, locked: TabState | undefined): void {
     const sinceMs = this.#silentSinceMs.get(tab) ?? performance.now();
+    const isPresumedAlive = !this.#lock.isAvailable && performance.now() - sinceMs < CRASHED_MS;
+    const state = isPresumedAlive ? this.#reports.get(tab) : locked;
+    if (state === undefined) {
+      this.#silentSinceMs.delete(tab);
+      return this.#note({ tab, busy: null });
+    }
     this.#silentSinceMs.set(tab, sinceMs);
-    if (performance.now() - sinceMs < CRASHED_MS) return busy;
-    this.#silentSinceMs.delete(tab);
-    return null;
+    const isBelieved = state.busy.length > 0 || state.isHidden === true;
+    this.#note({ ...state, tab, busy: isBelieved ? state.busy : [this.#only ?? ''] });
   }
 
   announceMark(): void {
@@ -176,16 +206,19 @@ export class TabWork {
 
   #send(fields: Omit<Report, 'tab'>): void {
     if (this.#isClosed) return;
-    const report: Report = { ...fields, tab: this.#tab, readsBlocks: true };
-    this.#lock.hold(this.#tab, report.busy ?? []);
+    const busy = this.#hasLeft ? null : fields.busy;
+    const isHidden = globalThis.document?.hidden === true;
+    const report: Report = { ...fields, busy, isHidden, tab: this.#tab, readsBlocks: true };
+    if (busy === null) this.#lock.release();
+    else this.#lock.hold(this.#tab, { busy, isHidden });
     this.#channel.postMessage(report);
     this.#note(report);
   }
 
-  #note({ tab, busy }: Report): void {
+  #note({ tab, busy, isHidden }: Report): void {
     const before = JSON.stringify(this.busy);
     if (busy === null) this.#reports.delete(tab);
-    else this.#reports.set(tab, busy);
+    else this.#reports.set(tab, { busy, isHidden });
     if (JSON.stringify(this.busy) !== before) this.changed();
     if (tab === this.#tab || !busy?.length || this.#isClosed) return;
     const probe = (): void => {
@@ -195,13 +228,24 @@ export class TabWork {
     this.#probe ??= idle(setTimeout(probe, PROBE_MS));
   }
 
-  readonly #leave = (): void => this.#send({ busy: null });
+  readonly #announce = (): void => this.#report({});
+
+  readonly #leave = (): void => {
+    this.#hasLeft = true;
+    this.#send({ busy: null });
+  };
+
+  readonly #return = (): void => {
+    this.#hasLeft = false;
+    this.#announce();
+  };
 
   close(): void {
     this.#leave();
     this.#isClosed = true;
     clearTimeout(this.#probe);
-    globalThis.removeEventListener?.('pageshow', this.update);
+    globalThis.removeEventListener?.('pageshow', this.#return);
+    globalThis.removeEventListener?.('visibilitychange', this.#announce);
     globalThis.removeEventListener?.('pagehide', this.#leave);
     this.#channel.close();
   }

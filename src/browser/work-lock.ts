@@ -1,7 +1,14 @@
 /**
- * A tab holds a Web Lock while it has work only in memory (tab-work.ts). The browser releases the lock if the tab crashes,
- * so the others can tell that from a tab that hangs.
+ * A tab holds a Web Lock while it has the store open. The lock's name is its last report (tab-work.ts). The browser releases
+ * the lock if the tab crashes, so the others can tell that from a tab that hangs. A tab of 0.3.0 holds one only while it is busy.
  */
+
+export interface TabState {
+  /** The spaces with work that is only in the tab's memory. */
+  readonly busy: readonly string[];
+  readonly isHidden?: boolean | undefined;
+}
+
 export class WorkLock {
   readonly #locks: LockManager | undefined = globalThis.navigator?.locks;
   readonly #prefix: string;
@@ -16,24 +23,30 @@ export class WorkLock {
     return this.#locks !== undefined;
   }
 
-  /** An idle tab holds none, because a lock keeps a page out of the back/forward cache. */
-  hold(tab: string, busy: readonly string[]): void {
-    const name = this.#prefix + JSON.stringify([tab, busy]);
+  hold(tab: string, { busy, isHidden }: TabState): void {
+    const name = this.#prefix + JSON.stringify([tab, busy, isHidden]);
     if (this.#held?.name === name) return;
-    this.#held?.release();
-    this.#held = undefined;
-    if (busy.length === 0) return;
+    this.release();
+    // Without `query`, no tab could see the lock.
+    if (this.#locks?.query === undefined) return;
     const released = new Promise<void>((release) => (this.#held = { name, release }));
     // The election reports it if the browser denies locks.
-    this.#locks?.request(name, {}, () => released).catch(() => {});
+    this.#locks.request(name, {}, () => released).catch(() => {});
   }
 
-  /** Returns the busy spaces of each tab that holds a lock. */
-  async holders(): Promise<Map<string, readonly string[]>> {
+  /** Call it at `pagehide` too, because a lock keeps a page out of the back/forward cache. */
+  release(): void {
+    this.#held?.release();
+    this.#held = undefined;
+  }
+
+  /** Returns the state of each tab that holds a lock. */
+  async holders(): Promise<Map<string, TabState>> {
     try {
       const names = (await this.#locks?.query())?.held?.map(({ name = '' }) => name) ?? [];
       const own = names.filter((name) => name.startsWith(this.#prefix));
-      return new Map(own.map((name) => JSON.parse(name.slice(this.#prefix.length))));
+      const reports = own.map((name) => JSON.parse(name.slice(this.#prefix.length)));
+      return new Map(reports.map(([tab, busy, isHidden]) => [tab, { busy, isHidden }]));
     } catch {
       return new Map();
     }

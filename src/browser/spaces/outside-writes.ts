@@ -6,6 +6,7 @@
  */
 import { storedKeys } from '../rescue.ts';
 import { nameInSpace, spacesAmong } from '../space-names.ts';
+import { setOwner } from '../space-owner.ts';
 import type { SpacesHome } from '../spaces-of-tab.ts';
 import { readStored, storedSpaces } from '../stored.ts';
 import { writtenKeyOf } from '../written-mark.ts';
@@ -46,6 +47,8 @@ export class OutsideWrites {
     const owner = this.#owners.get(space) ?? (await readStored(nameInSpace(this.#name, space))).user;
     if (owner === undefined || owner === (await this.user())) return true;
     this.#owners.set(space, owner);
+    // An earlier release may have made the space.
+    setOwner(nameInSpace(this.#name, space), owner);
     return false;
   }
 

@@ -206,6 +206,7 @@ export class SpacesLeader {
   async drop(space: string, options: DropOptions): Promise<void> {
     if (options.isForced !== true) await this.#parts.work.gather(true);
     await this.#recount();
+    if (options.isForced !== true && this.device.names().includes(space)) this.#parts.work.checkAnswered();
     await this.device.drop(space, options);
     // Another user's space is in no list.
     if (options.isForced === true && !this.device.names().includes(space))

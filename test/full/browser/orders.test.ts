@@ -295,6 +295,62 @@ test('without Web Locks, a silent tab with unwritten work counts until it is tak
   await leader.device.saved();
 });
 
+describe('a silent tab that has reported no work', () => {
+  const SILENT = { code: 'WritesUnsent', facts: { tabs: 1 } };
+
+  async function setUpSilent() {
+    const tabs = await setUp();
+    await tabs.leader.space('team');
+    // The silent tab must not take the store.
+    const free = vi.spyOn(Election.prototype, 'free').mockImplementation(() => {});
+    later(() => free.mockRestore());
+    tabs.ofFollower.incoming = [];
+    return tabs;
+  }
+
+  test.each(['with', 'without'])('stops saved, drop and destroy until it answers, %s Web Locks', async (locks) => {
+    const { navigator } = globalThis;
+    if (locks === 'without') vi.stubGlobal('navigator', {});
+    later(() => void vi.stubGlobal('navigator', navigator));
+    const { name, member, leader, follower, ofFollower } = await setUpSilent();
+    ofFollower.outgoing = [];
+    void follower.register('unreported').set(1);
+    // A later tab knows of the silent one only by its lock.
+    const [tab] = locks === 'with' ? await newTab({ name }) : [leader];
+    await Promise.all([
+      expect(tab.device.saved({ timeoutMs: 50 })).rejects.toMatchObject({ code: 'Timeout' }),
+      expect(tab.device.drop('team')).rejects.toMatchObject(SILENT),
+      expect(tab.destroy()).rejects.toMatchObject(SILENT),
+    ]);
+    ofFollower.release('outgoing');
+    ofFollower.release('incoming');
+    await tab.device.saved();
+    expect(member.has('unreported')).toBe(true);
+    await tab.destroy();
+  });
+
+  test('stops only drop and destroy if it is hidden, unless they are forced', async () => {
+    const { leader, ofFollower } = await setUpSilent();
+    vi.stubGlobal('document', { hidden: true });
+    ofFollower.fire('visibilitychange');
+    vi.stubGlobal('document', undefined);
+    await Promise.all([
+      leader.device.saved(),
+      expect(leader.device.drop('team')).rejects.toMatchObject(SILENT),
+      expect(leader.destroy()).rejects.toMatchObject(SILENT),
+    ]);
+    await leader.device.drop('team', { isForced: true });
+    await leader.destroy({ isForced: true });
+  });
+
+  test('stops nothing once its lock is gone', async () => {
+    const { leader, ofFollower } = await setUpSilent();
+    ofFollower.outgoing = [];
+    ofFollower.fire('pagehide');
+    await expect(leader.destroy()).resolves.toBeUndefined();
+  });
+});
+
 test('a silent tab with unwritten work keeps the device unsaved, also for a later tab', async () => {
   const { name, follower, ofFollower } = await setUp();
   const release = hostOf(follower).context?.unwritten.hold();

@@ -4,6 +4,7 @@ import { setMaxListeners } from 'node:events';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { parseToken } from '../../../src/platform/auth/token.ts';
+import { answered } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import { open } from '../../../src/browser/open.ts';
 import { nameInSpace, spacesAmong } from '../../../src/browser/space-names.ts';
 import { type Files, filesOf } from '../../../src/app/files/index.ts';
@@ -466,6 +467,27 @@ describe('destroy and the databases of open({ space })', () => {
     await newTab({ token: tokenOf('b'), space: 'team:closed' });
   });
 
+  test.each(['leader', 'follower'])("in the %s, it leaves another user's that cannot be read", async (role) => {
+    const { name, token, newTab, stored, traces } = await setUp();
+    for (const [space, given] of [
+      ['team:own', token],
+      ['team:foreign', () => tokenOf('c')],
+    ] as const) {
+      const team = await newTab({ token: given, space });
+      await team.synced();
+      await team.close();
+      // As a later release might.
+      (await answered(indexedDB.open(`hearsay: ${nameInSpace(name, space)}`, 1_000))).close();
+    }
+    if (role === 'follower') await newTab();
+    const store = await newTab();
+    await expect(store.destroy()).rejects.toMatchObject({ code: 'WritesUnsent', facts: { count: 1 } });
+    await store.destroy({ isForced: true });
+    expect(await stored()).toEqual(['team:foreign']);
+    await (await newTab({ token: tokenOf('c') })).destroy({ isForced: true });
+    expect(await traces()).toEqual([]);
+  });
+
   test('it refuses while one has unsent writes, also in a store that was opened without a user', async () => {
     const { proxy, token, newTab, traces } = await setUp();
     proxy.cut();
@@ -496,4 +518,12 @@ test('the option journal applies in a page and its spaces, and a page without it
   expect(await replacedIn(plain)).toBe(0);
   await plain.close();
   expect(await replacedIn(await newTab({ token, journal: { entries: 5 } }))).toBe(0);
+});
+
+test('closing a handle ends all its watches, while another handle keeps the space open', async () => {
+  const tab = await (await setUp()).newTab();
+  const [closed] = [await tab.space('team:1'), await tab.space('team:1')];
+  const items = ['a', 'b'].map((prefix) => closed.watch(prefix).next());
+  await closed.close();
+  expect(await Promise.all(items)).toMatchObject([{ done: true }, { done: true }]);
 });
