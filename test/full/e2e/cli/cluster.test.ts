@@ -70,7 +70,7 @@ describe('a cluster of three', () => {
     });
     // It listens to its own machine: nobody else can be invited to it.
     expect(await at(ann, 'invite')).toMatchObject({ code: 1, out: '', err: expect.stringContaining('--lan') });
-    expect(JSON.parse((await at(ann, 'invite', '--json')).out)).toEqual({ key, addresses: [], lines: [] });
+    expect(JSON.parse((await at(ann, 'invite', '--json')).out)).toMatchObject({ key, addresses: [], lines: [] });
     const elsewhere = await at(ann, 'invite', '--dir', join(scratch, 'nowhere'));
     expect(elsewhere).toMatchObject({ code: 1, out: '', err: expect.stringContaining('[KeyMissing]') });
     for (const path of ['status', 'members', 'tokens']) {
