@@ -71,6 +71,12 @@ test.skipIf(command === undefined)(
     expect(calls).toEqual(['a']);
     expect(await signIn(leader, 'b', 'b/')).toBe('UserMismatch');
 
+    // Unlike a frozen tab, one that hangs answers no message.
+    await frozen.command('Debugger.enable', {});
+    await frozen.command('Debugger.pause', {});
+    expect(await follower.evaluate(() => app.stores[0]?.destroy().catch(({ facts }) => facts.tabs))).toBe(1);
+    await frozen.command('Debugger.disable', {});
+
     await frozen.command('Page.setWebLifecycleState', { state: 'frozen' });
     await follower.evaluate(() => app.stores[0]?.destroy());
     expect(await databasesIn(follower)).toEqual([]);
