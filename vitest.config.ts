@@ -7,7 +7,7 @@ import { randomInt } from 'node:crypto';
 import { dirname, join, relative, resolve } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { ALL, BUNDLE, isIsolated, isMocking, isPublic, isQuick, isScaling } from './test/support/suites.ts';
+import { ALL, BUNDLE, isIsolated, isMocking, isPublic, isRandom, isScaling, tierOf } from './test/support/suites.ts';
 
 interface Plan {
   readonly files: readonly string[];
@@ -18,15 +18,21 @@ interface Plan {
 const PROJECTS = ['isolated', 'mocking', 'shared', 'bundle-isolated', 'bundle-shared'] as const;
 type Project = (typeof PROJECTS)[number];
 
+/** Tests multiply it by 1,000 for a range of seeds, which should fit 32 bits. */
+const newSeed = (): number => randomInt(2, 2_000_000);
+
 function planOf(mode: string): Plan {
-  if (mode === 'full') return { files: ALL.filter((file) => !isQuick(file) || isScaling(file)), effort: 2, seed: 1 };
-  if (mode === 'explore') return { files: ALL, effort: 20, seed: randomInt(2 ** 31) };
-  if (mode !== 'quick') return { files: ALL, effort: 1, seed: 1 };
-  return { files: ALL.filter(isQuick), effort: 1, seed: 1 };
+  const filesOf = (tier: string): string[] => ALL.filter((file) => tierOf(file) === tier);
+  if (mode === 'quick') return { files: filesOf('quick'), effort: 1, seed: 1 };
+  if (mode === 'full') return { files: filesOf('full'), effort: 2, seed: 1 };
+  if (mode === 'daily') return { files: [...filesOf('daily'), ...filesOf('quick').filter(isScaling)], effort: 2, seed: 1 };
+  if (mode === 'seeds') return { files: ALL.filter(isRandom), effort: 1, seed: newSeed() };
+  if (mode === 'explore') return { files: ALL, effort: 20, seed: newSeed() };
+  return { files: ALL, effort: 1, seed: 1 };
 }
 
 /** The modes whose npm scripts build first. In any other mode, dist/ may be stale. */
-const BUILDING_MODES = ['quick', 'full', 'explore'];
+const BUILDING_MODES = ['quick', 'full', 'daily', 'seeds', 'explore'];
 /** The sources that tsconfig.build.json compiles one by one. */
 const COMPILED = /^(crdts|src(?![\\/](browser|console)[\\/]))[\\/].*\.ts$/;
 
@@ -58,7 +64,7 @@ function projectOf(file: string): Project {
  */
 class SimulationsFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rankOf = ({ moduleId }: TestSpecification): number => (moduleId.includes('/full/testing/') ? 0 : 1);
+    const rankOf = ({ moduleId }: TestSpecification): number => (/\/(full|daily)\/testing\//.test(moduleId) ? 0 : 1);
     return (await super.sort(files)).toSorted((a, b) => rankOf(a) - rankOf(b));
   }
 }
@@ -72,7 +78,7 @@ export default defineConfig(({ mode }) => {
     NODE_EXTRA_CA_CERTS: '',
     HEARSAY_TEST_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
   };
-  if (mode === 'explore')
+  if (mode === 'seeds' || mode === 'explore')
     console.log(
       `To repeat this run, set HEARSAY_TEST_SEED=${env.HEARSAY_TEST_SEED} HEARSAY_TEST_EFFORT=${env.HEARSAY_TEST_EFFORT}`,
     );

@@ -4,12 +4,16 @@ on:
   push:
     branches: [main]
   pull_request:
+  # These two run everything, with new seeds.
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -33,7 +37,7 @@ jobs:
   full:
     name: .ci/run
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     # .ci/install-tools needs root and Debian's package names. The LAN tests create network namespaces.
     container:
       image: node:20-bookworm
@@ -49,4 +53,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}

@@ -4,11 +4,11 @@
  */
 const FULL_EFFORT = 2;
 
-/** 1 in `npm test`, 2 in `npm run test:full`. */
+/** 1 in `npm test`, 2 in `npm run test:full` and `test:daily`. */
 export const EFFORT = Number(process.env['HEARSAY_TEST_EFFORT'] ?? 1);
 if (!(EFFORT > 0)) throw new RangeError('HEARSAY_TEST_EFFORT must be a number above 0');
 
-/** The seed of every random choice in a test. Only `npm run test:explore` picks a new one. */
+/** The seed of every random choice in a test. `npm run test:seeds` and `test:explore` pick a new one. */
 export const SEED = Number(process.env['HEARSAY_TEST_SEED'] ?? 1);
 if (!Number.isSafeInteger(SEED) || SEED < 0) throw new RangeError('HEARSAY_TEST_SEED must be a whole number');
 

@@ -20,7 +20,11 @@ export const ALL: readonly string[] = readdirSync(new URL('test', root), { recur
   .map((file) => `test/${file.replaceAll('\\', '/')}`)
   .filter((file) => file.endsWith('.test.ts'));
 
-export const isQuick = (file: string): boolean => file.startsWith('test/quick/');
+/** `quick`, `full` or `daily`. */
+export const tierOf = (file: string): string => file.split('/')[1] as string;
+
+const stray = ALL.find((file) => !['quick', 'full', 'daily'].includes(tierOf(file)));
+if (stray !== undefined) throw new Error(`No command would run ${stray}. Move it into the folder of a tier.`);
 
 const IMPORT = /(?:^(?:import|export) (?!type )[^;']*|\bimport\()'(\.[^']*\.tsx?)'/gm;
 
@@ -38,6 +42,10 @@ function withHelpers(file: string): string[] {
 export const isScaling = (file: string): boolean =>
   withHelpers(file).some((each) => /^import (?!\{ SEED \})[^;]*\/effort\.ts';/m.test(read(each)));
 
+/** Whether the file generates its cases from the seed. */
+export const isRandom = (file: string): boolean =>
+  /^import (fc from 'fast-check'|[^;]*\b(runs|SEED)\b[^;]*\/effort\.ts');/m.test(read(file));
+
 /** Vitest can replace modules only in the sources, so such a file never runs against dist/. */
 export const isMocking = (file: string): boolean => /\bvi\.(mock|doMock|resetModules)\(/.test(read(file));
 
@@ -51,7 +59,7 @@ const GLOBAL_CHANGES = [
 
 /** Whether the file needs a process of its own. Sharing one saves each file several seconds of loading and compiling. */
 export const isIsolated = (file: string): boolean =>
-  !isQuick(file) && GLOBAL_CHANGES.some((change) => change.test(read(file)));
+  tierOf(file) !== 'quick' && GLOBAL_CHANGES.some((change) => change.test(read(file)));
 
 /** The source of each entry point, and its file in the bundle. */
 export const BUNDLE: ReadonlyMap<string, string> = new Map([
