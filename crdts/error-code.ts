@@ -280,8 +280,9 @@ export type ErrorCode =
    */
   | 'MirrorRefused'
   /**
-   * A table or column is not the mirror's own, the schema mirrors another feed, or the database is not UTF-8.
-   * Remedy: Rename it, or use another schema.
+   * A table or column is not the mirror's own, the schema mirrors another feed, the database is not UTF-8, or
+   * options that match nothing would empty the tables.
+   * Remedy: Rename it, use another schema, or correct the options.
    */
   | 'MirrorConflict'
   /** Postgres is down or busy. Only `once` throws this. Otherwise the mirror retries. Remedy: Run it again later. */
