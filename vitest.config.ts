@@ -25,7 +25,8 @@ function planOf(mode: string): Plan {
   const filesOf = (tier: string): string[] => ALL.filter((file) => tierOf(file) === tier);
   if (mode === 'quick') return { files: filesOf('quick'), effort: 1, seed: 1 };
   if (mode === 'full') return { files: filesOf('full'), effort: 2, seed: 1 };
-  if (mode === 'daily') return { files: [...filesOf('daily'), ...filesOf('quick').filter(isScaling)], effort: 2, seed: 1 };
+  if (mode === 'daily')
+    return { files: [...filesOf('daily'), ...filesOf('quick').filter(isScaling)], effort: 2, seed: 1 };
   if (mode === 'seeds') return { files: ALL.filter(isRandom), effort: 1, seed: newSeed() };
   if (mode === 'explore') return { files: ALL, effort: 20, seed: newSeed() };
   return { files: ALL, effort: 1, seed: 1 };

@@ -6,7 +6,7 @@ on:
   pull_request:
   # These two run everything, with new seeds.
   schedule:
-    - cron: '17 2 * * *'
+    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions:
