@@ -89,8 +89,8 @@ async function abandonIfSent(tabs: Tabs, name: string, spaces: OwnSpaces): Promi
     await tabs.work?.gather(true);
     await Promise.all([flushUnlessStalled(tabs), tabs.spaces?.flush()]);
     await waitForUpload(() => isUploading(tabs, name));
+    tabs.work?.checkAnswered();
   }
-  if (!hasFailed) tabs.work?.checkAnswered();
   const found = [...(await spaces.find()).values()];
   // Before the outboxes are read, because a file may be moving there.
   const busyCount = tabs.work?.busy.length ?? 0;

@@ -109,14 +109,14 @@ export class Choice {
 
   /**
    * Creates or updates targets, and returns the members that have one. If the table is full, evicts doubtful targets
-   * that have failed at least `failuresMin` times.
+   * whose redial penalty is at least `penaltyMin`.
    */
-  #name(members: readonly KnownNode[], failuresMin: number): KnownNode[] {
+  #name(members: readonly KnownNode[], penaltyMin: number): KnownNode[] {
     let isFull = false;
     return members.filter(({ node, addresses }) => {
       if (this.#targets.of(node) === undefined) {
         if (this.isGivenUp(node)) return false;
-        isFull ||= this.#targets.isFull && !this.#targets.makeRoom(failuresMin);
+        isFull ||= this.#targets.isFull && !this.#targets.makeRoom(penaltyMin);
         if (isFull) {
           this.#targets.refusedCount++;
           return false;

@@ -87,9 +87,9 @@ export class Targets {
 
   /**
    * Evicts one target and returns whether it could. It prefers a target known only from an announcement. Otherwise it
-   * evicts the doubtful member with the most failures, if that has at least `failuresMin`.
+   * evicts the doubtful member with the highest redial penalty, if that is at least `penaltyMin`.
    */
-  makeRoom(failuresMin = 1): boolean {
+  makeRoom(penaltyMin = 1): boolean {
     let worst: Target | undefined;
     for (const target of this.#all) {
       const { book, redial } = target;
@@ -98,7 +98,7 @@ export class Targets {
         this.withdraw(target, 'sighting');
         return true;
       }
-      const isWorse = redial.penalty >= failuresMin && redial.penalty > (worst?.redial.penalty ?? -1);
+      const isWorse = redial.penalty >= penaltyMin && redial.penalty > (worst?.redial.penalty ?? -1);
       if (isDoubtful(target) && isWorse) worst = target;
     }
     if (worst !== undefined) this.withdraw(worst, 'member');

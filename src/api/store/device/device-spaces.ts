@@ -156,7 +156,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     this.#changed();
   }
 
-  /** Connects those of the spaces that are on the device, because a member says that they are lost or deleted. */
+  /** Connects those of the spaces that are on the device, because a member says that they are lost, deleted or partly readable. */
   suspect(names: Iterable<string>): void {
     for (const name of names) {
       const slot = this.#slots.get(name);

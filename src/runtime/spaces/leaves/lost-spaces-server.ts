@@ -2,7 +2,7 @@
  * Tells a leaf which of its spaces it may no longer read, and which were deleted (protocol/lost-spaces.ts). It loads no
  * space. Only a holder knows of a deletion, so the member asks one holder about the spaces that it does not hold.
  *
- * Invariant: a loss is reported only if it is certain, because the device then erases the space.
+ * Invariant: a space is reported as lost or deleted only if that is certain. `Partial` only makes the device sync it.
  */
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import { grantIn, type SpaceAccess } from '../../../core/cluster/space-grants.ts';

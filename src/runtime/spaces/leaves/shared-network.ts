@@ -73,8 +73,8 @@ export class SharedNetwork {
   }
 
   /**
-   * Asks one member which of these spaces the user may no longer read, and which were deleted. The result has only the
-   * certain losses. Rejects with `Unreachable` if no member that knows the question is connected, or it does not answer.
+   * Asks one member which of these spaces the user may no longer read, and which were deleted. Each loss is certain,
+   * except `Partial`. Rejects with `Unreachable` if no member that knows the question is connected, or it does not answer.
    */
   async lostSpaces(names: readonly string[]): Promise<Map<string, Loss>> {
     const losses = new Map<string, Loss>();
