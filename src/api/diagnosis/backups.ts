@@ -14,7 +14,9 @@ export function spanText(ms: number): string {
   return counted(Math.round(ms / unitMs), unit);
 }
 
-export function backupsText({ ageMs, count, bytes, everyMs, isOnDataDisk }: BackupsStatus): string {
+export function backupsText({ ageMs, count, bytes, everyMs, isOnDataDisk, isFailing }: BackupsStatus): string {
+  // A member that has started without its disk does not know what is on it.
+  if (ageMs === null && isFailing) return `none available; one is due every ${spanText(everyMs)}`;
   const last = ageMs === null ? 'none yet' : `the last good one is ${spanText(ageMs)} old`;
   const where = isOnDataDisk ? ', on the same disk as the data' : '';
   return `${last}; ${count.toLocaleString('en-US')} kept (${bytesText(bytes)}), one every ${spanText(everyMs)}${where}`;

@@ -103,6 +103,7 @@ export class BackupCopies {
     await this.drop();
     if (this.#copies.size >= COPIES_MAX)
       throw new HearsayError('Overloaded', `${COPIES_MAX} other backups are being read. Try again later.`);
+    await this.#schedule.requireDisk();
     const dir = shelf.scratch('reading');
     try {
       await this.#restore(dir, files, signal);

@@ -29,6 +29,7 @@ export interface ScheduleParts {
 }
 
 const TICK_MS_MAX = 10_000;
+const DISK_CHECK_MS = 60_000;
 const RETRY_MS = 5 * 60_000;
 /** A member that has just started lacks recent writes. One that is cut off must still be backed up. */
 const READY_WAIT_MS = 60_000;
@@ -47,6 +48,7 @@ export class Schedule implements BackupsOperator {
   /** The monotonic time of the latest attempt, if it failed. */
   #failedMs: number | undefined;
   #hasFailedForDisk = false;
+  #diskCheckedMs = this.#startMs;
   #failure: BackupsStatus['failure'] = null;
 
   constructor(parts: ScheduleParts) {
@@ -89,6 +91,7 @@ export class Schedule implements BackupsOperator {
     // A failure is in the status and the log.
     await this.inTurn(async (signal) => {
       if (await this.#isDue()) await this.#take(signal);
+      else await this.#watchDisk();
     }).catch(() => {});
     this.#tickIn(Math.min(this.#parts.config.everyMs / 10, TICK_MS_MAX));
   }
@@ -101,6 +104,18 @@ export class Schedule implements BackupsOperator {
       return monoMs - this.#failedMs >= Math.min(config.everyMs, RETRY_MS) || this.#isDiskBack();
     const ageMs = this.#ageMs();
     return ageMs === null || ageMs < 0 || ageMs >= config.everyMs;
+  }
+
+  /** Notices an unmount between two backups. It reads only attributes that the system caches, so the disk can sleep. */
+  async #watchDisk(): Promise<void> {
+    if (this.#failedMs !== undefined || performance.now() - this.#diskCheckedMs < DISK_CHECK_MS) return;
+    this.#diskCheckedMs = performance.now();
+    await this.requireDisk();
+  }
+
+  /** Throws `BackupFailed` if the disk is missing, and records that in the status. Call it within `inTurn`. */
+  requireDisk(): Promise<void> {
+    return this.#disk.check().catch((error: unknown) => Promise.reject(this.#failed(error)));
   }
 
   /** A disk that is mounted just after the node has started should not have to wait for the next retry. */

@@ -55,7 +55,7 @@ export const piecesIn = (path: string): AsyncGenerator<BackupPiece> =>
 
 /** Its methods must not run concurrently. */
 export class Shelf {
-  /** What can be restored, oldest first, as of the last `scan`. */
+  /** What can be restored, oldest first, as of the last `scan` that could read the directory. */
   chains: readonly Chain[] = [];
   readonly #config: BackupsConfig;
   readonly #disk: BackupDisk;
@@ -100,17 +100,14 @@ export class Shelf {
     if (!this.#isSwept) await this.#sweep();
     const known = new Map(this.#files.map((file) => [file.path, file]));
     const files: Shelved[] = [];
-    try {
-      for (const name of await this.#names()) {
-        const [, node, number, id = ''] = NAME.exec(name) ?? [];
-        if (node !== this.#node().slice(0, 8)) continue;
-        this.#lastNumber = Math.max(this.#lastNumber, Number(number));
-        const file = await this.#describe(name, Number(number), id, known).catch(() => undefined);
-        if (file !== undefined) files.push(file);
-      }
-    } finally {
-      this.#keep(files.sort((a, b) => a.number - b.number));
+    for (const name of await this.#names()) {
+      const [, node, number, id = ''] = NAME.exec(name) ?? [];
+      if (node !== this.#node().slice(0, 8)) continue;
+      this.#lastNumber = Math.max(this.#lastNumber, Number(number));
+      const file = await this.#describe(name, Number(number), id, known).catch(() => undefined);
+      if (file !== undefined) files.push(file);
     }
+    this.#keep(files.sort((a, b) => a.number - b.number));
   }
 
   async #describe(file: string, number: number, id: string, known: Map<string, Shelved>): Promise<Shelved | undefined> {

@@ -14,6 +14,7 @@ import type * as Files from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
+import { backupsText } from '../../../../src/api/diagnosis/backups.ts';
 import { type BackupsOptions, type KeptBackup, open, restore, type Store } from '../../../../src/index.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -179,6 +180,7 @@ test.each(['the system disk', 'a third disk'])(
     const store = await member({ dir, everyMs: 10_000 }, data);
     const failure = { code: 'BackupFailed', message: expect.stringContaining(`not mounted at ${point}.`) };
     expect(store.backups.status()).toMatchObject({ isFailing: true, failure });
+    expect(backupsText(store.backups.status())).toContain('none available');
     await store.register('a').set(1);
     await expect(store.backups.take()).rejects.toMatchObject(failure);
     await expect(store.backups.list()).rejects.toMatchObject(failure);
@@ -188,6 +190,29 @@ test.each(['the system disk', 'a third disk'])(
     expect(await kindsOf(store)).toMatch(/^Fi+$/);
   },
 );
+
+test('an unmount is noticed between two backups, and the status keeps the last good one', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'], shouldAdvanceTime: true });
+  const { dir, mount, unmount } = usbDisk();
+  const store = await member({ dir, everyMs: 24 * HOUR_MS });
+  const [{ id }] = (await store.backups.list()) as [KeptBackup];
+  const untilFailing = (isFailing: boolean): Promise<unknown> =>
+    until(() => {
+      vi.advanceTimersByTime(2_000);
+      return store.backups.status().isFailing === isFailing;
+    });
+  unmount();
+  await untilFailing(true);
+  const body = { prefix: 'a', backup: id };
+  const undeleted = new Client(store.address as string).request('POST', '/v1/undelete', { body });
+  await expect(undeleted).rejects.toThrow('not mounted');
+  await expect(store.backups.list()).rejects.toThrow('not mounted');
+  expect(backupsText(store.backups.status())).toMatch(/(seconds|minutes?) old; 1 kept/);
+  expect(await store.metrics()).toMatch(/^hearsay_backup_age_seconds \d/m);
+  mount();
+  await untilFailing(false);
+  expect(await kindsOf(store)).toBe('Fi');
+});
 
 test('another disk at the mount point is used unasked, and the disk of the data only once it is accepted', async () => {
   const [{ point, dir, unmount }, data] = [usbDisk(), temporaryDir()];
