@@ -131,6 +131,7 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
 
 /** TLS errors that mean that Node does not trust the certificate's issuer. */
 const UNTRUSTED_CODES: ReadonlySet<unknown> = new Set([
+  'CERT_SIGNATURE_FAILURE',
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'SELF_SIGNED_CERT_IN_CHAIN',
   'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
@@ -142,6 +143,10 @@ function unreachableHint({ cause, facts }: Error & { readonly facts?: Readonly<R
   const url = facts?.['url'];
   const code = (cause as { code?: unknown } | undefined)?.code;
   if (UNTRUSTED_CODES.has(code)) return 'To trust the certificate or its issuer: NODE_EXTRA_CA_CERTS=FILE hearsay …';
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return 'The certificate is for another host. Use one of its names in --url, or give the server a certificate for this one.';
+  if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
+    return "Check this machine's clock. If it is right, renew the server's certificate.";
   if (code === 'EPROTO' && typeof url === 'string')
     return `If the node was started without --tls-cert, use --url ${url.replace('https:', 'http:')}`;
   const isPerhapsTls = code === 'ECONNRESET';

@@ -937,6 +937,15 @@ describe('helper functions', () => {
     expect(failureOf(new ClientError('Unreachable', 'no', { cause })).hint).toContain('NODE_EXTRA_CA_CERTS');
   });
 
+  test.each([
+    ['ERR_TLS_CERT_ALTNAME_INVALID', 'for another host'],
+    ['CERT_HAS_EXPIRED', 'renew'],
+    ['CERT_NOT_YET_VALID', 'clock'],
+    ['CERT_SIGNATURE_FAILURE', 'NODE_EXTRA_CA_CERTS'],
+  ])('the advice for %s is about the certificate', (code, advice) => {
+    expect(failureOf(new ClientError('Unreachable', 'no', { cause: { code } })).hint).toContain(advice);
+  });
+
   test('durations have units', () => {
     expect(['500ms', '30s', '1.5h', '7d'].map(parseDuration)).toEqual([500, 30_000, 5_400_000, 604_800_000]);
     expect(['2w', '6mo', '1y'].map(parseDuration)).toEqual(['14d', '180d', '365d'].map(parseDuration));
