@@ -87,7 +87,8 @@ export class Failover {
         return result;
       } catch (error) {
         const isDown = hasCode(error, DOWN);
-        const isDeclined = hasCode(error, DECLINED) || (kind === 'read' && hasCode(error, ['NoMajority']));
+        const isFull = error instanceof ClientError && error.code === 'StorageFull' && isNotRun(error);
+        const isDeclined = isFull || hasCode(error, DECLINED) || (kind === 'read' && hasCode(error, ['NoMajority']));
         // The node has passed the write on to a holder of its space, which then failed.
         const isHolderDown = kind === 'keyed write' && hasCode(error, ['OutcomeUnknown']);
         if (!(error instanceof ClientError) || !(isDown || isDeclined || isHolderDown)) throw error;

@@ -144,8 +144,15 @@ export async function writing(asking: Call, write: Work<ApiView>): Promise<Answe
     const scope = { ...options.scope, token: caller.token, request };
     const isSloppy = asking.space !== undefined && query.flag('sloppy');
     const places = store.with({ w, operationId, ...options, scope, ...(isSloppy && { sloppy: true }) });
-    return whenIndexed(asking, () => write(places));
+    return whenIndexed(asking, () => write(places)).catch(markIfNotRun);
   });
+}
+
+/** The request is one write. If a full disk has refused that, the client may send it to another node. */
+function markIfNotRun(error: unknown): never {
+  if (!(error instanceof HearsayError) || error.code !== 'StorageFull' || error.facts['isRefused'] !== true)
+    throw error;
+  throw new HearsayError(error.code, error.message, { ...error.facts, hasRun: false });
 }
 
 /** Repeats a write, until the timeout, for as long as a rule needs an index that is being built. */

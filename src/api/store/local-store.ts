@@ -259,7 +259,7 @@ class LocalStore implements StoreBackend {
   async revokeToken(id: string): Promise<void> {
     const { node } = this.space;
     this.space.checkOpen();
-    node.checkRoom();
+    // This may use the margin of a full disk, because the token's holder may be the one who fills it.
     node.change((replica, at) => replica.admin.revoke(id, at));
     await node.limited(node.flush());
   }

@@ -207,10 +207,11 @@ export class Node extends ReplicaView {
     return this.#storage.stall && this.#storage.room;
   }
 
-  /** Throws `StorageFull` while the disk has no room for new writes. */
+  /** Throws `StorageFull` while the disk has no room for new writes. Its `isRefused` says that the write had no effect. */
   checkRoom(): void {
     const refusal = this.#storage.room?.refusal();
-    if (refusal !== undefined) throw refusal;
+    if (refusal !== undefined)
+      throw new HearsayError(refusal.code, refusal.message, { ...refusal.facts, isRefused: true });
   }
 
   /** See `Room.limit`. For a wait that needs a commit, and behind which there is a user. */
@@ -290,7 +291,8 @@ export class Node extends ReplicaView {
 
   /** Returns a `Write` for a retried operation id. The earlier `dots` are durable once the open commit is. */
   repeated(dots: readonly Dot[], write = new Write(this.quorum.replicate), follower?: BatchSpan, user?: string): Write {
-    this.#admitWrite(user);
+    // A full disk must not refuse a write that is already applied.
+    this.#admitWrite(user, { needsRoom: false });
     this.#commits.begin();
     if (follower !== undefined) this.#commits.open.follow(follower);
     this.#commits.schedule();
@@ -303,10 +305,10 @@ export class Node extends ReplicaView {
     this.#isOverloadLimitLifted = true;
   }
 
-  #admitWrite(user: string | undefined): void {
+  #admitWrite(user: string | undefined, options?: { readonly needsRoom: false }): void {
     try {
       this.#admit(user);
-      if (!this.#isOverloadLimitLifted) this.checkRoom();
+      if (options?.needsRoom !== false && !this.#isOverloadLimitLifted) this.checkRoom();
       this.guard?.();
     } catch (error) {
       this.#refused(error);

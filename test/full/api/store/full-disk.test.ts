@@ -5,6 +5,7 @@ import { closeSync, openSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
 import type { Space, Store } from '../../../../src/index.ts';
 import { DiskRoom } from '../../../../src/platform/storage/disk-room.ts';
 import { commitFailure, storageFailed } from '../../../../src/platform/storage/storage-errors.ts';
@@ -193,4 +194,17 @@ test('a leaf that starts on a full disk reads its spaces, and makes room by drop
   await kept.register('x').set(1);
   await leaf.device.saved(PATIENT);
   expect(await leaf.device.list()).toMatchObject([{ name: 'kept', unsent: 0, failure: null }]);
+});
+
+test('a client moves on from a full node, but not with the retry of a write that it has', async (context) => {
+  const disk = smallDisk(context);
+  const full = await openStore({ dir: disk.dir, listen: LISTEN });
+  const other = await openStore({ storage: 'memory', listen: LISTEN });
+  const counter = new Client([full.address!, other.address!]).counter('n');
+  await counter.add(1, { idempotencyKey: 'a' });
+  disk.fill();
+  await until(() => full.status().failure !== null);
+  await counter.add(1, { idempotencyKey: 'a' });
+  await counter.add(10);
+  expect([full.counter('n').get(), other.counter('n').get()]).toEqual([1, 10]);
 });
