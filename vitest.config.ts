@@ -93,8 +93,7 @@ export default defineConfig(({ mode }) => {
       setupFiles: ['test/support/setup.ts'],
       // Processes, not threads: a native addon or a test that kills its process must not take its neighbours along.
       pool: 'forks',
-      // Each mutant is a finished bundle. Vite would take longer to transform it than the simulator takes to catch it.
-      server: { deps: { external: [/\/hearsay-mutants-/, /\/dist\/(crdts|src|node|browser)\//] } },
+      server: { deps: { external: [/\/dist\/(crdts|src|node|browser)\//] } },
       // Most tests need milliseconds, and those that start processes some seconds; on a busy machine ten times as much.
       // A higher effort gets more time.
       testTimeout: 60_000 * (3 + Number(env.HEARSAY_TEST_EFFORT)),

@@ -53,6 +53,8 @@ const GLOBAL_CHANGES = [
   /fake-indexeddb\/auto|(?:assign|defineProperty|set)\(globalThis|globalThis\.\w+ = |stubGlobal/,
   /useFakeTimers|setSystemTime|useVirtualClock/,
   /process\.(?:on|once|chdir)\(|process\.env\S+ = |stubEnv|syncBuiltinESMExports|setFlagsFromString/,
+  // A release that is loaded here registers its live values for all later stores.
+  /buildRelease\(/,
   // Other files' garbage and timers would be measured too.
   /memoryUsage|cpuUsage|getHeapStatistics|getActiveResourcesInfo/,
 ];

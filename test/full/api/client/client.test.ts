@@ -370,7 +370,7 @@ describe('the node', () => {
     const status: Status = await client.status();
     // Held by the compiler: what the store tells is what the client's types say, in JSON.
     const told: Status = store.status() satisfies StoreStatus;
-    expect(Object.keys(status).toSorted()).toEqual(Object.keys(told).toSorted());
+    expect(Object.keys(status).toSorted()).toEqual([...Object.keys(told), 'warnings'].toSorted());
     expect(await client.members()).toEqual([
       expect.objectContaining({ name: 'ann', isSelf: true, status: 'up', peer: null }),
     ]);

@@ -94,7 +94,7 @@ describe.each(['the leader', 'a follower'])('in %s', (role) => {
     expect([tab.has('a/k'), history.canUndo.get()]).toEqual([false, false]);
   });
 
-  test('an open document reports a delete at the next sync, and the cluster keeps it', async () => {
+  test('an open document is evicted without reporting a delete, and the cluster keeps it', async () => {
     const { member, proxy, tab, lose } = await setUp();
     const [doc, deleted] = [new Y.Doc(), vi.fn()];
     const provider = new HearsayProvider(tab, 'team/doc', doc);
@@ -105,7 +105,9 @@ describe.each(['the leader', 'a follower'])('in %s', (role) => {
     await until(() => member.has('team/doc') && tab.status().leaf?.onlyHere === 0);
     await lose();
     proxy.mend();
-    await until(() => deleted.mock.calls.length > 0);
+    await tab.synced();
+    await until(() => !tab.has('team/doc'));
+    expect(deleted).not.toHaveBeenCalled();
     provider.destroy();
     await tab.synced();
     expect([tab.has('team/doc'), member.has('team/doc')]).toEqual([false, true]);

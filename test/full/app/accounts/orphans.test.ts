@@ -397,8 +397,9 @@ test('the redo of a cascade changes nothing if somebody has added a child since 
   await until(() => shownOn(bob) === 1);
   const history = undoHistory(bob);
   await collection(bob, tasks).delete('a');
+  await until(() => shownOn(ann) === 0);
   await history.undo();
-  await Promise.all([bob.synced(), ann.synced()]).then(() => ann.synced());
+  await until(() => shownOn(ann) === 1);
   await collection(ann, comments).insert(COMMENT);
   await until(() => shownOn(bob) === 2);
   expect([history.redo(), shownOn(bob)]).toEqual([undefined, 2]);

@@ -36,7 +36,9 @@ describe.skipIf(!hasTool('bash'))('in bash', () => {
     for (const [names, command] of commandsOf(program)) {
       // `help` comes along where a command does nothing by itself.
       const offered = complete('bash', ...names, '').filter((word) => word !== 'help');
-      const flags = [...command.options.flatMap(({ short, long }) => [short, long]), '-h', '--help'];
+      // `service` also takes the options of `start`, without listing them.
+      const listed = command.options.filter(({ hidden }) => !hidden);
+      const flags = [...listed.flatMap(({ short, long }) => [short, long]), '-h', '--help'];
       const commands = command.commands.map((each) => each.name());
       const choices = command.registeredArguments.flatMap(({ argChoices }) => argChoices ?? []);
       const expected = [...flags.filter((flag) => flag !== undefined), ...commands, ...choices];
