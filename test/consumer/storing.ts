@@ -1,5 +1,5 @@
 /**
- * Which values the types accept for storing. test/full/project/package.test.ts compiles this program against the installed
+ * Which values the types accept for storing. test/daily/project/package.test.ts compiles this program against the installed
  * package, and runs it. Each `@ts-expect-error` marks a value that cannot be stored, so compilation fails if the types
  * accept it.
  */

@@ -1,5 +1,5 @@
 /**
- * Imports every export of the package as an app does. test/full/project/package.test.ts compiles it with the strictest
+ * Imports every export of the package as an app does. test/daily/project/package.test.ts compiles it with the strictest
  * settings and without Node's types.
  */
 import { type ListenOptions, open, type OpenOptions, type Store } from 'hearsay';

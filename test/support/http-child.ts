@@ -1,5 +1,5 @@
 /**
- * A node in its own process for test/full/e2e/processes/http-load.test.ts, so that its memory can be measured alone. Needs
+ * A node in its own process for test/daily/e2e/processes/http-load.test.ts, so that its memory can be measured alone. Needs
  * --expose-gc.
  */
 import { open } from '../../src/index.ts';

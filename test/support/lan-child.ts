@@ -1,5 +1,5 @@
 /**
- * A node in its own process, for test/full/e2e/processes/lan.test.ts. It opens a store, and runs the test's calls over IPC.
+ * A node in its own process, for test/daily/e2e/processes/lan.test.ts. It opens a store, and runs the test's calls over IPC.
  * `[number, 'name', ...args]` is a call, and `[number, result]` or `[number, null, code]` is its answer. It also sends
  * `['acknowledged', key, value]` as soon as a write is acknowledged.
  */

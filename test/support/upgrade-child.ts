@@ -1,5 +1,5 @@
 /**
- * A node of either build in its own process, for test/full/e2e/processes/upgrade.test.ts. It opens a store with the given
+ * A node of either build in its own process, for test/daily/e2e/processes/upgrade.test.ts. It opens a store with the given
  * library, and runs the test's calls over IPC. `[number, 'name', ...args]` is a call, and `[number, result]` or
  * `[number, null, code]` is its answer.
  */

@@ -1,5 +1,5 @@
 /**
- * The spaces, files and agreement of a cluster that test/full/e2e/processes/upgrade.test.ts upgrades. A leaf of each build
+ * The spaces, files and agreement of a cluster that test/daily/e2e/processes/upgrade.test.ts upgrades. A leaf of each build
  * stays connected throughout.
  */
 import { expect } from 'vitest';

@@ -1,5 +1,5 @@
 /**
- * The writes of test/full/e2e/processes/upgrade.test.ts. Each type has a first write, and a later change or delete that
+ * The writes of test/daily/e2e/processes/upgrade.test.ts. Each type has a first write, and a later change or delete that
  * mostly runs on another node, each with its expected result. Every write has its own key, and runs in a session that
  * has seen the earlier writes. The final state is therefore known exactly.
  */

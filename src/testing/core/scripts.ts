@@ -1,6 +1,6 @@
 /**
  * Hand-written schedules (schedule.ts). Some rules in docs/internals/RULES.md matter only when messages arrive in an
- * order that random schedules rarely produce. Each script forces one such order, and test/full/testing/mutants.test.ts
+ * order that random schedules rarely produce. Each script forces one such order, and test/daily/testing/mutants.test.ts
  * checks that the script fails if its rule is removed.
  *
  * Most use the same technique. The step `hold` stops all messages from one node to another. The step `deliver … until`

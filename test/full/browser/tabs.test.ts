@@ -1,6 +1,6 @@
 /**
  * The tabs of a page share one store, whichever is the leader. These tests use an in-memory IndexedDB and Node's
- * channels. test/full/e2e/browser/store.test.ts uses real browsers, where tabs can crash.
+ * channels. test/daily/e2e/browser/store.test.ts uses real browsers, where tabs can crash.
  */
 import 'fake-indexeddb/auto';
 import { setMaxListeners } from 'node:events';

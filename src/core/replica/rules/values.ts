@@ -10,7 +10,7 @@
  *
  * A delete names the values that it has seen (crdts/deleted-names.ts). That does not tell a default from a restore of it.
  * But an undo restores a row whole, so a delete that has missed a restored id has missed the row's other restored values
- * too. test/full/core/replica/reissue-model.test.ts checks this.
+ * too. test/daily/core/replica/reissue-model.test.ts checks this.
  */
 import { clockOf, type DotSet } from '../../../../crdts/clock.ts';
 import { dotNameOf, isDotName } from '../../../../crdts/deleted-names.ts';

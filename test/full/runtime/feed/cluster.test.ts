@@ -1,4 +1,4 @@
-/** `store.feed` on several members, with named spaces. test/full/testing/feed.test.ts adds random faults. */
+/** `store.feed` on several members, with named spaces. test/daily/testing/feed.test.ts adds random faults. */
 import { describe, expect, test } from 'vitest';
 import type { Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -1,4 +1,4 @@
-/** The responder for a shared name, on recorded sockets and fake timers. test/full/e2e/browser/tablet.test.ts uses real ones. */
+/** The responder for a shared name, on recorded sockets and fake timers. test/daily/e2e/browser/tablet.test.ts uses real ones. */
 import { expect, test } from 'vitest';
 import { type Interfaces, lanAddressesOf, links6Of } from '../../../../src/platform/discovery/addresses.ts';
 import type { ResponderEvents, Sender } from '../../../../src/platform/discovery/responder.ts';

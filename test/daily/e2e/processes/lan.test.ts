@@ -221,7 +221,7 @@ const addressesIn = ({ members }: Look, name: string): readonly string[] =>
   members.find((member) => member.name === name && member.isCurrent)?.addresses ?? [];
 
 const problem = hasTool('ip') && hasTool('iptables') ? lanProblem() : 'iproute2 or iptables is not installed';
-if (problem !== null) console.log(`test/full/e2e/processes/lan.test.ts is skipped: ${problem}`);
+if (problem !== null) console.log(`test/daily/e2e/processes/lan.test.ts is skipped: ${problem}`);
 
 let compiled: string;
 beforeAll(async () => {

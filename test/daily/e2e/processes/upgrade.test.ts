@@ -23,7 +23,7 @@ import { KIND_NAMES, type KindName, KINDS } from '../../../support/upgrade-write
 afterEachTidy();
 
 const release = lastRelease();
-if (typeof release === 'string') console.log(`test/full/e2e/processes/upgrade.test.ts is skipped: ${release}`);
+if (typeof release === 'string') console.log(`test/daily/e2e/processes/upgrade.test.ts is skipped: ${release}`);
 
 const KEY = generateKey().text();
 /** Checks come soon, and who is gone is noticed soon. */

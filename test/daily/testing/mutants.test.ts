@@ -3,7 +3,7 @@
  * simulator must find a failing schedule, among the saved ones or at random within a small budget. The first failure
  * must be the one that the mutant names.
  *
- * A run at effort 1 tries a tenth of the mutants, `npm run test:full` all of them. support/mutant-catchers.json names the schedule to
+ * A run at effort 1 tries a tenth of the mutants, `npm run test:daily` all of them. support/mutant-catchers.json names the schedule to
  * run first for each mutant. It only saves time: if that schedule passes, the other kept ones run, then random ones.
  *
  * A rule whose mutant survives is either not tested or not needed; both are worth knowing.

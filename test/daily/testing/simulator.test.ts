@@ -1,4 +1,4 @@
-/** The simulator on random schedules. In `npm run test:full`, they and the scripts must reach every fault and branch. */
+/** The simulator on random schedules. In `npm run test:daily`, they and the scripts must reach every fault and branch. */
 import { describe, expect, test } from 'vitest';
 import { SimulatedDisk } from '../../../src/testing/core/disk.ts';
 import {
