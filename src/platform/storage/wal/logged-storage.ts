@@ -586,8 +586,12 @@ export class LoggedStorage implements Storage {
   }
 }
 
+/**
+ * An empty value belongs to an index, and comes with a record that is counted. Counting the index of tombstones too would
+ * make the delete of a tiny value look like growth, until its tombstone is pruned.
+ */
 const storedBytesOf = (key: Key, value: Uint8Array | undefined): number =>
-  value === undefined || value === TOMBSTONE ? 0 : key.length + value.length;
+  value === undefined || value === TOMBSTONE || value.length === 0 ? 0 : key.length + value.length;
 
 function newGroup(entries: Pending): Group {
   let resolve!: () => void;

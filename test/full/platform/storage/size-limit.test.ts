@@ -24,7 +24,8 @@ test.each([1, 2_100])('a store full of %i-byte values keeps them, and can be com
   }
   await compact({ dir });
 
-  const store = await openStore({ dir });
+  // The deletes must not depend on the pruning of their tombstones.
+  const store = await openStore({ dir, pace: { sweepMs: 1_000 } });
   const keys = [...store.keys()];
   expect(count).toBeGreaterThan(10);
   expect(keys.map((key) => store.register(key).get())).toEqual(Array(count).fill(value));
