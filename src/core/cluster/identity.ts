@@ -108,6 +108,8 @@ export class Identity {
   reclaimed: Clock | undefined;
   /** Set by the platform once spaces are enabled. Their holder lists belong to this cluster. */
   hasSpaces = false;
+  /** Set by the platform once the cluster has an agreement table. If two tables met, one would have to be discarded. */
+  hasAgreement = false;
   /** Set by the platform while the store has spaces from a backup, and spaces are not enabled. */
   hasRestoredSpaces = false;
   /** Set by the platform once the cluster key has changed. A new member then derives another id, and must not impose it. */
@@ -240,7 +242,8 @@ export class Identity {
   }
 
   get #mayLead(): boolean {
-    return this.#cluster !== null && !this.#isBound && this.lineage.mayLead(this.#node, this.#cluster);
+    if (this.#isBound || this.hasAgreement) return false;
+    return this.#cluster !== null && this.lineage.mayLead(this.#node, this.#cluster);
   }
 
   /** Passes the right to lead on to the seeds that were reached. Returns true if the node record must be rewritten. */

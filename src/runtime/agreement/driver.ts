@@ -60,6 +60,7 @@ export class Driver {
   readonly lanes: Lanes;
   readonly #options: DriverOptions;
   readonly #node: Node;
+  readonly #identity: { hasAgreement: boolean };
   readonly #disk: VotingDisk;
   readonly #saver: ViewSaver;
   #machine: AgreementMachine;
@@ -85,6 +86,7 @@ export class Driver {
     const { node, store, vote } = options;
     this.#options = options;
     this.#node = node;
+    this.#identity = node.subject().identity;
     this.#id = node.id;
     this.#disk = vote.disk;
     this.#saver = new ViewSaver(node, store);
@@ -104,6 +106,7 @@ export class Driver {
 
   #begin(found: LoadedVote['found']): AgreementMachine {
     const view = this.#loadView();
+    if (view !== null) this.#identity.hasAgreement = true;
     if (found.type === 'corrupt') this.#wipe(found.reason);
     if (found.type !== 'state') return this.#create([], view);
     if (found.node !== this.#id) {
@@ -293,6 +296,7 @@ export class Driver {
       case 'commanded':
         return this.#calls.resolve(effect.ticket, effect.error);
       case 'view':
+        this.#identity.hasAgreement = true;
         this.#saver.add(effect.head, effect.changes);
         for (const listener of this.#viewListeners) listener(effect.revision, effect.changes);
         return;

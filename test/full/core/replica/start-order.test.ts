@@ -182,10 +182,10 @@ describe.each([
   });
 });
 
-test('a cluster with spaces does not move', () => {
+test.each(['hasSpaces', 'hasAgreement'] as const)('a cluster does not move if it %s', (binding) => {
   const site = new Site();
   site.startInTurn('b:a c:b');
-  for (const { replica } of site.world.nodes) replica.identity.hasSpaces = true;
+  for (const { replica } of site.world.nodes) replica.identity[binding] = true;
   site.away.add('b');
   site.startInTurn('a d:a');
   site.away.clear();
