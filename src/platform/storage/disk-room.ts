@@ -26,7 +26,7 @@ const POLL_MS = 100;
 const OVERDUE_POLLS = 20;
 /** Unless room appears, the pause between retries doubles up to this, because a checkpoint is costly to repeat. */
 const PAUSE_POLLS_MAX = 100;
-/** See `mayBeShortWrite`. A broken disk fails the store after about three seconds. */
+/** See `mayBeShortWrite`. A broken disk fails the store after this many retries. */
 const VAGUE_ERRORS_MAX = 5;
 
 export interface DiskRoomOptions {
@@ -95,7 +95,8 @@ export class DiskRoom implements Room {
     this.#countStalled(1);
     try {
       for (let polls = 1; ; polls = Math.min(2 * polls, PAUSE_POLLS_MAX)) {
-        if (this.#retries === 'unlimited') await this.#pause(polls);
+        // After a vague error the disk has room. Waiting for more would only report a broken disk as full.
+        if (this.#retries === 'unlimited' && isLackOfRoom(cause)) await this.#pause(polls);
         if (this.#retries === 'none') throw cause;
         const isLast = this.#retries === 'one more';
         try {
