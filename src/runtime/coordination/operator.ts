@@ -45,7 +45,7 @@ export interface AgreementReport extends AgreementStatus {
   /** The first 100 queues that have jobs, by name. */
   readonly queues: readonly QueueDepth[];
   readonly queueCount: number;
-  /** Why this member takes no part until it restarts, such as a full disk. Null if it works. */
+  /** Why this member takes no part until it restarts, such as a failed disk. Null if it works. */
   readonly failure: { readonly code: string; readonly message: string } | null;
 }
 
