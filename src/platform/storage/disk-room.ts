@@ -95,7 +95,7 @@ export class DiskRoom implements Room {
     this.#countStalled(1);
     try {
       for (let polls = 1; ; polls = Math.min(2 * polls, PAUSE_POLLS_MAX)) {
-        // After a vague error the disk has room. Waiting for more would only report a broken disk as full.
+        // After a vague error the disk shows room. Waiting for more would only report a broken disk as full.
         if (this.#retries === 'unlimited' && isLackOfRoom(cause)) await this.#pause(polls);
         if (this.#retries === 'none') throw cause;
         const isLast = this.#retries === 'one more';
