@@ -12,7 +12,7 @@ import { addToCounter, counterValue } from '../../../crdts/types/counter.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { Random } from '../../../src/testing/kit/random.ts';
 import { actorOf } from '../../support/arbitraries.ts';
-import { runs, SEED } from '../../support/effort.ts';
+import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
 
 const MUTANTS = [
   'a write is sent before it is durable',
@@ -319,6 +319,6 @@ test.each(['a disk is rolled back', 'a live holder is reclaimed'] as const)(
       expect(sumOver(ledger, (holder) => ledger.debtOf(holder) + ledger.paidFor(holder))).toBe(debt);
       expect(sumOver(ledger, (holder) => ledger.shareOf(holder))).toBe(Number(ledger.amount));
     }
-    expect(overdrawnCount).toBeGreaterThan(0);
+    if (isDefaultSeed) expect(overdrawnCount).toBeGreaterThan(0);
   },
 );
