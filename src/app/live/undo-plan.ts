@@ -22,7 +22,7 @@ import type { Edit } from '../../../crdts/records.ts';
 import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../crdts/restore.ts';
 import { EDITED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { generationAt } from '../../../crdts/stock-records.ts';
-import { justBefore } from '../../../crdts/timestamp.ts';
+import { isEntered, justBefore } from '../../../crdts/timestamp.ts';
 import { addToCounter, counterValue, isCounterPresent, isSummary } from '../../../crdts/types/counter.ts';
 import { decodeValue, registerValue, rivals, writeTombstone } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
@@ -214,7 +214,7 @@ export class Plan {
       // Nobody else has added to a counter that the step created, so the key can go.
       if (value === undefined && isAlone && counterValue(entries) === amount) return this.#writing(path, undefined);
       if (value === undefined && amount === 0n) return { value, edits: [] };
-      return { value, edits: isReset(change) ? restoring(change, -amount) : subtracting(change) };
+      return { value, edits: isReset(change) ? restoring(change, -amount, this.#isRefused) : subtracting(change) };
     }
     // Taking back a write uncovers those that were concurrent with it.
     const foreign = trace.foreign(entries, this.#nowMs);
@@ -311,7 +311,7 @@ export class Plan {
         const isLeft =
           !change || !isReset(change) || trace.changesAfter(change).some(({ writer }) => !writer.isRefused);
         const removal = isLeft && isCounterPresent(entries) ? [removalOf(path)] : [];
-        const restore = change && before ? restoring(change, change.total - change.amount) : [];
+        const restore = change && before ? restoring(change, change.total - change.amount, this.#isRefused) : [];
         this.#outcomes.set(path, { value: before, edits: [...removal, ...restore] });
       }
     }
@@ -392,9 +392,14 @@ const originsOf = (change: Change): readonly Dot[] =>
 const isPartOf = ({ isRow, prefix }: Unit, { start }: DeletedDocument): boolean =>
   isRow ? `${nameAt(start, 0)}/`.startsWith(`${nameAt(prefix, 0)}/`) : start.startsWith(prefix);
 
-/** Returns the edits that add `sum` to a counter. They name the additions that the change has reset, as far as those have dots. */
-function restoring({ trace: { path }, seen }: Change, sum: bigint): Edit[] {
-  const named = expanded(seen).filter((entry: TracedEntry) => entry.pending === undefined && !isSummary(entry));
+/**
+ * Returns the edits that add `sum` to a counter. They name the additions that the change has reset, as far as those have dots.
+ * They leave out what a refused undo had restored: that undo will be made again, and a name counts only once.
+ */
+function restoring({ trace: { path }, seen }: Change, sum: bigint, isRefused: (dot: Dot) => boolean): Edit[] {
+  const isOfRefusedUndo = (entry: Entry): boolean => entry.kind === 'live' && !isEntered(entry) && isRefused(entry);
+  const hasDot = (entry: TracedEntry): boolean => entry.pending === undefined && !isSummary(entry);
+  const named = expanded(seen).filter((entry) => hasDot(entry) && !isOfRefusedUndo(entry));
   const [edits, rest] = [restoreCounter(path, named), sum - counterValue(named)];
   return rest === 0n && edits.length > 0 ? edits : [...edits, ...additions(path, rest)];
 }

@@ -320,6 +320,21 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     expect(shown()).toEqual(empty);
   });
 
+  test.each(['add! add reset undo add! reset', 'add add! reset undo add! reset', 'add add! reset undo undo reset'])(
+    'after "%s" on a counter, undoing everything leaves nothing',
+    async (story) => {
+      const { store, history, settle } = await setUp(device);
+      const { shown, write } = dataOf(store, 'data');
+      const empty = shown();
+      for (const [n, step] of story.split(' ').entries())
+        void (step === 'undo' ? history.undo() : write(`${step.replace('!', '')}Count`, 1, 2 ** n, step.endsWith('!')));
+      await settle();
+      while (history.undo());
+      await settle();
+      expect(shown()).toEqual(empty);
+    },
+  );
+
   // The rule refuses a step with "!". One with "?" builds on a refused one, and is refused without asking the rule.
   test.each([
     ['do! undo?', 0],
