@@ -98,9 +98,12 @@ export function isRepeatOf(retry: RequestDigest | undefined, earlier: RequestDig
   return retry.fixed === earlier.fixed && retry.optional.every((part) => done.has(part));
 }
 
+/** A new writer would allocate a slab of 8 KiB for each note. */
+const noteWriter = new Writer();
+
 export function encodeNote(note: NoteBody): Uint8Array {
   const { first, time, request, effects } = note;
-  const writer = new Writer();
+  const writer = noteWriter.reset();
   const writeList = <Item>(items: readonly Item[], write: (item: Item) => void): void => {
     writer.varint(items.length);
     for (const item of items) write(item);

@@ -26,6 +26,9 @@ export interface Follower {
   settled(error?: HearsayError): void;
 }
 
+/** Returns a promise like `wait` that rejects early if the storage stalls. */
+export type WaitLimit = <Result>(wait: Promise<Result>) => Promise<Result>;
+
 /**
  * A group of writes that become durable together. They share one lazily created promise, and the commit counts how many
  * of them are not awaited.
@@ -34,6 +37,7 @@ export class Commit {
   #followers: Follower[] | undefined;
   #state: 'pending' | 'durable' | HearsayError = 'pending';
   #promise: Promise<void> | undefined;
+  #limited: Promise<void> | undefined;
   #resolve: (() => void) | undefined;
   #reject: ((error: HearsayError) => void) | undefined;
   #writeCount = 0;
@@ -42,6 +46,18 @@ export class Commit {
   /** Resolves when the commit is durable. Created on first access. */
   get promise(): Promise<void> {
     return (this.#promise ??= this.#newPromise());
+  }
+
+  /** Returns `promise` under the storage's limit. The writes share one wait, because each costs four more promises. */
+  limitedBy(limit: WaitLimit): Promise<void> {
+    if (this.#state !== 'pending') return this.promise;
+    if (this.#limited !== undefined) return this.#limited;
+    this.#limited = limit(this.promise);
+    // A caller who awaits the write again gets a new wait.
+    this.#limited.catch(() => {
+      this.#limited = undefined;
+    });
+    return this.#limited;
   }
 
   #newPromise(): Promise<void> {

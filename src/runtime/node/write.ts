@@ -11,7 +11,7 @@ import { type Actor, type Dot, formatActor } from '../../../crdts/dot.ts';
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Level } from '../../core/quorum/levels.ts';
-import type { Commit } from './group-commit.ts';
+import type { Commit, WaitLimit } from './group-commit.ts';
 import type { Scope } from './scope.ts';
 
 /** The result of an awaited write. */
@@ -100,7 +100,7 @@ export class Write implements PromiseLike<Receipt> {
   /** Internal, for browsers. */
   names?: BatchNames | undefined;
   /** Internal: ends a wait for this write early if the storage stalls. */
-  limit?: ((wait: Promise<Receipt>) => Promise<Receipt>) | undefined;
+  limit?: WaitLimit | undefined;
   #replicate: Replicate;
   #replication: Promise<Replication> | undefined;
 
@@ -176,12 +176,16 @@ export class Write implements PromiseLike<Receipt> {
     onFailed?: ((error: HearsayError) => Lost | PromiseLike<Lost>) | null,
   ): Promise<Kept | Lost> {
     if (this.limit === undefined) return this.#then(onDurable, onFailed);
+    const waitsOnlyForCommit = this.#replication === undefined && this.successor === undefined;
+    if (waitsOnlyForCommit && this.#commit !== undefined)
+      return this.#then(onDurable, onFailed, this.#commit.limitedBy(this.limit));
     return this.limit(this.#then()).then(onDurable, onFailed);
   }
 
   #then<Kept = Receipt, Lost = never>(
     onDurable?: ((receipt: Receipt) => Kept | PromiseLike<Kept>) | null,
     onFailed?: ((error: HearsayError) => Lost | PromiseLike<Lost>) | null,
+    limitedCommit?: Promise<void>,
   ): Promise<Kept | Lost> {
     // A batch ends in the turn in which it began.
     if (this.#commit === undefined)
@@ -199,7 +203,7 @@ export class Write implements PromiseLike<Receipt> {
       if (replication?.isSloppy) Object.assign(receipt, { isSloppy: true });
       return onDurable ? onDurable(receipt) : (receipt as unknown as Kept);
     };
-    const { promise } = this.#commit;
+    const promise = limitedCommit ?? this.#commit.promise;
     const { successor } = this;
     const fail =
       successor === undefined ? onFailed : (error: HearsayError) => successor(error).then(onDurable, onFailed);
