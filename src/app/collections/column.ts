@@ -10,6 +10,16 @@ export interface Column {
   readonly schema: Validator;
   readonly reference?: Pick<ReferenceField, 'parent' | 'onDelete'>;
   readonly isUnique?: true;
+  readonly conversion?: Conversion;
+}
+
+/** Of a field that the app reads and writes in another type than the stored one. `Column.schema` converts to the app's. */
+export interface Conversion {
+  /** Validates the stored form. */
+  readonly stored: Validator;
+  /** Validates the app's form. */
+  readonly shown: Validator;
+  readonly toStored: (shown: unknown) => unknown;
 }
 
 /** The result of `defineCollection`. */
