@@ -18,6 +18,7 @@ import { decodeRow } from './decode-row.ts';
 import { isDevelopment } from './development.ts';
 import { type Field, type Fields, type ReferenceField, type ReferenceOptions, type Row, schemaOf } from './fields.ts';
 import { type OrderBy, type Sorts, sortsOf } from './sorting.ts';
+import { allGroups, canLookUp, checkedGroups, isSameGroup } from './unique-groups.ts';
 import { describe } from './validation.ts';
 import type { Validator } from './validator.ts';
 import { mayHaveText } from './value-kinds.ts';
@@ -32,6 +33,8 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   readonly indexes?: readonly OrderBy<F>[] | undefined;
   /** Change it to rebuild the indexes, when a validator depends on something outside its own code that has changed. */
   readonly indexVersion?: string | number | undefined;
+  /** Groups of fields in which no two rows have the same values, as in `[['task', 'label']]`. Each gets an index. */
+  readonly unique?: readonly (readonly (keyof F & string)[])[] | undefined;
   /** The text fields, or sets of text, in which the query option `search` looks. Their words get an index. */
   readonly search?: readonly (keyof F & string)[] | undefined;
   /** The names of each row's documents. `body` stands for the key `<name>/<id>/body`. They are deleted with the row. */
@@ -69,12 +72,16 @@ export class Definition<F extends Fields = Fields> {
   readonly files: readonly string[];
   /** Internal. */
   readonly columns: ReadonlyMap<string, Column>;
-  /** Internal. The declared indexes, and one for each reference or unique field that none of those begins with, and for the manual order. */
+  /** Internal. The declared indexes, and one for each reference or unique group that none of those begins with, and for the manual order. */
   readonly indexes: readonly Sorts[];
   /** Internal. */
   readonly indexVersion: string | number | undefined;
   /** Internal. */
   readonly search: readonly string[];
+  /** Internal: the option, so that a definition can stand for its options. */
+  readonly unique: readonly (readonly string[])[];
+  /** Internal: the names of the fields of every unique group. A field in `unique()` is a group of one. */
+  readonly uniques: readonly (readonly string[])[];
   /** Internal: the references of this collection's rows. */
   readonly references: readonly Reference[];
   readonly #options: DefinitionOptions<Fields>;
@@ -110,12 +117,15 @@ export class Definition<F extends Fields = Fields> {
     if (!Array.isArray(search) || !search.every(isText))
       throw invalid(`The option search of ${name} must be an array with the names of its text fields.`);
     this.search = [...new Set<string>(search)];
+    const unique = checkedGroups(this, options.unique ?? []);
+    this.unique = unique;
+    this.uniques = allGroups(this, unique);
     if (!Array.isArray(indexes)) throw invalid(`The indexes of ${name} must be an array.`);
     this.indexVersion = indexVersion;
     this.indexes = this.#withImplied(indexes.map((index: OrderBy<Fields>) => this.#checkedIndex(index)));
     if (this.indexes.length > INDEXES_MAX + +isOrdered)
       throw invalid(`${name} can have at most ${INDEXES_MAX} indexes, with those of references and unique fields.`);
-    this.#options = { isOrdered, indexes: this.indexes, indexVersion, search: this.search, documents, files };
+    this.#options = { isOrdered, indexes: this.indexes, indexVersion, unique, search: this.search, documents, files };
     this.#origin = origin;
     this.references = [...this.columns.values()].flatMap((column) => this.#referenceOf(column) ?? []);
     for (const each of origin === undefined ? this.references : [])
@@ -143,14 +153,14 @@ export class Definition<F extends Fields = Fields> {
   }
 
   #withImplied(declared: readonly Sorts[]): Sorts[] {
-    const plain = declared.filter((sorts) => sorts.every(([name]) => this.columns.get(name)?.type !== 'set'));
-    const implied = [...this.columns.values()]
-      .filter(
-        ({ name, reference, isUnique }) => (reference ?? isUnique) && !plain.some(([first]) => first?.[0] === name),
-      )
-      .map(({ name }): Sorts => [[name, 'asc']]);
+    const indexes = [...declared];
+    const isUnique = (name: string): boolean => this.uniques.some((group) => isSameGroup(group, [name]));
+    const singles = [...this.columns.values()].filter(({ name, reference }) => reference ?? isUnique(name));
+    // Groups come first, because the index of [task, label] also serves the reference `task`.
+    for (const names of [...this.uniques.filter(({ length }) => length > 1), ...singles.map(({ name }) => [name])])
+      if (!indexes.some((sorts) => canLookUp(this, sorts, names))) indexes.push(names.map((name) => [name, 'asc']));
     const order = this.isOrdered && !declared.some(({ length }) => length === 0) ? [[]] : [];
-    return [...declared, ...implied, ...order];
+    return [...indexes, ...order];
   }
 
   #checkedIndex(index: OrderBy<Fields>): Sorts {
@@ -210,7 +220,7 @@ export function defineCollection<F extends Fields>(
   return definition;
 }
 
-const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'search', 'documents', 'files'];
+const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'unique', 'search', 'documents', 'files'];
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 
