@@ -78,6 +78,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   Leaving: 503,
   MemberUnknown: 404,
   MemberAlive: 409,
+  InvalidRow: 422,
   TypeMismatch: 409,
   ValueChanged: 409,
   RowExists: 409,

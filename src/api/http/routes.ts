@@ -26,6 +26,7 @@ import { SPACE_USAGE_ROUTE, USAGE_ROUTES } from './routes/usage.ts';
 import { RESOLVE_ROUTE } from './routes/resolve.ts';
 import { SIGN_IN_ROUTE } from './routes/sign-in.ts';
 import { ROW_ROUTES } from './routes/rows.ts';
+import { SCHEMA_ROUTES } from './routes/schema.ts';
 import { STOCK_ROUTES } from './routes/stocks.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
 
@@ -67,6 +68,7 @@ export const ROUTES: readonly Route[] = [
   ...GATEWAY_ROUTES,
   ...INSPECT_ROUTES,
   ...CLUSTER_ROUTES,
+  ...SCHEMA_ROUTES,
   RIGHTS_ROUTE,
   ...USAGE_ROUTES,
   ...USER_TOKEN_ROUTES,

@@ -45,6 +45,7 @@ import { lastSync } from './features/last-sync.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
 import type { runAgreement } from './features/running-agreement.ts';
 import { indexesOf, splitRules } from './features/rule-options.ts';
+import { startSchema } from './features/schema.ts';
 import {
   type MemberSpacesFeature,
   memberSpaces,
@@ -228,6 +229,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       features,
       network: (parts) => (peers = new Peers(parts, dial, { lanes, channels, spaces: running })),
       serve: async (parts) => {
+        if (member) startSchema(parts.store, space, rules);
         exchange = oidc && startExchange(oidc, space, home);
         served = await listen(environment, parts, {
           space,
@@ -281,6 +283,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       await store.close();
       throw error;
     });
+    if (member && served === undefined) startSchema(store, space, rules);
     if (member?.backups) await member.backups.start();
     warningsWith(Warnings)?.startLogging();
     space.context.opened();

@@ -42,6 +42,8 @@ import { roleInNode } from '../../core/replica/roles.ts';
 import type { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
 import { Replica } from '../../core/replica/replica.ts';
 import type { ExportOptions } from './space/calls.ts';
+import { KnownSchema } from '../../core/schema/known-schema.ts';
+import { setSchema } from '../types/api-schema.ts';
 import type { StoreStatus } from '../types/status.ts';
 
 export interface OpenReadOnlyOptions {
@@ -120,6 +122,7 @@ export class ReadOnlyStore extends Handles<never> {
     this.#snapshot = snapshot;
     this.#replica = replica;
     this.#inSpace = inSpace;
+    setSchema(this, { known: new KnownSchema(replica.engine) });
     const isLeaf = replica.identity.self.role === 'leaf';
     const device = isLeaf ? new ReadOnlyDevice(dir, snapshot, (below) => openReadOnly({ dir: below })) : undefined;
     this.#device = device?.names.length === 0 ? undefined : device;

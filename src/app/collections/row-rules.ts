@@ -27,6 +27,7 @@ import type { BatchRule, Change, ProposedBatch, Question } from '../../core/repl
 import type { Column, Definition } from './definition.ts';
 import type { Fields, Row } from './fields.ts';
 import { keepIndexes } from './indexes/member-indexes.ts';
+import { describeCollection } from './schema-description/describe.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
 import { checkParents, checkUnique, followsParent, reasonIfMoved } from './relation-rules.ts';
 import { describe, type Issue } from './validation.ts';
@@ -129,6 +130,7 @@ export function rowRules<F extends Fields>(
     needsRestores: rules.restore !== undefined || definition.references.length > 0,
     definitions: [definition],
     keepIndexes,
+    describe: () => [describeCollection(definition, { isUnderAnyPrefix })],
     judgeBatch(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
       return new RowChecker(definition, rules as RowRules<Fields>, batch, allowsInexactRestores).questions(rows);

@@ -3,6 +3,7 @@ import type { ProposedWrite, Rule } from '../../core/replica/rules/rule.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
 import type { Definition } from './definition.ts';
+import { describeCollection } from './schema-description/describe.ts';
 import { describe, type Issue, validate } from './validation.ts';
 
 export interface SchemaRuleOptions {
@@ -31,7 +32,7 @@ export function schemaRule(
   { isUnderAnyPrefix = true, isStrict = false }: SchemaRuleOptions = {},
 ): Rule {
   const { name } = definition;
-  return (write) => {
+  const rule: Rule = (write) => {
     const slash = write.key.lastIndexOf('/');
     const collection = write.key.slice(0, Math.max(0, slash));
     if (collection !== name && !(isUnderAnyPrefix && collection.endsWith(`/${name}`))) return true;
@@ -39,6 +40,7 @@ export function schemaRule(
     const issues = issuesOf(definition, write.key.slice(slash + 1), write, isStrict);
     return issues.length === 0 || `Invalid row for ${name}: ${describe(issues)}.`;
   };
+  return Object.assign(rule, { describe: () => [describeCollection(definition, { isUnderAnyPrefix, isStrict })] });
 }
 
 function issuesOf(

@@ -28,9 +28,11 @@ import {
   type Rule,
 } from '../../core/replica/rules/rule.ts';
 import { writesIn } from '../../core/replica/rules/stocks.ts';
+import type { KnownCollection } from '../../core/schema/description.ts';
 import type { Definition } from './definition.ts';
 import type { Fields } from './fields.ts';
 import { keepIndexes } from './indexes/member-indexes.ts';
+import { describeCollection } from './schema-description/describe.ts';
 import { isRemoval } from './proposed-row.ts';
 import { type Changed, type RowRules, rowRules, type RowRulesOptions } from './row-rules.ts';
 import { schemaRule, type SchemaRuleOptions } from './rule.ts';
@@ -114,6 +116,7 @@ export function defineRules<E extends SchemaEntries>(
 interface JudgedCollection {
   readonly definition: Definition;
   readonly isUnderAnyPrefix: boolean;
+  readonly isStrict: boolean | undefined;
   readonly values: Rule;
   readonly rows: BatchRule;
 }
@@ -147,6 +150,12 @@ class SchemaJudge implements BatchRule {
     this.needsRestores = wrapped.some(({ needsRestores }) => needsRestores);
     this.definitions = this.#collections.flatMap(({ rows }) => rows.definitions ?? []);
     this.scope = { spaces: schema.spaces, allowsOtherSpaces };
+  }
+
+  describe(): KnownCollection[] {
+    return this.#collections.map(({ definition, isUnderAnyPrefix, isStrict }) =>
+      describeCollection(definition, { spaces: this.scope.spaces, isUnderAnyPrefix, isStrict, isClosed: true }),
+    );
   }
 
   *judgeBatch(batch: ProposedBatch): Generator<Question> {
@@ -215,6 +224,7 @@ function judgedCollection(
   return {
     definition,
     isUnderAnyPrefix,
+    isStrict,
     values: schemaRule(definition, { isUnderAnyPrefix, isStrict }),
     rows: rowRules(definition, withCheckedNames(definition, functions, documents), {
       isUnderAnyPrefix,

@@ -32,6 +32,7 @@ interface Manifest {
 const LAYERS = [
   'crdts/',
   'src/core/protocol/',
+  'src/core/schema/',
   'src/core/cluster/',
   'src/core/sync/',
   'src/core/repair/',

@@ -9,6 +9,7 @@ import { decodeValue, registerValue } from '../../../../crdts/types/register.ts'
 import { isOn } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Grant } from '../../cluster/grants.ts';
+import type { KnownCollection } from '../../schema/description.ts';
 import type { RuleIndexes, SpaceReader } from './reader.ts';
 
 /** A change of one register, counter, flag or set element, or of a document or a stock. */
@@ -55,6 +56,8 @@ export type Rule = {
 export type ReadingRule = {
   (write: ProposedWrite, reader: SpaceReader): boolean | string;
   needsRestores?: boolean;
+  /** Internal: see `BatchRule`. */
+  readonly describe?: BatchRule['describe'];
 };
 
 /** A rule that judges several records together. `rowRules` in `hearsay/collections` returns one. */
@@ -66,6 +69,8 @@ export interface BatchRule {
   readonly definitions?: readonly object[];
   /** Internal: the code that keeps them, so that only a member with such a rule loads it. See rule-options.ts. */
   readonly keepIndexes?: (...parts: never) => RuleIndexes;
+  /** Internal: describes the collections that it judges. The member publishes that as its schema. */
+  readonly describe?: () => readonly KnownCollection[];
 }
 
 /** What the option `validate` takes. */

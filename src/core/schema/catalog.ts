@@ -1,0 +1,97 @@
+/**
+ * Finds the description of the collection that a key belongs to. A catalog is for one space and never changes, so a
+ * request that keeps one sees one schema.
+ */
+import { DescribedField } from './described-field.ts';
+import type { CollectionDescription, KnownCollection } from './description.ts';
+
+export class DescribedCollection {
+  readonly description: CollectionDescription;
+  /** The argument of `definition.under`, or ''. */
+  readonly under: string;
+  /** With that prefix, such as `user:7/tasks`. The keys of the rows start with it and a slash. */
+  readonly name: string;
+  readonly fields: readonly DescribedField[];
+
+  constructor({ description, code }: KnownCollection, under: string) {
+    this.description = description;
+    this.under = under;
+    this.name = under + description.name;
+    this.fields = description.fields.map((field) => new DescribedField(field, code?.get(field.name)));
+  }
+
+  /** Returns the field that has this name in the app. */
+  named(name: string): DescribedField | undefined {
+    return this.fields.find(({ description }) => description.name === name);
+  }
+
+  /** Returns the fields with this stored name. There are several if it has several types. */
+  storedAs(storedName: string): DescribedField[] {
+    return this.fields.filter(({ description }) => description.storedName === storedName);
+  }
+}
+
+/** A field of `child` that refers to the rows of another collection. */
+export interface Referrer {
+  readonly child: DescribedCollection;
+  readonly field: DescribedField;
+}
+
+export class Catalog {
+  /** By name. */
+  readonly #known = new Map<string, KnownCollection>();
+  /** The rows of a request are usually of one collection. */
+  #lastFound: DescribedCollection | undefined;
+
+  /**
+   * `space` is undefined for the default space. Of the collections with one name, the catalog takes the one with the
+   * longest matching `spaces`, and then the first.
+   */
+  constructor(collections: readonly KnownCollection[], space?: string) {
+    const rankOf = ({ description }: KnownCollection): number => description.spaces?.length ?? -1;
+    for (const each of collections) {
+      const { name, spaces } = each.description;
+      if (spaces !== undefined && space?.startsWith(spaces) !== true) continue;
+      const rival = this.#known.get(name);
+      if (rival === undefined || rankOf(each) > rankOf(rival)) this.#known.set(name, each);
+    }
+  }
+
+  get descriptions(): CollectionDescription[] {
+    return Array.from(this.#known.values(), ({ description }) => description);
+  }
+
+  /** `name` may have a prefix, as in `user:7/tasks`. */
+  collection(name: string): DescribedCollection | undefined {
+    if (this.#known.size === 0) return undefined;
+    if (this.#lastFound?.name !== name) this.#lastFound = this.#find(name);
+    return this.#lastFound;
+  }
+
+  /** Returns the collection in which `key` is the key of a row. */
+  collectionAt(key: string): DescribedCollection | undefined {
+    const slash = key.lastIndexOf('/');
+    return slash > 0 && slash < key.length - 1 ? this.collection(key.slice(0, slash)) : undefined;
+  }
+
+  /** Returns the references to the rows of `parent`. */
+  referrersOf(parent: DescribedCollection): Referrer[] {
+    return [...this.#known.values()].flatMap((known) => {
+      const child = new DescribedCollection(known, parent.under);
+      const fields = child.fields.filter(
+        ({ description }) => description.reference?.collection === parent.description.name,
+      );
+      return fields.map((field) => ({ child, field }));
+    });
+  }
+
+  #find(name: string): DescribedCollection | undefined {
+    const exact = this.#known.get(name);
+    if (exact !== undefined) return new DescribedCollection(exact, '');
+    for (let slash = name.indexOf('/'); slash >= 0; slash = name.indexOf('/', slash + 1)) {
+      const known = this.#known.get(name.slice(slash + 1));
+      if (known?.description.isUnderAnyPrefix) return new DescribedCollection(known, name.slice(0, slash + 1));
+    }
+    return undefined;
+  }
+}

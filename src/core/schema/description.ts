@@ -1,0 +1,104 @@
+/**
+ * A *description* is an app's schema as plain data. With it, a member reads and writes rows as the app does, for HTTP,
+ * commands, imports and the console. src/app/collections/schema-description makes one from the app's definitions.
+ *
+ * Validators are code, so a description has only what their library exposes: kinds, choices, bounds and patterns. It
+ * accepts every value that the validator accepts, and says if it may accept more. A member whose rules have the
+ * collection runs the validators themselves (`FieldCode`).
+ *
+ * This is a stored format (published.ts). Add only optional properties, because earlier releases ignore them.
+ */
+import type { Value } from '../../../crdts/value.ts';
+
+export const FIELD_TYPES = ['register', 'counter', 'stock', 'set'] as const;
+export const VALUE_KINDS = [
+  'string',
+  'number',
+  'bigint',
+  'boolean',
+  'date',
+  'bytes',
+  'array',
+  'object',
+  'null',
+] as const;
+
+export type ValueKind = (typeof VALUE_KINDS)[number];
+
+/** A value fits if it fits one of the variants. */
+export type ValueType = 'any' | readonly Variant[];
+
+/** The values of one kind. The bounds apply to a number, and to the length of a string or array. */
+export type Variant = {
+  readonly kind: ValueKind;
+  readonly choices?: readonly (string | number | bigint | boolean)[];
+  readonly isInteger?: true;
+  readonly min?: number;
+  readonly max?: number;
+  readonly above?: number;
+  readonly below?: number;
+  /** Regular expressions that a string must all match. */
+  readonly patterns?: readonly { readonly source: string; readonly flags: string }[];
+  readonly items?: ValueType;
+  readonly properties?: readonly { readonly name: string; readonly accepts: ValueType; readonly isRequired: boolean }[];
+};
+
+export type FieldDescription = {
+  /** The name in the app. */
+  readonly name: string;
+  readonly storedName: string;
+  readonly type: (typeof FIELD_TYPES)[number];
+  /** What may be stored. For a set, this is about each element. */
+  readonly accepts: ValueType;
+  /** The validator may refuse a value that fits `accepts`, as with a refinement. */
+  readonly isPartial?: true;
+  /** Present if the app may show another value than the stored one. Only the validator can compute that value. */
+  readonly shows?: ValueType;
+  /** The app also writes what it shows, and converts that back. */
+  readonly isConverted?: true;
+  /** The app hides a row without a valid value. */
+  readonly isRequired?: true;
+  /** What the app shows for a register without a value. */
+  readonly defaultValue?: Value;
+  /** The default differs each time, such as the current time. The app's `insert` stores it. */
+  readonly hasVaryingDefault?: true;
+  /** `collection` is under the same prefix as the row. */
+  readonly reference?: { readonly collection: string; readonly onDelete: 'cascade' | 'clear' };
+};
+
+export type CollectionDescription = {
+  readonly name: string;
+  /** The prefix of the names of the spaces that have it. If absent, it is for all others, and the default space. */
+  readonly spaces?: string;
+  /** It also describes `<prefix>/<name>`, as made by `definition.under`. */
+  readonly isUnderAnyPrefix?: true;
+  /** Rules refuse the fields that it lacks. */
+  readonly isStrict?: true;
+  /** Its rules come from `defineRules`, which refuses the keys that the schema lacks. */
+  readonly isClosed?: true;
+  readonly isOrdered?: true;
+  readonly fields: readonly FieldDescription[];
+  /** Each item lists fields whose values no two rows share, by their names in the app. */
+  readonly uniques: readonly (readonly string[])[];
+  readonly documents: readonly string[];
+  readonly files: readonly string[];
+};
+
+/** A value, which is undefined for an empty field, or the reason why there is none. */
+export type Reading =
+  | { readonly value: unknown; readonly issue?: undefined }
+  | { readonly value?: undefined; readonly issue: string };
+
+/** The app's own code for one field. Neither function throws. */
+export interface FieldCode {
+  /** Returns what the app shows for a stored value or element. */
+  readonly toShown: (stored: Value | undefined) => Reading;
+  /** Only for a converted field: returns what the app stores for a value that it shows. */
+  readonly toStored?: ((shown: unknown) => Reading) | undefined;
+}
+
+export interface KnownCollection {
+  readonly description: CollectionDescription;
+  /** By the name of the field in the app. Absent for a description that was stored or sent. */
+  readonly code?: ReadonlyMap<string, FieldCode> | undefined;
+}
