@@ -2,6 +2,7 @@
 import { toByteString } from '../../../../crdts/bytes.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import type { AnyRule } from '../../../core/replica/rules/rule.ts';
+import type { KnownCollection } from '../../../core/schema/description.ts';
 import { KnownSchema } from '../../../core/schema/known-schema.ts';
 import { publish, publishedEntry } from '../../../core/schema/published.ts';
 import { setSchema } from '../../types/api-schema.ts';
@@ -12,7 +13,7 @@ import type { LocalSpace } from '../space/local-space.ts';
 export function startSchema(store: ApiStore, space: LocalSpace, rules: readonly AnyRule[]): void {
   const known = new KnownSchema(
     space.replica.engine,
-    rules.flatMap((rule) => rule.describe?.() ?? []),
+    rules.flatMap((rule) => rule.describe?.() ?? []) as KnownCollection[],
   );
   setSchema(store, { known, publish: (source, collections) => space.node.write([publish(source, collections)]) });
   // A member without such rules leaves the record alone. It may be a command that has opened the directory.

@@ -9,7 +9,6 @@ import { decodeValue, registerValue } from '../../../../crdts/types/register.ts'
 import { isOn } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Grant } from '../../cluster/grants.ts';
-import type { KnownCollection } from '../../schema/description.ts';
 import type { RuleIndexes, SpaceReader } from './reader.ts';
 
 /** A change of one register, counter, flag or set element, or of a document or a stock. */
@@ -69,8 +68,8 @@ export interface BatchRule {
   readonly definitions?: readonly object[];
   /** Internal: the code that keeps them, so that only a member with such a rule loads it. See rule-options.ts. */
   readonly keepIndexes?: (...parts: never) => RuleIndexes;
-  /** Internal: describes the collections that it judges. The member publishes that as its schema. */
-  readonly describe?: () => readonly KnownCollection[];
+  /** Internal: returns a `KnownCollection` for each collection that it judges. That type is too deep for `OpenOptions`. */
+  readonly describe?: () => readonly object[];
 }
 
 /** What the option `validate` takes. */
