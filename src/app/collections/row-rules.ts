@@ -130,7 +130,7 @@ export function rowRules<F extends Fields>(
     needsRestores: rules.restore !== undefined || definition.references.length > 0,
     definitions: [definition],
     keepIndexes,
-    describe: () => [describeCollection(definition, { isUnderAnyPrefix })],
+    describe: () => [describeCollection(definition, { isUnderAnyPrefix, hasRowRules: true })],
     judgeBatch(batch) {
       const rows = proposedRows(decoder, batch.changes, batch.reader, isUnderAnyPrefix);
       return new RowChecker(definition, rules as RowRules<Fields>, batch, allowsInexactRestores).questions(rows);

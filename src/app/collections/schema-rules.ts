@@ -154,7 +154,13 @@ class SchemaJudge implements BatchRule {
 
   describe(): KnownCollection[] {
     return this.#collections.map(({ definition, isUnderAnyPrefix, isStrict }) =>
-      describeCollection(definition, { spaces: this.scope.spaces, isUnderAnyPrefix, isStrict, isClosed: true }),
+      describeCollection(definition, {
+        spaces: this.scope.spaces,
+        isUnderAnyPrefix,
+        isStrict,
+        isClosed: true,
+        hasRowRules: true,
+      }),
     );
   }
 

@@ -114,6 +114,7 @@ export class Components extends Inputs {
   readonly links = new Links();
   readonly #store = new WatchedStore(this.options.store, this.batches);
   readonly engine = new Engine(this.#store, this.events);
+  readonly changeListeners = new Set<(path: Path) => void>();
   readonly indexSets = new IndexSets(this.engine);
   readonly bases = new ClockBases(this.engine);
   readonly #identityOptions = { ...this.options, granted: prefixesOf(this.options.grant) };

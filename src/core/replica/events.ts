@@ -44,6 +44,7 @@ export class Events implements ComponentEvents {
     const parts = this.#parts;
     parts.contents.changed(path, before, after);
     parts.indexSets.changed(path);
+    if (parts.changeListeners.size > 0) for (const listener of parts.changeListeners) listener(path);
     parts.space?.changed(path, before, after);
     parts.roleHooks.changed(path, before, after);
     const isSystem = path[0] === SYSTEM;

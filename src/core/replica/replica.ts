@@ -56,6 +56,8 @@ export class Replica implements ReplicaCore {
   readonly holders: Holders;
   readonly identity: Identity;
   readonly indexSets: IndexSets;
+  /** They are called during each change to a record, and must neither read nor write. */
+  readonly changeListeners: Set<(path: Path) => void>;
   readonly removals: Removals;
   readonly rules: Rules | undefined;
   readonly refusals: RefusalInbox | null;
@@ -81,6 +83,7 @@ export class Replica implements ReplicaCore {
     this.holders = parts.holders;
     this.identity = parts.identity;
     this.indexSets = parts.indexSets;
+    this.changeListeners = parts.changeListeners;
     this.removals = parts.removals;
     this.rules = parts.roleHooks.rules;
     this.refusals = parts.roleHooks.refusals;

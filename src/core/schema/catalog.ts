@@ -12,10 +12,13 @@ export class DescribedCollection {
   /** With that prefix, such as `user:7/tasks`. The keys of the rows start with it and a slash. */
   readonly name: string;
   readonly fields: readonly DescribedField[];
+  /** See `KnownCollection`. */
+  readonly hasRowRules: boolean;
 
-  constructor({ description, code }: KnownCollection, under: string) {
+  constructor({ description, code, hasRowRules = false }: KnownCollection, under: string) {
     this.description = description;
     this.under = under;
+    this.hasRowRules = hasRowRules;
     this.name = under + description.name;
     this.fields = description.fields.map((field) => new DescribedField(field, code?.get(field.name)));
   }

@@ -30,6 +30,11 @@ export class DescribedField {
     return misfit === undefined ? { value: stored || undefined } : { issue: 'expected the id of a row' };
   }
 
+  /** Computes the default as the app's `insert` stores it. Undefined without code. */
+  storedDefault(): Value | undefined {
+    return this.#code?.storedDefault?.();
+  }
+
   /** Returns what the app stores for a value that it is given. That is the value itself, unless the field is converted. */
   toStored(given: Value): Reading {
     if (this.#code?.toStored !== undefined) return this.#code.toStored(given);

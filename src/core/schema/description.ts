@@ -89,16 +89,20 @@ export type Reading =
   | { readonly value: unknown; readonly issue?: undefined }
   | { readonly value?: undefined; readonly issue: string };
 
-/** The app's own code for one field. Neither function throws. */
+/** The app's own code for one field. No function throws. */
 export interface FieldCode {
   /** Returns what the app shows for a stored value or element. */
   readonly toShown: (stored: Value | undefined) => Reading;
   /** Only for a converted field: returns what the app stores for a value that it shows. */
   readonly toStored?: ((shown: unknown) => Reading) | undefined;
+  /** Returns what the app's `insert` stores if the field is left out. */
+  readonly storedDefault?: (() => Value | undefined) | undefined;
 }
 
 export interface KnownCollection {
   readonly description: CollectionDescription;
   /** By the name of the field in the app. Absent for a description that was stored or sent. */
   readonly code?: ReadonlyMap<string, FieldCode> | undefined;
+  /** This member's rules refuse missing parents and taken unique values. */
+  readonly hasRowRules?: boolean | undefined;
 }

@@ -11,6 +11,7 @@ import type {
 import type { Column } from '../column.ts';
 import type { Definition } from '../definition.ts';
 import { isPlain, isSame } from '../equality.ts';
+import { inputFor } from '../inputs.ts';
 import { outputKindsOf } from '../output-kinds.ts';
 import { type Issue, isValid, readingOf, validate } from '../validation.ts';
 import type { Validator } from '../validator.ts';
@@ -25,6 +26,7 @@ export interface Usage {
   readonly isUnderAnyPrefix?: boolean | undefined;
   readonly isStrict?: boolean | undefined;
   readonly isClosed?: boolean | undefined;
+  readonly hasRowRules?: boolean | undefined;
 }
 
 export function describeCollection(definition: Definition, usage: Usage = {}): KnownCollection {
@@ -44,6 +46,7 @@ export function describeCollection(definition: Definition, usage: Usage = {}): K
       files,
     },
     code: new Map(columns.map((column) => [column.name, codeOf(column)])),
+    hasRowRules: usage.hasRowRules,
   };
 }
 
@@ -131,7 +134,8 @@ function mayBeNow(value: unknown): boolean {
 
 function codeOf(column: Column): FieldCode {
   const toShown = (stored: unknown): Reading => read(column, stored);
-  return { toShown, toStored: column.conversion && ((shown) => convertBack(column, shown)) };
+  const storedDefault = (): Value | undefined => inputFor(column, undefined, undefined, []) as Value | undefined;
+  return { toShown, storedDefault, toStored: column.conversion && ((shown) => convertBack(column, shown)) };
 }
 
 function read(column: Column, input: unknown): Reading {

@@ -41,7 +41,7 @@ export interface Judging {
 
 /** Nothing was written, and the write can be repeated. */
 export const indexNotReady = (): HearsayError =>
-  new HearsayError('NotReady', 'A write rule needs an index that this member is still building. Retry.', {
+  new HearsayError('NotReady', 'The write needs an index that this member is still building. Retry.', {
     awaitsIndex: true,
   });
 

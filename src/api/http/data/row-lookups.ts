@@ -1,0 +1,209 @@
+/**
+ * Finds the rows of a described collection by the values of some registers, for unique fields and for cascades. The stored
+ * indexes need the app's definitions, which a member may lack. A *lookup* is a hash table in memory instead.
+ *
+ *     building ──the last slice is read──▶ ready ──unused, or its room is needed──▶ dropped
+ *         └──more than `ENTRIES_MAX` rows──▶ too large ──after `IDLE_MS`──▶ dropped
+ *
+ * Invariant: a ready lookup proposes every row that has the values. It may propose others, because hashes collide and
+ * earlier values are not removed. So the caller reads each row. A lookup does not see a batch that is being composed.
+ */
+import { hasPrefix } from '../../../../crdts/bytes.ts';
+import { hasCode } from '../../../../crdts/error.ts';
+import { type Host, readRecord } from '../../../../crdts/host.ts';
+import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
+import { ID_SUFFIX, isId, suffixOf } from '../../../../crdts/row-layout.ts';
+import { registerValue } from '../../../../crdts/types/register.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { Replica } from '../../../core/replica/replica.ts';
+import type { DescribedCollection } from '../../../core/schema/catalog.ts';
+import type { DescribedField } from '../../../core/schema/described-field.ts';
+import { canonicalText } from './list-matching.ts';
+
+/** For all lookups of the process together. An entry takes about 100 bytes. */
+export const ENTRIES_MAX = 1_000_000;
+/** Writers choose the prefixes of collections, and each change of a record visits the lookups of its space. */
+const LOOKUPS_MAX = 128;
+/** The records that a build reads between yields, and the changed rows that may wait to be read. */
+const SLICE_RECORDS = 5_000;
+const CHANGED_MAX = 50_000;
+const IDLE_MS = 5 * 60_000;
+
+export type RecordSource = Pick<Host<unknown>, 'entries' | 'nowMs'>;
+export type LookupSpace = Pick<Replica, 'engine' | 'changeListeners'>;
+
+/** Reads the space without the batch that is being composed. */
+export const appliedIn = ({ engine }: LookupSpace): RecordSource => ({
+  entries: (path) => engine.read(path).entries,
+  nowMs: Date.now,
+});
+
+/** A key that is too long has no value. Throws `RecordDamaged`. */
+export function registerAt(source: RecordSource, key: string, storedName: string): Value | undefined {
+  try {
+    return readRecord(source, typed(keyPrefix(key), 'map') + suffixOf(storedName, 'register'), registerValue);
+  } catch (error) {
+    if (hasCode(error, ['PathTooLong'])) return undefined;
+    throw error;
+  }
+}
+
+/** Returns a text that is equal for rows that show equal values in these fields. Undefined if one of them is empty. */
+export function signatureOf(
+  fields: readonly DescribedField[],
+  read: (storedName: string) => Value | undefined,
+): string | undefined {
+  const parts: string[] = [];
+  for (const field of fields) {
+    const stored = read(field.description.storedName);
+    const reading = field.toShown(stored);
+    const { value } = reading.issue === undefined ? reading : field.toShown(undefined);
+    if (value === undefined || value === null || value === '') return undefined;
+    // A transform may return an instance of any class, so objects are compared as they are stored.
+    parts.push(canonicalText(typeof value === 'object' ? (stored ?? null) : (value as Value)));
+  }
+  return parts.join();
+}
+
+/** The least recently used first. */
+const lookups = new Set<RowLookup>();
+
+export class RowLookup {
+  state: 'building' | 'ready' | 'too large' | 'dropped' = 'building';
+  readonly #space: WeakRef<LookupSpace>;
+  readonly #name: string;
+  readonly #fields: readonly DescribedField[];
+  readonly #prefix: Path;
+  /** The records that decide about a row's entry. */
+  readonly #suffixes: readonly Path[];
+  readonly #ids = new Map<number, string | Set<string>>();
+  /** The paths of the keys that have changed since their rows were read. */
+  readonly #changed = new Set<Path>();
+  readonly #idleTimer = setTimeout(() => this.#drop(), IDLE_MS).unref();
+  #entryCount = 0;
+  #unreadFrom: Path;
+
+  /** Each call reads one more slice of a lookup that is building. The rest is read in the background. */
+  static of(space: LookupSpace, { name }: DescribedCollection, fields: readonly DescribedField[]): RowLookup {
+    const lookup =
+      [...lookups].findLast((each) => each.#isFor(space, name, fields)) ?? new RowLookup(space, name, fields);
+    lookups.delete(lookup);
+    lookups.add(lookup);
+    if (lookup.state === 'building') lookup.#readSlice(space);
+    if (lookup.state === 'ready') lookup.#readChanged(space);
+    if (lookup.state !== 'too large') lookup.#idleTimer.refresh();
+    return lookup;
+  }
+
+  private constructor(space: LookupSpace, name: string, fields: readonly DescribedField[]) {
+    this.#space = new WeakRef(space);
+    this.#name = name;
+    this.#fields = fields;
+    this.#prefix = keysPrefix(`${name}/`);
+    this.#unreadFrom = this.#prefix;
+    this.#suffixes = [ID_SUFFIX, ...fields.map(({ description }) => suffixOf(description.storedName, 'register'))];
+    space.changeListeners.add(this.#noteChange);
+    setImmediate(this.#build);
+  }
+
+  /** The lookup must be ready. */
+  candidates(signature: string): Iterable<string> {
+    const ids = this.#ids.get(hashOf(signature)) ?? [];
+    return typeof ids === 'string' ? [ids] : ids;
+  }
+
+  #isFor(space: LookupSpace, name: string, fields: readonly DescribedField[]): boolean {
+    if (name !== this.#name || space !== this.#space.deref() || fields.length !== this.#fields.length) return false;
+    return fields.every(({ description }, at) => description === this.#fields[at]!.description);
+  }
+
+  readonly #noteChange = (path: Path): void => {
+    if (!hasPrefix(path, this.#prefix) || !this.#suffixes.some((suffix) => path.endsWith(suffix))) return;
+    this.#changed.add(path.slice(0, endOfName(path, 0)));
+    if (this.#changed.size > CHANGED_MAX) this.#drop();
+  };
+
+  readonly #build = (): void => {
+    const space = this.#space.deref();
+    if (this.state !== 'building' || space === undefined) return;
+    try {
+      this.#readSlice(space);
+      setImmediate(this.#build);
+    } catch {
+      // The storage is closed or has failed. Whoever reads it next gets the error.
+      this.#drop();
+    }
+  };
+
+  #readSlice(space: LookupSpace): void {
+    const paths: Path[] = [];
+    for (const [path] of space.engine.storedRows(this.#unreadFrom, endOfPrefix(this.#prefix)))
+      if (paths.push(path) === SLICE_RECORDS) break;
+    for (const path of paths) if (path.endsWith(ID_SUFFIX)) this.#readRow(space, nameAt(path, 0));
+    this.#unreadFrom = `${paths.at(-1)}\0`;
+    if (this.#entryCount > ENTRIES_MAX) this.#end('too large');
+    else if (paths.length < SLICE_RECORDS) this.state = 'ready';
+    RowLookup.#makeRoom();
+  }
+
+  #readChanged(space: LookupSpace): void {
+    if (this.#changed.size === 0) return;
+    for (const path of this.#changed) this.#readRow(space, nameAt(path, 0));
+    this.#changed.clear();
+    RowLookup.#makeRoom();
+  }
+
+  #readRow(space: LookupSpace, key: string): void {
+    const id = key.slice(this.#name.length + 1);
+    if (!isId(id)) return;
+    try {
+      const signature = signatureOf(this.#fields, (name) => registerAt(appliedIn(space), key, name));
+      if (signature !== undefined) this.#add(hashOf(signature), id);
+    } catch (error) {
+      // The repair of a corrupt record is a change, so the row is read again then.
+      if (!hasCode(error, ['RecordDamaged'])) throw error;
+    }
+  }
+
+  #add(hash: number, id: string): void {
+    const known = this.#ids.get(hash);
+    if (known === id || (known instanceof Set && known.has(id))) return;
+    if (known instanceof Set) known.add(id);
+    else this.#ids.set(hash, known === undefined ? id : new Set([known, id]));
+    this.#entryCount++;
+  }
+
+  static #makeRoom(): void {
+    let total = 0;
+    for (const each of lookups) total += each.#entryCount;
+    for (const oldest of lookups) {
+      if (total <= ENTRIES_MAX && lookups.size <= LOOKUPS_MAX) return;
+      total -= oldest.#entryCount;
+      oldest.#drop();
+    }
+  }
+
+  #drop(): void {
+    this.#end('dropped');
+    clearTimeout(this.#idleTimer);
+    lookups.delete(this);
+  }
+
+  #end(state: 'too large' | 'dropped'): void {
+    this.state = state;
+    this.#space.deref()?.changeListeners.delete(this.#noteChange);
+    this.#ids.clear();
+    this.#changed.clear();
+    this.#entryCount = 0;
+  }
+}
+
+/** Random, so that a writer cannot prepare values that collide. */
+const SEED = Math.floor(Math.random() * 2 ** 32);
+
+/** FNV-1a. */
+function hashOf(text: string): number {
+  let hash = SEED;
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  return hash;
+}

@@ -1,0 +1,202 @@
+/**
+ * References and unique values of described rows, with the meaning that src/app/collections/relations.ts gives them.
+ *
+ *     await prepareUniques(host, tasks);
+ *     const relations = new RowRelations(host, catalog);
+ *     for (const row of rows) relations.propose(row);       so that a child may precede its parent
+ *     const issues = rows.map((row) => relations.issuesOf(row));
+ *
+ * An instance keeps its answers, so use it within one synchronous step.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { hasCode } from '../../../../crdts/error.ts';
+import { ID, isId } from '../../../../crdts/row-layout.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import { indexNotReady } from '../../../core/replica/rules/reader.ts';
+import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
+import type { DescribedField } from '../../../core/schema/described-field.ts';
+import type { RowIssue } from '../../../core/schema/row-input.ts';
+import { appliedIn, type LookupSpace, type RecordSource, registerAt, RowLookup, signatureOf } from './row-lookups.ts';
+
+export interface RowName {
+  readonly collection: DescribedCollection;
+  readonly id: string;
+}
+
+/** A row that exists after a write. The host may show that write already. */
+export interface ProposedRow extends RowName {
+  /** The registers that the write sets, by stored name. Undefined removes one. The others are read from the host. */
+  readonly registers: ReadonlyMap<string, Value | undefined>;
+}
+
+export const keyOf = ({ collection, id }: RowName): string => `${collection.name}/${id}`;
+
+/** `host` must be that of a store that can be written. */
+const spaceOf = (host: RecordSource): LookupSpace =>
+  (host as RecordSource & { readonly context: { readonly observed: LookupSpace } }).context.observed;
+
+const groupsOf = (collection: DescribedCollection): DescribedField[][] =>
+  collection.description.uniques.map((names) => names.map((name) => collection.named(name)!));
+
+/** Reads the unique values of a large collection in slices, so that `issuesOf` need not throw `indexNotReady`. */
+export async function prepareUniques(host: RecordSource, collection: DescribedCollection): Promise<void> {
+  for (const group of groupsOf(collection)) {
+    const lookup = RowLookup.of(spaceOf(host), collection, group);
+    while (lookup.state === 'building') await nextTurn();
+  }
+}
+
+/** Its methods throw `RecordDamaged`. */
+export class RowRelations {
+  readonly #host: RecordSource;
+  readonly #catalog: Catalog;
+  readonly #isReadable: (key: string) => boolean;
+  /** By key. */
+  readonly #proposed = new Map<string, ProposedRow>();
+  readonly #missing = new Map<string, boolean>();
+  /** The ids of the checked rows, by collection, group and values. */
+  readonly #claims = new Map<string, string>();
+
+  /** A row that the caller may not read counts as present, as on a device that does not hold it. */
+  constructor(host: RecordSource, catalog: Catalog, isReadable: (key: string) => boolean = () => true) {
+    this.#host = host;
+    this.#catalog = catalog;
+    this.#isReadable = isReadable;
+  }
+
+  /** From now on the row counts as written. */
+  propose(row: ProposedRow): void {
+    this.#proposed.set(keyOf(row), row);
+    if (this.#missing.size > 0) this.#missing.clear();
+  }
+
+  /** Reverts `propose`, for a row that is skipped. Its children need another check then. */
+  withdraw(row: RowName): void {
+    this.#proposed.delete(keyOf(row));
+    this.#missing.clear();
+  }
+
+  /** Whether the app hides the row, because a cascading reference leads from it to a row that does not exist. */
+  isOrphan(collection: DescribedCollection, id: string): boolean {
+    return this.#parentsOf(keyOf({ collection, id }), collection).some((parent) => this.#isMissing(parent));
+  }
+
+  /** Whether the row that `parentId` names in a reference of `child` is absent or an orphan. */
+  isParentMissing(child: DescribedCollection, field: DescribedField, parentId: string): boolean {
+    return this.#isMissing(parentKey(child, field, parentId));
+  }
+
+  /** Of two checked rows with one unique value, the second gets the issue. Throws `indexNotReady`. */
+  issuesOf(row: ProposedRow): RowIssue[] {
+    const issues = this.referenceIssues(row);
+    return issues.length > 0 ? issues : this.#uniqueIssues(row);
+  }
+
+  referenceIssues(row: ProposedRow): RowIssue[] {
+    const { collection } = row;
+    const key = keyOf(row);
+    const issues: RowIssue[] = [];
+    for (const field of collection.fields) {
+      const { name, storedName, reference } = field.description;
+      const parentId = reference && this.#read(key, storedName, row);
+      if (!isId(parentId)) continue;
+      const parent = parentKey(collection, field, parentId);
+      const isChanged = (): boolean => registerAt(appliedIn(spaceOf(this.#host)), key, storedName) !== parentId;
+      const isCascading = reference?.onDelete === 'cascade';
+      const isTree = isCascading && reference.collection === collection.description.name;
+      if (isTree && isChanged() && this.#leadsTo(parent, (each) => each === key, new Map()))
+        issues.push({ field: name, message: 'a row cannot be below itself' });
+      else if (this.#isMissing(parent) && (isCascading || isChanged()))
+        issues.push({ field: name, message: `there is no row with the id ${parentId}` });
+    }
+    return issues;
+  }
+
+  /** Returns the ids of the stored rows that may have these values, or undefined if there are too many rows. Throws `indexNotReady`. */
+  candidates(
+    collection: DescribedCollection,
+    fields: readonly DescribedField[],
+    signature: string,
+  ): Iterable<string> | undefined {
+    const lookup = RowLookup.of(spaceOf(this.#host), collection, fields);
+    if (lookup.state === 'too large') return undefined;
+    if (lookup.state !== 'ready') throw indexNotReady();
+    return lookup.candidates(signature);
+  }
+
+  /** A row that has a duplicate already may keep its value. An orphan's value is taken, because its parent may return. */
+  #uniqueIssues(row: ProposedRow): RowIssue[] {
+    const { collection, id } = row;
+    const key = keyOf(row);
+    const issues: RowIssue[] = [];
+    const claims: string[] = [];
+    for (const [at, group] of groupsOf(collection).entries()) {
+      const signature = signatureOf(group, (name) => this.#read(key, name, row));
+      const before = (name: string): Value | undefined => registerAt(appliedIn(spaceOf(this.#host)), key, name);
+      if (signature === undefined || (before(ID) !== undefined && signatureOf(group, before) === signature)) continue;
+      const isRival = (other: string): boolean => {
+        const otherKey = keyOf({ collection, id: other });
+        if (other === id || !this.#isReadable(otherKey) || !this.#exists(otherKey)) return false;
+        return signatureOf(group, (name) => this.#read(otherKey, name)) === signature;
+      };
+      const claim = `${collection.name}\0${at}\0${signature}`;
+      claims.push(claim);
+      const others = [this.#claims.get(claim) ?? id, ...(this.candidates(collection, group, signature) ?? [])];
+      if (!others.some(isRival)) continue;
+      const names = group.map(({ description }) => description.name);
+      const message = `another row has this ${names.length === 1 ? 'value' : `combination of ${names.join(' and ')}`}`;
+      issues.push({ field: names[0]!, message });
+    }
+    if (issues.length === 0) for (const claim of claims) this.#claims.set(claim, id);
+    return issues;
+  }
+
+  #read(key: string, storedName: string, row = this.#proposed.get(key)): Value | undefined {
+    return row?.registers.has(storedName) ? row.registers.get(storedName) : registerAt(this.#host, key, storedName);
+  }
+
+  /** A corrupt record is never mistaken for a deleted one. */
+  #exists(key: string): boolean {
+    try {
+      return this.#proposed.has(key) || registerAt(this.#host, key, ID) !== undefined;
+    } catch (error) {
+      if (hasCode(error, ['RecordDamaged'])) return true;
+      throw error;
+    }
+  }
+
+  #isMissing(key: string): boolean {
+    return (
+      this.#missing.get(key) ??
+      this.#leadsTo(key, (each) => this.#isReadable(each) && !this.#exists(each), this.#missing)
+    );
+  }
+
+  /** Whether cascading references lead from `start` to a goal. It adds to the `known` answers, and survives cycles. */
+  #leadsTo(start: string, isGoal: (key: string) => boolean, known: Map<string, boolean>): boolean {
+    const childOf = new Map<string, string | undefined>([[start, undefined]]);
+    for (const key of childOf.keys()) {
+      if (known.get(key) ?? isGoal(key)) {
+        for (let each: string | undefined = key; each !== undefined; each = childOf.get(each)) known.set(each, true);
+        return true;
+      }
+      if (known.has(key) || !this.#isReadable(key)) continue;
+      for (const parent of this.#parentsOf(key)) if (!childOf.has(parent)) childOf.set(parent, key);
+    }
+    for (const key of childOf.keys()) known.set(key, false);
+    return false;
+  }
+
+  /** Returns the keys that the row's cascading references name. */
+  #parentsOf(key: string, collection = this.#catalog.collectionAt(key)): string[] {
+    if (collection === undefined) return [];
+    return collection.fields.flatMap((field) => {
+      const { reference, storedName } = field.description;
+      const id = reference?.onDelete === 'cascade' ? this.#read(key, storedName) : undefined;
+      return isId(id) ? [parentKey(collection, field, id)] : [];
+    });
+  }
+}
+
+const parentKey = ({ under }: DescribedCollection, { description }: DescribedField, id: string): string =>
+  `${under}${description.reference!.collection}/${id}`;
