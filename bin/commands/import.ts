@@ -44,6 +44,7 @@ interface Imported {
 /** The options that only CSV and other JSON have. */
 const TABLE_OPTIONS = [
   'key',
+  'replaceSlash',
   'encoding',
   'delimiter',
   'headerLine',

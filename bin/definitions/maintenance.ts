@@ -165,7 +165,8 @@ records, except counters.`,
     nodeCommand(program, 'import', 'Write values from CSV, JSON or an export, skipping those that are up to date.'),
   )
     .argument('<file>', 'CSV, TSV, JSON, JSON Lines or an export; - is standard input')
-    .option('--key <column>', 'the column that identifies a row; default: id or key')
+    .option('--key <column>', 'the column that identifies a row; repeatable; default: id or key', collect)
+    .option('--replace-slash <text>', 'put this in place of each slash in an id')
     .option('--prefix <prefix>', 'put this before each key, such as people/')
     .option('--dry-run', 'check the file and show its first rows; needs no node')
     .addOption(new Option('--format <format>', 'default: detected').choices(['csv', 'json', 'jsonl', 'export']))
@@ -181,7 +182,7 @@ records, except counters.`,
     .addOption(new Option('--last-row <action>', 'CSV: what to do with a last row of totals').choices(['keep', 'skip']))
     .addOption(new Option('--totals <action>', 'CSV: what to do with all rows of totals').choices(['keep', 'skip']))
     .option('--text <column>', 'CSV: keep this column as text; repeatable', collect)
-    .option('--number <column>', 'CSV: read this column as numbers, such as 9.50 or 9,5; repeatable', collect)
+    .option('--number <column>', 'CSV: read this column as numbers, such as 9,5 or $9.50; repeatable', collect)
     .addOption(
       new Option('--decimal <mark>', 'CSV: the decimal mark of number columns; the other one groups digits').choices([
         'comma',

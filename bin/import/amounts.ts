@@ -24,8 +24,8 @@ export function amountTypesOf({ stock = [], counter = [], text = [] }: TableOpti
 export function withAmounts(table: Table, options: TableOptions): Table {
   const types = amountTypesOf(options);
   if (types.size === 0) return table;
-  const { columns, keyColumn } = table.detected;
-  const key = [keyColumn, 'id'].find((name) => types.has(name ?? ''));
+  const { columns, keyColumn, keyColumns = [keyColumn] } = table.detected;
+  const key = [...keyColumns, 'id'].find((name) => types.has(name ?? ''));
   if (key !== undefined)
     throw usageFailure(`The column ${quoted(key)} identifies a row, so it cannot be a ${types.get(key)}.`);
   // The cells of a file with only keys and values have no field.

@@ -1,12 +1,12 @@
 /**
- * Finds the type of a CSV column, and reads its numbers.
+ * Finds the type of a CSV column.
  *
  * A column holds numbers if every cell reads back as typed, booleans if every cell is true or false, and otherwise text. One
  * `007` therefore keeps its whole column as text.
  */
 import { shellQuote } from '../format.ts';
 import type { CsvRecord } from './layout.ts';
-import { quoted, refusal, type TableOptions } from './table.ts';
+import { CellError, quoted } from './table.ts';
 
 export type ColumnType = 'text' | 'number' | 'boolean';
 
@@ -45,7 +45,7 @@ export function whyFraction(records: readonly CsvRecord[], name: string, at: num
 }
 
 /** Whether a cell reads back as typed. With `mayGroup`, 1.234 may mean 1234, so it does not. */
-const isNumber = (cell: string, mayGroup: boolean): boolean =>
+export const isNumber = (cell: string, mayGroup: boolean): boolean =>
   /^-?\d+(?:\.\d+)?$/.test(cell) &&
   !LONG_INTEGER.test(cell) &&
   !(mayGroup && THOUSANDS.test(cell)) &&
@@ -56,6 +56,11 @@ const UNIT = /\s?[\p{Sc}%]\s?/u;
 /** Explains a text column that mostly looks like numbers, unless its cause is an identifier such as 007. */
 export function whyText(records: readonly CsvRecord[], name: string, at: number, mayGroup: boolean): string[] {
   const filled = records.filter(({ cells }) => cells[at]);
+  const rounded = filled.find(({ cells }) => ROUNDED.test(cells[at] ?? ''));
+  if (rounded !== undefined)
+    return [
+      `Line ${rounded.line}: ${quoted(rounded.cells[at] ?? '')} in column ${quoted(name)} ${IS_ROUNDED}, and is stored as text. If it is a quantity, use --number ${shellQuote(name)}`,
+    ];
   const numeric = filled.filter(({ cells }) =>
     /^[-+−(]?\p{Nd}[\p{Nd}.,\s]*(?:e[+-]?\d+|[-)])?$/iu.test((cells[at] ?? '').replace(UNIT, '')),
   );
@@ -64,7 +69,7 @@ export function whyText(records: readonly CsvRecord[], name: string, at: number,
   if (cause === undefined || numeric.length < filled.length / 2) return [];
   if (/^0\d|^\d+\.\d+\./.test(cell) || LONG_INTEGER.test(cell)) return [];
   return [
-    `Column ${quoted(name)} is text, because line ${cause.line} has ${quoted(cell)}. For numbers, ${UNIT.test(cell) ? 'remove the units and ' : ''}use --number ${shellQuote(name)}`,
+    `Column ${quoted(name)} is text, because line ${cause.line} has ${quoted(cell)}. For numbers, ${cell.includes('%') ? 'remove the units and ' : ''}use --number ${shellQuote(name)}`,
   ];
 }
 
@@ -79,40 +84,15 @@ export function typeOf(records: readonly CsvRecord[], at: number, mayGroup: bool
   return type ?? 'text';
 }
 
-/** A number has one kind of separator between its groups. In `1 234.567`, the point is therefore a decimal mark. */
-const GROUPED = {
-  comma: /^[+-]?(?:\d+|[1-9]\d{0,2}([.'\s])\d{3}(?:\1\d{3})*)(?:,\d+)?$/,
-  point: /^[+-]?(?:\d+|[1-9]\d{0,2}([,'\s])\d{3}(?:\1\d{3})*)(?:\.\d+)?$/,
-} as const;
+/** How a spreadsheet shows a long number, and saves it as CSV. The barcode 4006380000017 becomes 4.00638E+12. */
+const ROUNDED = /^\d(?:[.,]\d+)?E\+\d{2,3}$/i;
+const IS_ROUNDED = 'looks like a long number that a spreadsheet has rounded';
 
-/**
- * Returns the function that reads a cell of a number column, or throws. It also reads the forms that only `--number` accepts, such as
- * 9.50 and 9,5. Only with `decimal` does it read grouped digits, such as 1.234,50.
- */
-export function numberReader(
-  name: string,
-  mayGroup: boolean,
-  decimal: TableOptions['decimal'],
-  isAmount = false,
-): (cell: string, line: number) => number {
-  return (cell, line) => {
-    if (decimal === undefined && isNumber(cell, mayGroup)) return Number(cell);
-    const problem = problemOf(cell, decimal);
-    if (problem === undefined) return Number(cell.replace(SEPARATORS[decimal ?? 'none'], '').replace(',', '.'));
-    throw refusal(
-      `Line ${line}: ${quoted(cell)} in column ${quoted(name)} ${problem}.`,
-      `For grouped digits, use --decimal comma (1.234,5) or --decimal point (1,234.5). ${isAmount ? 'Otherwise write a whole number, without a unit.' : 'Or leave out --number to keep the column as text.'}`,
-    );
-  };
-}
-
-/** What groups the digits, by decimal mark. */
-const SEPARATORS = { comma: /[.'\s]/g, point: /[,'\s]/g, none: /\s/g } as const;
-
-function problemOf(cell: string, decimal: TableOptions['decimal']): string | undefined {
-  if (decimal !== undefined) {
-    if (!GROUPED[decimal].test(cell)) return `is not a number with a decimal ${decimal}`;
-  } else if (!/^[+-]?\d+(?:[.,]\d+)?(?:e[+-]?\d\d?)?$/i.test(cell)) return 'is not a plain number';
-  else if (THOUSANDS.test(cell)) return 'has either a decimal or a thousands separator';
-  return cell.replace(/e.*|\D/gi, '').length > 15 ? 'has more than 15 digits' : undefined;
+/** For a cell that identifies something. Throws `CellError`. */
+export function checkNotRounded(cell: string, column: string): void {
+  if (!ROUNDED.test(cell)) return;
+  throw new CellError(
+    IS_ROUNDED,
+    `Its last digits are lost. Format the column as text in the spreadsheet, and enter them again. If the cell is right, use --text ${shellQuote(column)}`,
+  );
 }

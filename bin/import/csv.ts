@@ -4,40 +4,75 @@ import { usageFailure } from '../failure.ts';
 import { type Column, KEY_HEADER } from '../../src/api/text/cells.ts';
 import { amountTypesOf } from './amounts.ts';
 import { columnOf, textOf, valueOf } from './cells.ts';
-import { type ColumnType, groupingIn, numberReader, typeOf, whyFraction, whyText } from './column-types.ts';
+import { checkNotRounded, type ColumnType, groupingIn, typeOf, whyFraction, whyText } from './column-types.ts';
+import { detectedKey, emptyKey, idOf, keyColumnsOf } from './keys.ts';
 import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
+import { numberReader } from './numbers.ts';
 import { checkOneTable } from './second-table.ts';
 import { headerMatcher, totalsRows } from './summary-rows.ts';
 import {
   type Cell,
   count,
-  emptyKey,
   isPairs,
-  keyColumnOf,
   listOf,
   plainCells,
   quoted,
+  readCell,
   refusal,
+  respelled,
   rowCells,
   type Table,
   type TableOptions,
 } from './table.ts';
 
+/** The rows of a CSV file, before its columns have types. */
+export interface Grid extends Layout {
+  /** By position. An empty column has the name ''. */
+  readonly names: readonly string[];
+  readonly keyColumns: readonly string[];
+  readonly warnings: readonly string[];
+}
+
 export function csvTable(text: string, options: TableOptions): Table {
-  const whole = layoutOf(text, options);
-  const doubts = checkOneTable(whole.records, options.key);
+  const layout = layoutOf(text, options);
+  if (!layout.header.cells.includes(KEY_HEADER)) return typedTable(gridOf(layout, options), options);
+  const warnings = checkOneTable(layout.records, options.key);
+  return { ...exportedTable(withoutRowNumbers(layout), options), warnings };
+}
+
+/** Checks the shape of the table, finds its key, and leaves out what is no data. */
+export function gridOf(whole: Layout, options: TableOptions): Grid {
+  const warnings = checkOneTable(whole.records, options.key);
   const layout = withoutRowNumbers(whole);
-  const { delimiter, header } = layout;
-  const isExport = header.cells.includes(KEY_HEADER);
-  const names = header.cells.slice(0, widthOf(header.cells)).map((name) => (isExport ? name : name.trim()));
+  if (layout !== whole)
+    warnings.push('The first column is left out, because it has no name and only numbers the rows.');
+  const { header } = layout;
+  const headers = header.cells.slice(0, widthOf(header.cells)).map((name) => name.trim());
+  checkShape(layout, headers, options);
+  const names = respelled(headers, options, header.line);
   const present = names.filter((name) => name !== '');
-  checkShape(layout, names, options);
-  if (isExport) return { ...exportedTable(layout, names, options), warnings: doubts };
-  const keyColumn = keyColumnOf(present, options.key, header.line);
-  const keyAt = names.indexOf(keyColumn);
-  checkOneHeader(layout, headerMatcher(names, keyColumn));
-  const totals = new Set(totalsToSkip(layout, present.length, keyAt, options));
-  const records = layout.records.filter((record) => !totals.has(record));
+  const keyColumns = keyColumnsOf(present, options.key, header.line);
+  const [firstKey = ''] = keyColumns;
+  checkOneHeader(layout, headerMatcher(names, firstKey));
+  const totals = new Set(totalsToSkip(layout, present.length, names.indexOf(firstKey), options));
+  if (totals.size > 0) warnings.push(`Rows of totals left out: ${count(totals.size)}.`);
+  return { ...layout, records: layout.records.filter((record) => !totals.has(record)), names, keyColumns, warnings };
+}
+
+/** Returns the record's cells in the key columns. Throws if a spreadsheet has rounded one. */
+export function keyCellsOf({ names, keyColumns }: Grid, { line, cells }: CsvRecord, { text }: TableOptions): string[] {
+  return keyColumns.map((column) => {
+    const cell = cells[names.indexOf(column)]?.trim() ?? '';
+    if (!text?.includes(column)) readCell(line, column, cell, () => checkNotRounded(cell, column));
+    return cell;
+  });
+}
+
+function typedTable(grid: Grid, options: TableOptions): Table {
+  const { delimiter, header, records, names, keyColumns } = grid;
+  const present = names.filter((name) => name !== '');
+  const { keyColumn } = detectedKey(keyColumns);
+  const isKey = names.map((name) => keyColumns.includes(name));
   const grouping = groupingIn(records, delimiter);
   const mayGroup = names.map((_, at) => grouping(at) === 'likely');
   const amounts = amountTypesOf(options);
@@ -54,41 +89,39 @@ export function csvTable(text: string, options: TableOptions): Table {
         amounts.has(name) ? `Check --${amounts.get(name)}.` : 'Check --text and --number.',
       );
   const types = names.map((name, at): ColumnType => {
-    if (options.text?.includes(name) || (name === 'id' && at === keyAt)) return 'text';
+    if (options.text?.includes(name) || (name === 'id' && isKey[at])) return 'text';
     return numbers.includes(name) ? 'number' : typeOf(records, at, mayGroup[at] as boolean);
   });
   const readers = names.map((name, at) =>
-    numberReader(
-      name,
-      mayGroup[at] as boolean,
-      numbers.includes(name) ? options.decimal : undefined,
-      amounts.has(name),
-    ),
+    numberReader({
+      cells: () => records.map(({ cells }) => cells[at] ?? ''),
+      mayGroup: mayGroup[at] as boolean,
+      decimal: numbers.includes(name) ? options.decimal : undefined,
+      isAmount: amounts.has(name),
+    }),
   );
   const hasPairs = isPairs(present, keyColumn);
   const columns = names.map((name, at) => ({ name, type: types[at] as string })).filter(({ name }) => name !== '');
   return {
-    detected: { format: 'csv', delimiter, headerLine: header.line, keyColumn, columns },
+    detected: { format: 'csv', delimiter, headerLine: header.line, ...detectedKey(keyColumns), columns },
     warnings: [
-      ...doubts,
-      ...(layout === whole ? [] : ['The first column is left out, because it has no name and only numbers the rows.']),
-      ...(totals.size > 0 ? [`Rows of totals left out: ${count(totals.size)}.`] : []),
+      ...grid.warnings,
       ...names.flatMap((name, at) => {
-        if (at === keyAt || options.text?.includes(name)) return [];
+        if (isKey[at] || options.text?.includes(name)) return [];
         if (types[at] === 'text') return whyText(records, name, at, mayGroup[at] as boolean);
         return grouping(at) === 'possible' && !numbers.includes(name) ? whyFraction(records, name, at) : [];
       }),
     ],
     *rows() {
-      for (const { line, cells } of records) {
-        const key = cells[keyAt]?.trim() ?? '';
-        if (key === '') throw emptyKey(line, keyColumn);
+      for (const record of records) {
+        const { line, cells } = record;
+        const key = idOf(keyCellsOf(grid, record, options), keyColumns, line, options);
         const fields: [string, Value][] = [];
         for (const [at, typed] of cells.entries()) {
           const name = names[at] as string;
           const cell = amounts.has(name) ? typed.trim() : typed;
-          if (cell === '' || (hasPairs && at === keyAt)) continue;
-          if (types[at] === 'number') fields.push([name, readers[at]?.(cell, line) as number]);
+          if (cell === '' || (hasPairs && isKey[at])) continue;
+          if (types[at] === 'number') fields.push([name, readCell(line, name, cell, readers[at]!)]);
           else fields.push([name, types[at] === 'boolean' ? cell.toLowerCase() === 'true' : cell]);
         }
         const parts = hasPairs ? fields.flatMap(([, value]) => plainCells(value)) : rowCells(key, fields, keyColumn);
@@ -152,17 +185,19 @@ function totalsToSkip({ records }: Layout, columnCount: number, keyAt: number, o
   throw refusal(`Line ${first.line} could be a row of totals.`, 'Use --totals skip, or --totals keep.');
 }
 
-function exportedTable(layout: Layout, names: readonly string[], options: TableOptions): Table {
+function exportedTable(layout: Layout, options: TableOptions): Table {
   const { delimiter, header, records } = layout;
+  const names = header.cells.slice(0, widthOf(header.cells));
+  checkShape(layout, names, options);
   // A key may be called ~key, so only an exact copy is a header.
   checkOneHeader(layout, (cells) => names.length > 1 && names.every((name, at) => name === cells[at]?.trimStart()));
   if (
-    (options.key ?? KEY_HEADER) !== KEY_HEADER ||
-    (options.text ?? options.number ?? options.stock ?? options.counter) !== undefined
+    String(options.key ?? KEY_HEADER) !== KEY_HEADER ||
+    (options.replaceSlash ?? options.text ?? options.number ?? options.stock ?? options.counter) !== undefined
   )
     throw refusal(
       `Line ${header.line} has the column ${KEY_HEADER}, so the file is an export with its own keys and types.`,
-      'Leave out --key, --text, --number, --stock and --counter.',
+      'Leave out --key, --replace-slash, --text, --number, --stock and --counter.',
     );
   const keyAt = names.indexOf(KEY_HEADER);
   const columns = names.map((name) => reading(header.line, name, () => columnOf(name)));

@@ -7,7 +7,8 @@ import { unreadable } from '../text-file.ts';
 import { textLines } from '../text.ts';
 import { unicodeOf } from './decode.ts';
 import { isExportItem } from './json.ts';
-import { FILE_BYTES_MAX, isKeyName, refusal } from './table.ts';
+import { isKeyName } from './keys.ts';
+import { FILE_BYTES_MAX, refusal } from './table.ts';
 
 export interface Input {
   /** `export` has a header or is empty. `items` has no header, and only resembles an export. */

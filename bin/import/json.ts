@@ -1,18 +1,8 @@
 /** Converts a JSON array of objects, JSON Lines of objects, or one object with a member per key, to rows. */
 import type { Value } from '../../src/index.ts';
 import { type Document, type Located, parseDocuments } from './json-text.ts';
-import {
-  emptyKey,
-  isKeyName,
-  isPairs,
-  keyColumnOf,
-  plainCells,
-  quoted,
-  refusal,
-  rowCells,
-  type Table,
-  type TableOptions,
-} from './table.ts';
+import { detectedKey, idOf, isKeyName, keyColumnsOf, withoutSlashes } from './keys.ts';
+import { isPairs, plainCells, quoted, refusal, respelled, rowCells, type Table, type TableOptions } from './table.ts';
 
 type Fields = Readonly<Record<string, Value>>;
 
@@ -39,15 +29,16 @@ export function jsonTable(text: string, options: TableOptions, isLines: boolean)
       `Line ${list.line}: the member ${quoted(list.name)} is an array of objects, which could be the rows or one value.`,
       'To import the rows, extract them: jq .NAME FILE | hearsay import -. To store one value per member, use --format json without --key.',
     );
-  return key === undefined ? objectTable(only) : listTable('json object', only.children, options);
+  return key === undefined ? objectTable(only, options) : listTable('json object', only.children, options);
 }
 
-const objectTable = ({ children }: Document): Table => ({
+const objectTable = ({ children }: Document, options: TableOptions): Table => ({
   detected: { format: 'json object' },
   *rows() {
-    for (const { line, name: key, value } of children) {
+    for (const { line, name, value } of children) {
+      const key = withoutSlashes(name, options);
       if (key.trim() === '') throw refusal(`Line ${line}: a member has an empty name.`, 'Name or remove it.');
-      const isOwnId = isObject(value) && String(value['id'] instanceof Object ? '' : value['id']) === key;
+      const isOwnId = isObject(value) && String(value['id'] instanceof Object ? '' : value['id']) === name;
       const cells = isObject(value) ? rowCells(key, Object.entries(value), isOwnId ? 'id' : '') : plainCells(value);
       yield { line, key, cells };
     }
@@ -68,22 +59,20 @@ function listTable(format: string, list: readonly Located[], options: TableOptio
       `Line ${first.line} has an item of an export, but an export has one item per line.`,
       'Convert an array with: jq -c ".[]" FILE. To import the objects as rows, use --key key.',
     );
-  const names = [...seen];
-  const keyColumn = keyColumnOf(names, options.key, first.line);
+  const names = respelled([...seen], options, first.line);
+  const spellings = new Map(Array.from(seen, (name, at) => [name, names[at] as string]));
+  const keyColumns = keyColumnsOf(names, options.key, first.line);
+  const detected = { format, ...detectedKey(keyColumns) };
+  const { keyColumn } = detected;
   const hasPairs = isPairs(names, keyColumn);
   return {
-    detected: { format, keyColumn },
+    detected,
     *rows() {
       for (const { line, value } of list) {
         const fields = Object.entries(value as Fields);
-        const id = fields.find(([name]) => name === keyColumn)?.[1] ?? '';
-        if (typeof id !== 'string' && typeof id !== 'number')
-          throw refusal(
-            `Line ${line}: the key ${quoted(keyColumn)} is neither text nor a number.`,
-            'Choose another field with --key.',
-          );
-        const key = String(id);
-        if (key.trim() === '') throw emptyKey(line, keyColumn);
+        for (const field of fields) field[0] = spellings.get(field[0]) as string;
+        const parts = keyColumns.map((column) => keyText(fields.find(([name]) => name === column)?.[1], column, line));
+        const key = idOf(parts, keyColumns, line, options);
         const cells = hasPairs
           ? fields.flatMap(([name, each]) => (name === keyColumn ? [] : plainCells(each)))
           : rowCells(key, fields, keyColumn);
@@ -91,6 +80,15 @@ function listTable(format: string, list: readonly Located[], options: TableOptio
       }
     },
   };
+}
+
+function keyText(value: Value | undefined, column: string, line: number): string {
+  const id = value ?? '';
+  if (typeof id === 'string' || typeof id === 'number') return String(id);
+  throw refusal(
+    `Line ${line}: the key ${quoted(column)} is neither text nor a number.`,
+    'Choose another field with --key.',
+  );
 }
 
 const ITEM_FIELDS = new Set(['key', 'fields', 'type', 'value', 'element', 'expiresMs']);

@@ -7,7 +7,8 @@
 import { CsvError, parse } from 'csv-parse/sync';
 import { usageFailure } from '../failure.ts';
 import { KEY_HEADER } from '../../src/api/text/cells.ts';
-import { COLUMNS_MAX, isKeyName, quoted, refusal, ROWS_MAX, type TableOptions, tooMany } from './table.ts';
+import { isKeyName } from './keys.ts';
+import { COLUMNS_MAX, quoted, refusal, ROWS_MAX, type TableOptions, tooMany } from './table.ts';
 
 export interface CsvRecord {
   /** The line on which the record starts. */

@@ -40,8 +40,9 @@ export function readTable(file: string, bytes: Buffer, options: TableOptions): C
     );
   const read = format === 'csv' ? csvTable(text, options) : jsonTable(text, options, format === 'jsonl');
   const table = withAmounts(read, options);
-  const warnings = [...(warning === undefined ? [] : [warning]), ...(table.warnings ?? [])];
-  return { ...table, encoding, warnings, rowCount: checkRows(table, options.prefix ?? '') };
+  const checked = checkRows(table, options.prefix ?? '');
+  const warnings = [...(warning === undefined ? [] : [warning]), ...(table.warnings ?? []), ...checked.warnings];
+  return { ...table, encoding, warnings, rowCount: checked.rowCount };
 }
 
 function formatOf(file: string, text: string): 'csv' | 'json' | 'jsonl' {

@@ -5,8 +5,9 @@
  * them is the name of a key column, or stands in a column of numbers, dates, booleans, addresses or codes. Two tables
  * that hold only words cannot be told apart, and get a warning.
  */
+import { isKeyName } from './keys.ts';
 import type { CsvRecord } from './layout.ts';
-import { isKeyName, refusal } from './table.ts';
+import { refusal, type TableOptions } from './table.ts';
 
 /** The rows on each side of a line that show what its columns hold. */
 const SAMPLE_ROWS = 20;
@@ -24,7 +25,7 @@ function shapeOf(cell = ''): Shape {
 }
 
 /** Throws if a second table starts among `records`. Returns a warning if one may. */
-export function checkOneTable(records: readonly CsvRecord[], key: string | undefined): string[] {
+export function checkOneTable(records: readonly CsvRecord[], key: TableOptions['key']): string[] {
   // Some programs write a blank line after every row.
   const spacing = records.slice(1).reduce((least, { blanksAbove }) => Math.min(least, blanksAbove), Infinity);
   const usual = records.length > 2 ? spacing : 0;

@@ -3,14 +3,14 @@ import { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX } from '../../src/api/text/sheet.
 import type { ExportedItem, Value } from '../../src/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { shellQuote } from '../format.ts';
 import { cutLine } from '../output.ts';
 
 export { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX };
 
 export interface TableOptions {
   readonly format?: 'export' | 'csv' | 'json' | 'jsonl';
-  readonly key?: string;
+  readonly key?: string | readonly string[];
+  readonly replaceSlash?: string;
   readonly prefix?: string;
   readonly encoding?: string;
   readonly delimiter?: string;
@@ -43,6 +43,8 @@ export interface Table {
     readonly delimiter?: string;
     readonly headerLine?: number;
     readonly keyColumn?: string;
+    /** Only for a key of several columns. */
+    readonly keyColumns?: readonly string[];
     readonly columns?: readonly { readonly name: string; readonly type: string }[];
   };
   /** Results that the user may not expect. */
@@ -65,23 +67,46 @@ export const tooMany = (line: number, what: 'rows' | 'columns'): Failure =>
     'Split it into several files.',
   );
 
-/** Whether a column can be the key column. */
-export const isKeyName = (name: string, wanted: string | undefined): boolean =>
-  wanted === undefined ? /^(?:id|key)$/i.test(name) : name.toLowerCase() === wanted.trim().toLowerCase();
+/** Says what is wrong with a cell, such as "is not a date". Whoever knows the place of the cell turns it into a refusal. */
+export class CellError extends Error {
+  readonly hint: string;
 
-/** Returns the column that `--key` names, or else the only column called `id` or `key`. */
-export function keyColumnOf(names: readonly string[], wanted: string | undefined, line: number): string {
-  if (wanted !== undefined && names.includes(wanted)) return wanted;
-  const [first, second] = names.filter((name) => isKeyName(name, wanted));
-  if (first !== undefined && second === undefined) return first;
-  const problem =
-    first !== undefined && second !== undefined
-      ? `both ${quoted(first)} and ${quoted(second)} could be the key column`
-      : `no column is called ${wanted === undefined ? '"id" or "key"' : quoted(wanted)}`;
-  throw refusal(
-    `Line ${line}: ${problem}. The columns are ${listOf(names)}.`,
-    `Name the column that identifies a row, such as --key ${shellQuote((first ?? names[0] ?? 'COLUMN').slice(0, 60))}`,
-  );
+  constructor(problem: string, hint: string) {
+    super(problem);
+    this.hint = hint;
+  }
+}
+
+/** Calls `read`, and adds the place to its `CellError`. */
+export function readCell<T>(line: number, column: string, cell: string, read: (cell: string) => T): T {
+  try {
+    return read(cell);
+  } catch (error) {
+    if (!(error instanceof CellError)) throw error;
+    throw refusal(`Line ${line}: ${quoted(cell)} in column ${quoted(column)} ${error.message}.`, error.hint);
+  }
+}
+
+/**
+ * Gives a column the spelling of the flag that names it, if they differ only in case. `--stock left` then fills the field
+ * `left`, also after somebody has changed the header to `Left`.
+ */
+export function respelled(names: readonly string[], options: TableOptions, line: number): string[] {
+  const { text = [], number = [], stock = [], counter = [] } = options;
+  const flagged = [...text, ...number, ...stock, ...counter];
+  const result = [...names];
+  for (const wanted of flagged) {
+    if (result.includes(wanted)) continue;
+    const [first, second] = result.filter((name) => name.toLowerCase() === wanted.toLowerCase());
+    if (first === undefined) continue;
+    if (second !== undefined)
+      throw refusal(
+        `Line ${line}: both ${quoted(first)} and ${quoted(second)} could be the column ${quoted(wanted)}.`,
+        'Spell it as the file does.',
+      );
+    if (!flagged.includes(first)) result[result.indexOf(first)] = wanted;
+  }
+  return result;
 }
 
 export const listOf = (names: readonly string[]): string =>
@@ -106,28 +131,28 @@ export function rowCells(key: string, fields: Iterable<readonly [string, Value]>
   return cells;
 }
 
-export const emptyKey = (line: number, column: string): Failure =>
-  refusal(
-    `Line ${line} has no value in the key column ${quoted(column)}.`,
-    'Fill it in, remove the row, or choose another column with --key.',
-  );
-
 /** The limits of the store (docs/reference/LIMITS.md). Checking them here keeps a node from refusing half a file. */
 const PATH_BYTES_MAX = 1_024;
 const VALUE_BYTES_MAX = 2 ** 20;
 export const DEPTH_MAX = 32;
 
-/** Throws unless all keys differ and the store can hold every row. Returns the number of rows. */
-export function checkRows(table: Table, prefix: string): number {
+export const SLASH_HINT = 'Change the id, or add --replace-slash _ to store it with an underscore.';
+
+/** Throws unless all keys differ and the store can hold every row. Warns of the rows that no collection shows. */
+export function checkRows(table: Table, prefix: string): { rowCount: number; warnings: string[] } {
   const lines = new Map<string, number>();
+  // Without a prefix, or in an export, a key such as people/7 has the name of its collection.
+  const hasIds = prefix !== '' && table.detected.format !== 'csv export';
+  const slashed: string[] = [];
   for (const { line, key, cells } of table.rows()) {
     const earlier = lines.get(key);
     if (earlier !== undefined)
       throw refusal(
         `Line ${line} repeats the key ${quoted(key)} of line ${earlier}.`,
-        'Remove one of the rows, or choose a column with unique values with --key.',
+        'Remove one of the rows, or choose a column with unique values with --key. For a key of several columns, repeat --key.',
       );
     if (lines.set(key, line).size > ROWS_MAX) throw tooMany(line, 'rows');
+    if (hasIds && key.includes('/') && cells[0]?.fields !== undefined) slashed.push(key);
     const keyBytes = bytesOf(prefix + key, line) + 1;
     for (const { fields: [name] = [], element, value = null } of cells) {
       const fieldBytes = name === undefined ? 0 : bytesOf(name, line) + 1;
@@ -140,7 +165,10 @@ export function checkRows(table: Table, prefix: string): number {
         throw refusal(`Line ${line}: the value of ${quoted(name ?? key)} is larger than 1 MiB.`, 'Split the value.');
     }
   }
-  return lines.size;
+  const [first] = slashed;
+  if (first === undefined) return { rowCount: lines.size, warnings: [] };
+  const warning = `Line ${lines.get(first)}: the id ${quoted(first)} has a slash, so a collection under ${quoted(prefix)} will not show the row. Rows with such an id: ${count(slashed.length)}. ${SLASH_HINT}`;
+  return { rowCount: lines.size, warnings: [warning] };
 }
 
 /** Returns the size of a value as crdts/value.ts encodes it, or slightly more. Throws if it cannot be encoded. */

@@ -113,7 +113,7 @@ describe('CSV', () => {
   });
 
   test.each(['$6.5', '6.5 €', '12%'])('a column of amounts such as %s stays text, and is reported', (cell) => {
-    expect(tableOf(`id,n\na,${cell}\n`).warnings).toEqual([expect.stringMatching(/"n" is text.*remove the units/)]);
+    expect(tableOf(`id,n\na,${cell}\n`).warnings).toEqual([expect.stringMatching(/"n" is text.*use --number n/)]);
   });
 
   test('with tabs and no other evidence, 1.234 is a fraction and is reported', () => {
@@ -249,6 +249,70 @@ describe('CSV', () => {
   ])('refusal %# names the cause, and its flag resolves it', (content, message, settling) => {
     expect(refusalOf(content)).toMatch(message);
     if (settling !== undefined) expect(refusalOf(content, settling)).toBe('accepted');
+  });
+});
+
+describe('files of a business', () => {
+  test('a key of several columns gives different rows different ids', () => {
+    const key = ['handle', 'Size'];
+    const csv = 'Handle,Size\napron,S/M\napron,S%2FM\na:b,c\na,b:c\ncup,\n';
+    expect(Object.keys(read(csv, { key }))).toEqual(['apron:S%2FM', 'apron:S%252FM', 'a%3Ab:c', 'a:b%3Ac', 'cup:']);
+    expect(read('[{"handle":"a","Size":1}]', { key })).toEqual({ 'a:1': { id: 'a:1', handle: 'a', Size: 1 } });
+    expect(refusalOf(`${csv},L\n`, { key })).toContain('Line 7 has no value in the key column "Handle"');
+    expect(refusalOf(csv, { key: 'Size,Handle' })).toContain('its own --key');
+  });
+
+  test('an id with a slash is reported, or replaced without merging two rows', () => {
+    const csv = 'id,n\ncup,1\nS/M,2\n';
+    expect(tableOf(csv, { prefix: 'products/' }).warnings).toEqual([expect.stringContaining('Line 3: the id "S/M"')]);
+    expect(read(csv, { replaceSlash: '_' })['S_M']).toEqual({ id: 'S_M', n: 2 });
+    expect(refusalOf(`${csv}S_M,3\n`, { replaceSlash: '_' })).toContain('Line 4 repeats the key');
+  });
+
+  test.each(['4.00638E+12', '4,00638E+12', '4E+012'])('the rounded barcode %s is no key', (cell) => {
+    const csv = `id;ean\na;${cell}\n`;
+    expect(refusalOf(csv, { key: 'ean' })).toMatch(/Line 2: .* "ean" .* rounded.*--text ean/);
+    expect(refusalOf(csv, { key: 'ean', text: ['ean'] })).toBe('accepted');
+    expect(tableOf(csv).warnings).toEqual([expect.stringContaining('rounded')]);
+  });
+
+  const pricesFile = (cells: readonly string[]): string =>
+    `id,p\n${cells.map((cell, at) => `${at},"${cell}"\n`).join('')}`;
+  const prices = (cells: readonly string[]): unknown[] =>
+    Object.values(read(pricesFile(cells), { number: ['p'] })).map(({ p }) => p);
+
+  test.each(
+    'en-US:USD en-GB:USD de-DE:EUR de-CH:CHF fr-FR:EUR fr-CA:USD nl-NL:EUR pt-BR:BRL pl-PL:PLN sv-SE:SEK da-DK:DKK cs-CZ:CZK en-IN:INR en-ZA:ZAR he-IL:ILS tr-TR:TRY'.split(
+      ' ',
+    ),
+  )('money is read as %s writes it', (place) => {
+    const [locale, currency] = place.split(':');
+    const amounts = [1_234_567.5, -1_200, 0.99];
+    for (const style of [{}, { currencySign: 'accounting' }, { currencyDisplay: 'code' }] as const) {
+      const format = new Intl.NumberFormat(locale, { style: 'currency', currency, ...style });
+      expect(prices(amounts.map((amount) => format.format(amount)))).toEqual(amounts);
+    }
+  });
+
+  test('a column of money may have dashes, and shows its own decimal mark', () => {
+    expect(prices([' $ -   ', ' $ (5.00)', '$1,200', '7'])).toEqual([0, -5, 1_200, 7]);
+    expect(prices(['5,- €', '€ 5,00-', '1.200 €'])).toEqual([5, -5, 1_200]);
+  });
+
+  test.each([
+    ['5 €', 'another currency'],
+    ['$1,200', 'either a decimal or a thousands'],
+    ...['$.50', '$5k', '5 M$', '5 PCS', '5%', '-$-5', '$'].map((cell) => [cell, 'not a plain number']),
+  ])('%s in a column of dollars is refused', (cell, problem) => {
+    const message = refusalOf(pricesFile(['$3', cell]), { number: ['p'] });
+    expect(message).toContain(`Line 3: "${cell}" in column "p"`);
+    expect(message).toContain(problem);
+  });
+
+  test('a flag finds its column in any case, and gives the field its spelling', () => {
+    for (const file of ['id,LEFT\na,3\n', '[{"id":"a","Left":3}]'])
+      expect(read(file, { stock: ['left'] })).toEqual({ a: { id: 'a', left: 3 } });
+    expect(refusalOf('id,Left,LEFT\na,1,2\n', { stock: ['left'] })).toContain('both "Left" and "LEFT"');
   });
 });
 
