@@ -15,6 +15,7 @@ import { defineFiles } from './definitions/files.ts';
 import { defineMirror } from './definitions/mirror.ts';
 import { defineMonitor } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
+import { defineSchemaCommands } from './definitions/schema.ts';
 import { defineService } from './definitions/service.ts';
 import { defineShell } from './definitions/shell.ts';
 import { defineSpaces } from './definitions/spaces.ts';
@@ -62,6 +63,7 @@ export function createProgram(version: string, isJson = false): Command {
   defineService(program);
   program.commandsGroup('Building an app:');
   defineApp(program);
+  defineSchemaCommands(program);
   defineMirror(program);
   program.commandsGroup('Reading and writing:');
   defineData(program);

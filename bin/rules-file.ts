@@ -1,5 +1,5 @@
 /**
- * Loads the modules that `hearsay start --rules`, `--authorize`, `--backend` and `hearsay mirror --collections` name.
+ * Loads the modules that `hearsay start --rules`, `--authorize`, `--backend`, `hearsay schema` and `hearsay mirror --collections` name.
  * One usually imports the app's `schema.ts`, which Node 20 cannot load.
  * Later versions cannot either if it has an enum, or an import without an extension. The app's own tsx or Vite
  * loads such a module.
@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { MirrorOptions } from '../src/app/mirror/index.ts';
+import type { Definition, Schema } from '../src/app/collections/index.ts';
 import type { AnyRule, Authorize, Backend, Identify } from '../src/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine } from './output.ts';
@@ -73,7 +73,7 @@ export async function backendIn(file: string): Promise<Backend> {
   throw usageFailure(`${oneLine(file)} exports no backend.`, BACKEND_HINT);
 }
 
-type Collections = Extract<MirrorOptions['collections'], readonly unknown[]>;
+type Collections = readonly (Schema | Definition)[];
 
 /** Returns the exported schemas and collections, also those in an exported array or in the default export. */
 export async function collectionsIn(file: string): Promise<Collections> {

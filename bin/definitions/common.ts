@@ -1,5 +1,5 @@
 /** Options and help text that several command definitions share. */
-import { type Command, Option } from 'commander';
+import { type Command, type CommandOptions, Option } from 'commander';
 import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../arguments.ts';
 import { usageFailure } from '../failure.ts';
 import { parseAt } from '../times.ts';
@@ -31,23 +31,23 @@ export const examples = (...lines: readonly string[]): string =>
   `\nExamples:\n${lines.map((line) => `  $ ${line}`).join('\n')}`;
 
 /** A command that talks to a running node. */
-export function nodeCommand(parent: Command, name: string, description: string): Command {
+export function nodeCommand(parent: Command, name: string, description: string, how?: CommandOptions): Command {
   const json = 'print JSON, as returned by the HTTP API (docs/reference/HTTP.md)';
-  return addressCommand(parent, name, description).option('--json', json);
+  return addressCommand(parent, name, description, how).option('--json', json);
 }
 
 /** A command with the options that name a node. */
-export function addressCommand(parent: Command, name: string, description: string): Command {
+export function addressCommand(parent: Command, name: string, description: string, how?: CommandOptions): Command {
   return parent
-    .command(name)
+    .command(name, how)
     .description(description)
     .addOption(new Option('-u, --url <url>', 'URL of the node').env('HEARSAY_URL').default(URL_DEFAULT))
     .option('--token-file <file>', 'file with the token for a remote node; or set HEARSAY_TOKEN');
 }
 
 /** A read-only command. It queries a running node, or a data directory even if a node has it open (source.ts). */
-export function readOnlyCommand(parent: Command, name: string, description: string): Command {
-  return withDir(nodeCommand(parent, name, description));
+export function readOnlyCommand(parent: Command, name: string, description: string, how?: CommandOptions): Command {
+  return withDir(nodeCommand(parent, name, description, how));
 }
 
 /** Adds `--dir` to an existing command. */

@@ -1,4 +1,5 @@
 /** `hearsay/collections`: typed rows with live queries. See docs/apps/COLLECTIONS.md. */
+export type { PublishedCollection } from '../../api/types/api-schema.ts';
 export type { MissingSpace } from '../live/space-state.ts';
 export { queryAcross, type RowInSpace, type RowsAcross } from './across.ts';
 export type { RowChange } from './changes.ts';
@@ -46,6 +47,13 @@ export {
 export type { Problem } from './rows.ts';
 export { schemaRule, type SchemaRuleOptions } from './rule.ts';
 export { defineSchema, type Schema, type SchemaEntries, type SchemaEntry, type SchemaOptions } from './schema.ts';
+export {
+  checkSchema,
+  type CheckSchemaOptions,
+  type SchemaChange,
+  type SchemaCheck,
+} from './schema-description/check.ts';
+export { pushSchema, type PushSchemaOptions, readSchema, type SchemaInput } from './schema-description/publish.ts';
 export {
   type CollectionRules,
   defineRules,

@@ -33,6 +33,9 @@ export type Variant = {
   readonly kind: ValueKind;
   readonly choices?: readonly (string | number | bigint | boolean)[];
   readonly isInteger?: true;
+  readonly isFinite?: true;
+  /** The length of a string counts code points, not UTF-16 units. */
+  readonly isInCodePoints?: true;
   readonly min?: number;
   readonly max?: number;
   readonly above?: number;

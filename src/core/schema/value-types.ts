@@ -38,10 +38,12 @@ export function misfitOf(type: ValueType, value: Value): string | undefined {
   return misfits[0] ?? `expected ${nameOfType(type)}`;
 }
 
-function fitsLimits({ choices, isInteger, min, max, above, below, patterns = [] }: Variant, value: Value): boolean {
+function fitsLimits(variant: Variant, value: Value): boolean {
+  const { choices, isInteger, min, max, above, below, patterns = [] } = variant;
   if (choices !== undefined && !choices.includes(value as string)) return false;
   if (isInteger && !Number.isInteger(value)) return false;
-  const size = typeof value === 'string' || Array.isArray(value) ? value.length : value;
+  if (variant.isFinite && !Number.isFinite(value)) return false;
+  const size = typeof value === 'string' ? lengthOf(variant, value) : Array.isArray(value) ? value.length : value;
   if (typeof size !== 'number') return true;
   if (min !== undefined && !(size >= min)) return false;
   if (max !== undefined && !(size <= max)) return false;
@@ -49,6 +51,9 @@ function fitsLimits({ choices, isInteger, min, max, above, below, patterns = [] 
   if (below !== undefined && !(size < below)) return false;
   return typeof value !== 'string' || patterns.every(({ source, flags }) => new RegExp(source, flags).test(value));
 }
+
+const lengthOf = ({ isInCodePoints }: Variant, text: string): number =>
+  isInCodePoints ? text.replace(/[\udc00-\udfff]/g, '').length : text.length;
 
 function misfitOfParts({ kind, items = 'any', properties = [] }: Variant, value: Value): string | undefined {
   for (const [index, item] of kind === 'array' ? (value as readonly Value[]).entries() : []) {
@@ -75,7 +80,9 @@ function nameOfVariant({ kind, choices, isInteger, min, max, above, below, patte
   }
   const unit = kind === 'number' ? '' : 'length ';
   const bounds = Object.entries({ 'at least': min, 'at most': max, above, below });
-  const limits = bounds.filter(([, bound]) => bound !== undefined).map(([word, bound]) => `${unit}${word} ${bound}`);
+  const limits = bounds
+    .filter(([, bound]) => bound !== undefined && Math.abs(bound) < Number.MAX_SAFE_INTEGER)
+    .map(([word, bound]) => `${unit}${word} ${bound}`);
   if (patterns !== undefined) limits.push("in the validator's format");
   const name = isInteger ? 'a whole number' : KIND_NAMES[kind];
   return limits.length === 0 ? name : `${name} (${limits.join(', ')})`;

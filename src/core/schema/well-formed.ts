@@ -46,6 +46,8 @@ const isVariant: Check = objectOf({
   kind: oneOf(VALUE_KINDS),
   choices: optional(listOf((choice) => typeof choice !== 'object')),
   isInteger: isMark,
+  isFinite: isMark,
+  isInCodePoints: isMark,
   min: optional(isNumber),
   max: optional(isNumber),
   above: optional(isNumber),

@@ -82,6 +82,7 @@ const OUTSIDE = /^(bin|examples)\//;
 const publicEntries = [
   'src/index.ts',
   'src/api/client/index.ts',
+  'src/app/collections/index.ts',
   'src/app/mirror/index.ts',
   'src/testing/index.ts',
   'crdts/index.ts',

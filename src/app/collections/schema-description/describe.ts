@@ -15,7 +15,7 @@ import { inputFor } from '../inputs.ts';
 import { outputKindsOf } from '../output-kinds.ts';
 import { type Issue, isValid, readingOf, validate } from '../validation.ts';
 import type { Validator } from '../validator.ts';
-import { type Findings, unknownType } from './findings.ts';
+import { type Findings, SAFE_INTEGER, unknownType } from './findings.ts';
 import { jsonSchemaAccepts } from './json-schema.ts';
 import { type Valibot, valibotAccepts } from './valibot.ts';
 import { type Zod, zodAccepts } from './zod.ts';
@@ -67,8 +67,8 @@ const WITHOUT_SLASH = [{ source: '^[^/]*$', flags: '' }];
 
 function describeValues(column: Column): Pick<FieldDescription, 'accepts' | 'isPartial' | 'shows' | 'isConverted'> {
   const { type, schema, reference, conversion } = column;
-  if (type === 'counter') return { accepts: [{ kind: 'number', isInteger: true }] };
-  if (type === 'stock') return { accepts: [{ kind: 'number', isInteger: true, min: 0 }] };
+  if (type === 'counter') return { accepts: [{ kind: 'number', ...SAFE_INTEGER }] };
+  if (type === 'stock') return { accepts: [{ kind: 'number', ...SAFE_INTEGER, min: 0 }] };
   if (reference !== undefined) {
     const id = { kind: 'string', patterns: WITHOUT_SLASH } as const;
     return { accepts: isValid(column, undefined) ? [id, { kind: 'null' }] : [{ ...id, min: 1 }] };

@@ -36,6 +36,8 @@ export function choicesOf(values: Iterable<unknown>): Variant[] {
 
 export type Limit = Pick<Variant, 'isInteger' | 'min' | 'max' | 'above' | 'below' | 'patterns'>;
 
+export const SAFE_INTEGER: Limit = { isInteger: true, min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER };
+
 /** A check, and the kinds for which `limit` expresses it. */
 export interface Narrowing {
   readonly kinds: readonly ValueKind[];

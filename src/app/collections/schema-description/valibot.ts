@@ -40,8 +40,10 @@ export function valibotAccepts(schema: Valibot, findings: Findings, depth = 0): 
   if (schema.pipe !== undefined) return pipeAccepts(schema.pipe, findings, depth);
   const typeOf = (inner: Valibot): ValueType => valibotAccepts(inner, findings, depth);
   switch (schema.type) {
-    case 'string':
     case 'number':
+      // The bound excludes NaN.
+      return [{ kind: 'number', min: Number.NEGATIVE_INFINITY }];
+    case 'string':
     case 'bigint':
     case 'boolean':
     case 'date':

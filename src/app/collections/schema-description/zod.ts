@@ -10,6 +10,7 @@ import {
   ofNumber,
   ofPattern,
   orNull,
+  SAFE_INTEGER,
   unionOf,
   unknownType,
 } from './findings.ts';
@@ -69,7 +70,9 @@ function uncheckedType(schema: Zod, findings: Findings, depth: number): ValueTyp
   const typeOf = (inner: Zod): ValueType => zodAccepts(inner, findings, depth);
   switch (def.type) {
     case 'string':
+      return [{ kind: 'string', isInCodePoints: true }];
     case 'number':
+      return [{ kind: 'number', isFinite: true }];
     case 'bigint':
     case 'boolean':
     case 'date':
@@ -137,7 +140,7 @@ function narrowingOf({
     case 'less_than':
       return ofNumber(inclusive ? { max: value } : { below: value });
     case 'number_format':
-      return format === 'safeint' ? ofNumber({ isInteger: true }) : undefined;
+      return format === 'safeint' ? ofNumber(SAFE_INTEGER) : undefined;
     case 'string_format':
       return pattern !== undefined && PATTERN_FORMATS.includes(format) ? ofPattern(pattern) : undefined;
     default:

@@ -1,0 +1,53 @@
+/** Describes a published collection for people, as `hearsay schema` prints it. */
+import type { FieldDescription } from '../../core/schema/description.ts';
+import { nameOfType } from '../../core/schema/value-types.ts';
+import { toJson } from '../http/json.ts';
+import type { PublishedCollection } from '../types/api-schema.ts';
+
+/** For example `tasks (from rules, in the spaces team:…, ordered)`. */
+export function collectionTitle({ name, source, spaces, isUnderAnyPrefix, isOrdered }: PublishedCollection): string {
+  const notes = [
+    source === 'rules' ? 'from rules' : 'pushed',
+    spaces !== undefined && `in the spaces ${spaces}…`,
+    isUnderAnyPrefix && 'under any prefix',
+    isOrdered && 'ordered',
+  ];
+  return `${name} (${notes.filter(Boolean).join(', ')})`;
+}
+
+/** Returns the name and a description of each field, unique group, document and folder. */
+export function collectionParts({
+  fields,
+  uniques,
+  documents,
+  files,
+}: PublishedCollection): (readonly [string, string])[] {
+  const isUnique = ({ name }: FieldDescription): boolean =>
+    uniques.some((group) => group.length === 1 && group[0] === name);
+  return [
+    ...fields.map((field) => [field.name, fieldText(field, isUnique(field))] as const),
+    ...uniques.filter(({ length }) => length > 1).map((group) => [group.join(' + '), 'unique'] as const),
+    ...documents.map((name) => [`/${name}`, 'document'] as const),
+    ...files.map((name) => [`/${name}/`, 'files'] as const),
+  ];
+}
+
+function fieldText(field: FieldDescription, isUnique: boolean): string {
+  const { name, storedName, isRequired, defaultValue, hasVaryingDefault, shows, isConverted } = field;
+  const notes = [
+    typeText(field),
+    isConverted && shows !== undefined && `shown as ${nameOfType(shows)}`,
+    isRequired && 'required',
+    isUnique && 'unique',
+    defaultValue !== undefined && `default ${JSON.stringify(toJson(defaultValue))}`,
+    hasVaryingDefault && 'computed default',
+    storedName !== name && `stored as ${storedName}`,
+  ];
+  return notes.filter(Boolean).join('; ');
+}
+
+function typeText({ type, accepts, reference }: FieldDescription): string {
+  if (reference !== undefined) return `an id of ${reference.collection}; ${reference.onDelete} on delete`;
+  if (type === 'set') return `set, each ${nameOfType(accepts)}`;
+  return type === 'register' ? nameOfType(accepts) : type;
+}

@@ -1,0 +1,185 @@
+/**
+ * Compares two versions of a collection, for `checkSchema`. A difference can harm in three ways: the new version hides
+ * stored rows or values, members refuse what the old version writes, or the old version hides what the new one writes.
+ * The last two follow from the descriptions. For the first, each difference says which rows to count.
+ */
+import type { CollectionDescription, FieldDescription } from '../../../core/schema/description.ts';
+import { hasKind, nameOfType } from '../../../core/schema/value-types.ts';
+import { isSubtype } from './subtypes.ts';
+
+/** Which stored rows a difference concerns. */
+export type Probe =
+  | { readonly type: 'all' }
+  | { readonly type: 'filled' | 'empty' | 'invalid' | 'orphaned'; readonly field: FieldDescription }
+  | { readonly type: 'duplicate'; readonly names: readonly string[] };
+
+export interface Difference {
+  /** Absent if it is about the collection. */
+  readonly field?: string;
+  readonly message: string;
+  /** `with rows` is breaking if the probe finds rows, and otherwise not worth a word. */
+  readonly harm: 'breaking' | 'warning' | 'with rows';
+  readonly probe?: Probe;
+}
+
+export const removalOf = ({ isClosed }: CollectionDescription): Difference => ({
+  message: `The collection is removed, so its rows are hidden.${isClosed ? " Rules refuse an older app's writes to it." : ''}`,
+  harm: isClosed ? 'breaking' : 'with rows',
+  probe: { type: 'all' },
+});
+
+/** `before` is undefined if the collection is not published. It may have rows all the same. */
+export function differencesOf(before: CollectionDescription | undefined, after: CollectionDescription): Difference[] {
+  return [
+    ...after.fields.flatMap((field) => ofField(before, field)),
+    ...after.uniques.flatMap((names) => ofUnique(before, after, names)),
+    ...(before === undefined ? [] : ofRemovedParts(before, after)),
+  ];
+}
+
+/** Two versions share a field if they read the same records. */
+export const twinIn = (
+  collection: CollectionDescription | undefined,
+  { storedName, type }: FieldDescription,
+): FieldDescription | undefined =>
+  collection?.fields.find((each) => each.storedName === storedName && each.type === type);
+
+/** `insert` stores defaults, so only an optional field is left out. */
+const isAlwaysWritten = (field: FieldDescription | undefined): boolean =>
+  field !== undefined &&
+  (field.isRequired === true || field.hasVaryingDefault === true || field.defaultValue !== undefined);
+
+function ofField(before: CollectionDescription | undefined, field: FieldDescription): Difference[] {
+  const old = twinIn(before, field);
+  const found = [
+    ofRequirement(before !== undefined, old, field),
+    ofNarrowing(old, field),
+    old && ofWidening(old, field),
+    ofReference(old, field),
+  ];
+  return found.flatMap((each) => (each === undefined ? [] : [{ ...each, field: field.name }]));
+}
+
+function ofRequirement(
+  hasOlderApp: boolean,
+  old: FieldDescription | undefined,
+  field: FieldDescription,
+): Difference | undefined {
+  if (old?.isRequired && !isAlwaysWritten(field))
+    return { message: 'It becomes optional. An older app hides the rows that leave it empty.', harm: 'breaking' };
+  if (!field.isRequired || old?.isRequired) return undefined;
+  const isLeftOut = hasOlderApp && !isAlwaysWritten(old);
+  const ofOlderApp = isLeftOut ? ", and an older app's inserts are refused or hidden" : '';
+  return {
+    message: `It is required. Rows without it are hidden${ofOlderApp}. Make it optional, or give it a default.`,
+    harm: isLeftOut ? 'breaking' : 'with rows',
+    probe: { type: 'empty', field },
+  };
+}
+
+function ofNarrowing(old: FieldDescription | undefined, field: FieldDescription): Difference {
+  const probe = { type: 'invalid', field } as const;
+  const effect = field.isRequired ? 'hide their rows' : 'are not shown';
+  // The description of `field<string>()` has no type, so only the stored values tell what an older app writes.
+  if (old === undefined || old.accepts === 'any' || isSubtype(old.accepts, field.accepts))
+    return { message: `Stored values that its validator rejects ${effect}.`, harm: 'with rows', probe };
+  const message = `It takes fewer values${typeChange(old, field)}. Other values ${effect}, and rules refuse them from an older app.`;
+  return { message, harm: 'breaking', probe };
+}
+
+function ofWidening(old: FieldDescription, field: FieldDescription): Difference | undefined {
+  const { accepts } = field;
+  if (isSubtype(accepts, old.accepts)) return undefined;
+  const hasNewKind = accepts !== 'any' && accepts.some(({ kind }) => kind !== 'null' && !hasKind(old.accepts, kind));
+  const effect = old.isRequired ? 'hides the rows with such a value' : 'does not show such a value';
+  return {
+    message: `It takes new values${typeChange(old, field)}. An older app ${effect}.${hasNewKind ? ' Use converted().' : ''}`,
+    harm: hasNewKind || (old.isRequired && accepts !== 'any') ? 'breaking' : 'warning',
+  };
+}
+
+function typeChange(old: FieldDescription, field: FieldDescription): string {
+  const [from, to] = [nameOfType(old.accepts), nameOfType(field.accepts)];
+  return from === to ? '' : `: ${to}, instead of ${from}`;
+}
+
+function ofReference(old: FieldDescription | undefined, field: FieldDescription): Difference | undefined {
+  if (field.reference === undefined) return undefined;
+  const { collection, onDelete } = field.reference;
+  if (old?.reference?.collection === collection && (old.reference.onDelete === onDelete || onDelete === 'clear'))
+    return undefined;
+  const isNewToOlderApp = old !== undefined && old.reference?.collection !== collection;
+  const effect = onDelete === 'cascade' ? 'are hidden, and later deleted' : 'show it empty';
+  return {
+    message: `It refers to ${collection}. Rows whose parent is missing ${effect}.${isNewToOlderApp ? ' Rules refuse such a row from an older app.' : ''}`,
+    harm: isNewToOlderApp ? 'breaking' : 'with rows',
+    probe: { type: 'orphaned', field },
+  };
+}
+
+function ofUnique(
+  before: CollectionDescription | undefined,
+  after: CollectionDescription,
+  names: readonly string[],
+): Difference[] {
+  const fields = after.fields.filter(({ name }) => names.includes(name));
+  const oldNames = fields.map((field) => twinIn(before, field)?.name);
+  if (before?.uniques.some((group) => group.every((name) => oldNames.includes(name)))) return [];
+  const isFilledByOlderApp = (field: FieldDescription): boolean =>
+    twinIn(before, field) !== undefined || (field.defaultValue ?? '') !== '';
+  const isRefusing = before !== undefined && fields.every(isFilledByOlderApp);
+  const message = `It becomes unique. Rows that repeat a value become duplicates.${isRefusing ? ' Rules refuse such a row from an older app.' : ''}`;
+  return [
+    {
+      field: names.join(' + '),
+      message,
+      harm: isRefusing ? 'breaking' : 'with rows',
+      probe: { type: 'duplicate', names },
+    },
+  ];
+}
+
+function ofRemovedParts(before: CollectionDescription, after: CollectionDescription): Difference[] {
+  const fields = before.fields.filter((field) => twinIn(after, field) === undefined);
+  const keys = (['documents', 'files'] as const).flatMap((kind) =>
+    before[kind].filter((name) => !after[kind].includes(name)),
+  );
+  const ofKey = (name: string): Difference => ({
+    field: `/${name}`,
+    message: `It is removed. ${before.isClosed ? "Rules refuse an older app's writes to it." : 'It is no longer deleted with its row.'}`,
+    harm: before.isClosed ? 'breaking' : 'warning',
+  });
+  return [
+    ...fields.map(
+      (field): Difference => ({
+        field: field.name,
+        probe: { type: 'filled', field },
+        ...ofRemovedField(before, after, field),
+      }),
+    ),
+    ...keys.map(ofKey),
+  ];
+}
+
+function ofRemovedField(
+  before: CollectionDescription,
+  after: CollectionDescription,
+  old: FieldDescription,
+): Difference {
+  const added = after.fields.filter((field) => twinIn(before, field) === undefined);
+  const successor = added.find(({ name, storedName }) => name === old.name || storedName === old.storedName);
+  if (successor !== undefined) {
+    const change = `It is stored as the ${successor.type} ${successor.storedName}, instead of the ${old.type} ${old.storedName}.`;
+    return { message: `${change} Neither version shows the other's values.`, harm: 'breaking' };
+  }
+  const sentences = [
+    'It is removed, so its values are not shown.',
+    old.isRequired && 'An older app requires it, and hides new rows.',
+    before.isStrict && "Strict rules refuse an older app's writes to it.",
+    added.length > 0 && 'To rename it, use storedAs().',
+  ];
+  return {
+    message: sentences.filter(Boolean).join(' '),
+    harm: old.isRequired || before.isStrict ? 'breaking' : 'warning',
+  };
+}

@@ -1,0 +1,91 @@
+/** Finds the stored rows that a difference between two versions concerns (differences.ts). */
+import { ID } from '../../../../crdts/row-layout.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
+import type { DescribedCollection } from '../../../core/schema/catalog.ts';
+import type { FieldDescription } from '../../../core/schema/description.ts';
+import { keyOf } from '../equality.ts';
+import { hasId } from '../remote-parents.ts';
+import { isClaim } from '../unique.ts';
+import { type Probe, twinIn } from './differences.ts';
+
+/** Some rows of one collection, with both of its versions. */
+export interface RowsToProbe {
+  readonly rows: readonly ListedRow[];
+  readonly before: DescribedCollection | undefined;
+  readonly after: DescribedCollection;
+}
+
+/** For one space. It remembers each value of a new unique field. */
+export class Prober {
+  readonly #remote: RemoteRows;
+  readonly #signal: AbortSignal | undefined;
+  readonly #claims = new Set<string>();
+
+  constructor(remote: RemoteRows, signal: AbortSignal | undefined) {
+    this.#remote = remote;
+    this.#signal = signal;
+  }
+
+  async find(probe: Probe, page: RowsToProbe): Promise<readonly ListedRow[]> {
+    switch (probe.type) {
+      case 'all':
+        return page.rows;
+      case 'filled':
+        return page.rows.filter((row) => storedIn(row, probe.field) !== undefined);
+      case 'empty':
+        return page.rows.filter((row) => storedIn(row, probe.field) === undefined);
+      case 'invalid':
+        return newlyInvalid(page, probe.field);
+      case 'orphaned':
+        return this.#orphans(page, probe.field);
+      case 'duplicate':
+        return this.#claimValues(page, probe.names);
+    }
+  }
+
+  async #orphans({ rows, after }: RowsToProbe, field: FieldDescription): Promise<ListedRow[]> {
+    const parentOf = (row: ListedRow): string | undefined => {
+      const id = shownIn(row, after, field.name) as string | undefined;
+      return id && `${after.under}${field.reference?.collection}/${id}`;
+    };
+    const keys = [...new Set(rows.flatMap((row) => parentOf(row) ?? []))];
+    const parents = await this.#remote.several(keys, { fields: [ID], signal: this.#signal });
+    const missing = new Set(parents.flatMap((parent) => (parent === undefined || hasId(parent) ? [] : parent.key)));
+    return rows.filter((row) => missing.has(parentOf(row) ?? ''));
+  }
+
+  /** Returns the rows whose values an earlier row has claimed. */
+  #claimValues({ rows, after }: RowsToProbe, names: readonly string[]): ListedRow[] {
+    const repeats: ListedRow[] = [];
+    for (const row of rows) {
+      const values = names.map((name) => shownIn(row, after, name));
+      if (!values.every(isClaim)) continue;
+      const claim = keyOf([after.name, names, values]);
+      if (this.#claims.has(claim)) repeats.push(row);
+      this.#claims.add(claim);
+    }
+    return repeats;
+  }
+}
+
+const storedIn = ({ fields }: ListedRow, { storedName, type }: FieldDescription): Value | undefined =>
+  fields.find((each) => each.field === storedName && each.type === (type === 'stock' ? 'map' : type))?.value;
+
+function shownIn(row: ListedRow, collection: DescribedCollection, name: string): unknown {
+  const field = collection.named(name)!;
+  return field.toShown(storedIn(row, field.description)).value;
+}
+
+/** A value that the published version rejects too is no effect of the change. */
+function newlyInvalid({ rows, before, after }: RowsToProbe, description: FieldDescription): ListedRow[] {
+  if (description.type === 'counter' || description.type === 'stock') return [];
+  const twin = twinIn(before?.description, description);
+  const [old, field] = [twin && before?.named(twin.name), after.named(description.name)!];
+  const isLost = (value: Value): boolean =>
+    field.toShown(value).issue !== undefined && old?.toShown(value).issue === undefined;
+  return rows.filter((row) => {
+    const stored = storedIn(row, description);
+    return stored !== undefined && (description.type === 'set' ? (stored as Value[]).some(isLost) : isLost(stored));
+  });
+}
