@@ -3,7 +3,7 @@
  * directory and uses the installed packages. Nothing is stored in the repository.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -75,6 +75,8 @@ export function buildRelease({ commit }: Pick<Released, 'commit'>, dir: string):
   });
   execFileSync('tar', ['-x', '-C', dir], { input: archive });
   symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'), 'junction');
+  // The bundle embeds these builds, which may be empty here.
+  for (const name of ['browser', 'console']) mkdirSync(join(dir, 'dist', name), { recursive: true });
   const command = existsSync(join(dir, 'bundling/node.ts'))
     ? 'node_modules/rolldown/bin/cli.mjs -c bundling/node.ts'
     : 'node_modules/typescript/bin/tsc -p tsconfig.build.json --noCheck --declaration false --declarationMap false';

@@ -2,7 +2,7 @@
 import { childCount, has } from 'hearsay/collections';
 import { type FileInfo, filesOf } from 'hearsay/files';
 import type { UndoHistory } from 'hearsay/live';
-import { useCollection, useField, useLive, useQuery, useSpace } from 'hearsay/react';
+import { useCollection, useField, useLive, useQuery, useSearchInput, useSpace } from 'hearsay/react';
 import { memo, useState } from 'react';
 import { Attachments } from './Attachments.tsx';
 import { Comments } from './Comments.tsx';
@@ -17,10 +17,11 @@ interface Props {
 
 export function Tasks({ me, people, history }: Props) {
   const rows = useCollection(tasks);
-  const [search, setSearch] = useState('');
+  const { search, setSearch, props: searchProps } = useSearchInput(tasks);
   const [tag, setTag] = useState('');
   const shown = useQuery(tasks, {
     search,
+    isRanked: true,
     where: tag === '' ? {} : { tags: has(tag) },
     include: { commentCount: childCount(comments) },
   });
@@ -39,14 +40,7 @@ export function Tasks({ me, people, history }: Props) {
     <>
       {canEdit(me.role) && <TextForm label="New task" button="Add" maxLength={200} submit={add} />}
       <div className="row filters">
-        <input
-          type="search"
-          aria-label="Search"
-          placeholder="Search"
-          maxLength={200}
-          value={search}
-          onChange={(event) => setSearch(event.target.value)}
-        />
+        <input type="search" aria-label="Search" placeholder="Search" maxLength={200} {...searchProps} />
         {tag !== '' && (
           <button className="tag" aria-label={`Stop filtering by ${tag}`} onClick={() => setTag('')}>
             {tag} ×

@@ -193,7 +193,7 @@ interface Queries {
 
 function queriesOf(space: Space, definition: Definition, { include, ...options }: Options): Queries {
   const rows = collection(space, definition);
-  const { orderBy: _, limit, after, ...filter } = options;
+  const { orderBy: _, isRanked: _isRanked, limit, after, ...filter } = options;
   return {
     sorted: rows.sorted(options),
     includes: rows.includes(include),

@@ -5,7 +5,8 @@
 import { isSameArray } from '../live/sharing.ts';
 import { type ValidRow, rowOfValues, valueIn } from './row-list.ts';
 import type { AnyRow } from './rows.ts';
-import { invalidOption, rankOf, RANKS, type Sorts } from './sorting.ts';
+import type { Search } from './search/typed-text.ts';
+import { invalidOption, rankOf, RANKS, RELEVANCE, type Sorts } from './sorting.ts';
 
 export interface Page<R> {
   readonly rows: readonly R[];
@@ -16,42 +17,49 @@ export interface Page<R> {
 interface Order {
   readonly sorts: Sorts | undefined;
   readonly locale: string;
+  readonly search: Search | undefined;
 }
 
 /** `found` has up to `limit` rows, which is one more than a page. Returns `previous` if it is equal. */
 export function pageOf(
   found: readonly ValidRow[],
-  { sorts = [], locale, limit }: Order & { readonly limit: number },
+  order: Order & { readonly limit: number },
   previous?: Page<AnyRow>,
 ): Page<AnyRow> {
-  const items = found.slice(0, limit - 1);
-  const next = found.length > items.length ? cursorOf(items.at(-1)!, sorts, locale) : undefined;
+  const items = found.slice(0, order.limit - 1);
+  const next = found.length > items.length ? cursorOf(items.at(-1)!, order) : undefined;
   const rows = items.map(({ row }) => row);
   const isSame = previous !== undefined && isSameArray(previous.rows, rows);
   if (isSame && previous.next === next) return previous;
   return Object.freeze({ rows: isSame ? previous.rows : Object.freeze(rows), next });
 }
 
-const nameOfOrder = (sorts: Sorts, locale: string): string => [locale, ...sorts.flat()].join();
+/** A rank means nothing in a search for other text. */
+const nameOfOrder = ({ sorts = [], locale, search }: Order): string =>
+  [locale, ...sorts.flat().map((part) => (part === RELEVANCE ? part + search!.text : part))].join();
 
-function cursorOf(last: ValidRow, sorts: Sorts, locale: string): string {
-  const parts = [nameOfOrder(sorts, locale), ...sorts.map(([name]) => textOf(valueIn(last, name)))];
+function cursorOf(last: ValidRow, order: Order): string {
+  const { sorts = [], search } = order;
+  const values = sorts.map(([name]) => (name === RELEVANCE ? search!.rankOf(last.row) : valueIn(last, name)));
+  const parts = [nameOfOrder(order), ...values.map(textOf)];
   const bytes = new TextEncoder().encode(JSON.stringify(parts));
   const base64 = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
   return base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
 }
 
 /** Returns a row that sorts like the last one of the cursor's page. Throws `InvalidOption`. */
-export function rowOfCursor(cursor: string, sorts: Sorts, locale: string): ValidRow {
+export function rowOfCursor(cursor: string, order: Order): ValidRow {
+  const { sorts = [] } = order;
   try {
     const bytes = Uint8Array.from(atob(cursor.replaceAll('-', '+').replaceAll('_', '/')), (char) => char.charCodeAt(0));
-    const [order, ...texts] = JSON.parse(new TextDecoder().decode(bytes)) as string[];
-    if (order === nameOfOrder(sorts, locale) && texts.length === sorts.length)
-      return rowOfValues(sorts, texts.map(valueOf));
+    const [name, ...texts] = JSON.parse(new TextDecoder().decode(bytes)) as string[];
+    if (name === nameOfOrder(order) && texts.length === sorts.length) return rowOfValues(sorts, texts.map(valueOf));
   } catch {
     // The error below covers every way in which the text is not a cursor.
   }
-  throw invalidOption('Invalid cursor. Pass the `next` of a page with the same orderBy and locale as `after`.');
+  throw invalidOption(
+    'Invalid cursor. Pass the `next` of a page with the same orderBy and locale as `after`. With isRanked, search must be the same too.',
+  );
 }
 
 /** Keeps only what decides the order. */

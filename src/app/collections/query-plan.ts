@@ -6,6 +6,7 @@ import { Filter, type Match } from './filter.ts';
 import { rowOfCursor } from './page-cursor.ts';
 import { type ValidRow, valueIn } from './row-list.ts';
 import type { AnyRow } from './rows.ts';
+import { type Search, searchOf } from './search/typed-text.ts';
 import {
   type Compare,
   compareRaw,
@@ -14,12 +15,12 @@ import {
   isRaw,
   type OrderBy,
   orderOfValues,
+  RELEVANCE,
   type Sorts,
   sortsOf,
   withTies,
 } from './sorting.ts';
 import { cannotHold, checkMatch } from './value-kinds.ts';
-import { type Search, searchOf } from './words.ts';
 
 export interface CountOptions<F extends Fields> {
   /**
@@ -47,6 +48,8 @@ export interface QueryOptions<F extends Fields> extends CountOptions<F> {
    * manual order if there is one, and otherwise the ids.
    */
   readonly orderBy?: OrderBy<F> | ((a: Row<F>, b: Row<F>) => number) | undefined;
+  /** Puts the best matches of `search` first, and `orderBy` decides ties. It reads all matching rows. Without text to search, it has no effect. */
+  readonly isRanked?: boolean | undefined;
   readonly limit?: number | undefined;
   /** The `next` of a page with the same order. The result starts after that page. */
   readonly after?: string | undefined;
@@ -90,6 +93,7 @@ export function planOf(definition: Definition, options: QueryOptions<Fields>): Q
     range,
     search: text,
     orderBy,
+    isRanked = false,
     locale = 'en',
     limit = Number.POSITIVE_INFINITY,
     after,
@@ -98,9 +102,10 @@ export function planOf(definition: Definition, options: QueryOptions<Fields>): Q
   const [unknown] = Object.keys(rest);
   if (unknown !== undefined)
     throw invalidOption(
-      `Unknown query option ${unknown}. Use where, range, search, orderBy, locale, limit, after or include.`,
+      `Unknown query option ${unknown}. Use where, range, search, isRanked, orderBy, locale, limit, after or include.`,
     );
   if (!(limit >= 0) || Math.floor(limit) !== limit) throw invalidOption('limit must be an integer, 0 or more.');
+  if (typeof isRanked !== 'boolean') throw invalidOption('isRanked must be true or false.');
   const compareValues = orderOfValues(locale);
   const hasFunction = typeof where === 'function';
   if (hasFunction && where.constructor.name === 'AsyncFunction') throw invalidOption('where must not be async.');
@@ -112,13 +117,16 @@ export function planOf(definition: Definition, options: QueryOptions<Fields>): Q
   const isByFunction = typeof orderBy === 'function';
   const all = withTies(isByFunction ? [] : sortsOf(definition, 'orderBy', orderBy ?? []), definition.isOrdered);
   const bySorts = comparerOf(all, compareValues);
-  const sorts = isByFunction ? undefined : all;
+  const byOrder: Compare<ValidRow> = isByFunction ? (a, b) => orderBy(a.row, b.row) || bySorts(a, b) : bySorts;
+  const ranked = isRanked ? search : undefined;
+  const first: Sorts = ranked ? [[RELEVANCE, 'asc']] : [];
+  const sorts = isByFunction ? undefined : [...first, ...all];
   if (after !== undefined && sorts === undefined) throw noCursor();
   return {
     matches: (row) => meetsAll(conditions, row) && (search?.matches(row) ?? true) && (!hasFunction || where(row)),
-    compare: isByFunction ? (a, b) => orderBy(a.row, b.row) || bySorts(a, b) : bySorts,
+    compare: ranked ? (a, b) => ranked.rankOf(a.row) - ranked.rankOf(b.row) || byOrder(a, b) : byOrder,
     limit,
-    after: after === undefined ? undefined : rowOfCursor(after, all, locale),
+    after: after === undefined ? undefined : rowOfCursor(after, { sorts, locale, search }),
     byId: sorts?.[0]?.[0] === 'id' ? sorts[0][1] : undefined,
     conditions,
     hasFunction: hasFunction || search !== undefined,

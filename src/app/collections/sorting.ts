@@ -17,6 +17,9 @@ export type Compare<T> = (a: T, b: T) => number;
 /** Among sorts, names the position in the manual order. No field has this name. */
 export const POSITION = '~order';
 
+/** Among sorts, names the rank of a row in a search. */
+export const RELEVANCE = '~relevance';
+
 /** The locale that sorts text by UTF-16 code unit, as `<` does. */
 export const BINARY = 'binary';
 

@@ -34,3 +34,4 @@ export { type FieldState, useField } from './use-field.ts';
 export { useLive } from './use-live.ts';
 export { type PagedQuery, usePagedQuery } from './use-paged-query.ts';
 export { useQueryAcross } from './use-query-across.ts';
+export { type SearchInput, useSearchInput } from './use-search-input.ts';

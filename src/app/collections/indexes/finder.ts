@@ -262,9 +262,9 @@ export class Indexes {
     const isIt = (entry: IndexEntry): boolean =>
       entry.index === fit.number && entry.parts === parts && entry.kinds === kinds;
     if (row?.row !== undefined && entriesIn(fit, (name) => valueIn(row as ValidRow, name))?.some(isIt)) return true;
-    const stored = this.#layout!.entriesOf(engine, nameOfId(values.id), () => true);
+    const stored = this.#layout!.contentsOf(engine, nameOfId(values.id), () => true);
     // A corrupt record is no fault of the index.
-    if (stored === null || stored.some(isIt)) return false;
+    if (stored === null || stored.entries.some(isIt)) return false;
     throw new CorruptIndex();
   }
 }

@@ -4,30 +4,42 @@
  *     no set ──▶ building ──▶ ready ──corrupt, or dropped by the replica──▶ no set
  *
  * When a batch closes, the replica passes the rows that it has changed (src/core/replica/data/index-sets.ts). Everything else
- * happens in bounded steps, one per commit (upkeep.ts): building, and indexing rows that were marked while no keeper ran.
+ * happens in bounded steps, one per commit (upkeep.ts): building, indexing rows that were marked while no keeper ran,
+ * and indexing the words that a large batch has deferred (word-keeper.ts).
  * A step stores its progress with its entries, so a build continues after a crash.
  */
 import type { Engine } from '../../../../crdts/engine.ts';
 import { endOfName, endOfPrefix } from '../../../../crdts/path.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
-import { type IndexSets, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
+import { type IndexSets, MARKS_MAX, type WordBudget } from '../../../core/replica/data/index-sets.ts';
 import { newHeadKey, today } from './catalog.ts';
-import type { AcceptDefault, Layout } from './layout.ts';
+import { type AcceptDefault, type Layout, NO_CONTENTS } from './layout.ts';
 import { CorruptIndex, StoredSet } from './stored-set.ts';
+import { WordKeeper } from './word-keeper.ts';
 
 /** The work of one step, which takes about 10 ms. */
 const STEP_ROWS = 500;
 const STEP_RECORDS = 4_000;
+const stepBudget = (): WordBudget => ({ entriesLeft: 6_000 });
 
 /** A set that goes bad more often in one run is given up. Its validators vary, or too many rows are irregular. */
 const REBUILDS_MAX = 2;
+
+export interface KeeperHost {
+  /** Runs the app's validators, which must not write. */
+  readonly withoutWrites: (run: () => void) => void;
+  /** Asks for background steps. */
+  readonly wake: () => void;
+}
 
 export class Keeper {
   readonly #layout: Layout;
   readonly #engine: Engine;
   readonly #sets: IndexSets;
-  readonly #withoutWrites: (run: () => void) => void;
+  readonly #host: KeeperHost;
   #stored: StoredSet | undefined;
+  /** Undefined without `search`. */
+  #words: WordKeeper | undefined;
   /** The names of all marked rows. */
   #marked = new Set<string>();
   /** The rows that were marked before this keeper had the set. */
@@ -35,20 +47,25 @@ export class Keeper {
   #rebuildCount = 0;
 
   /** Takes over the stored set, if there is one. Writes nothing. */
-  constructor(layout: Layout, { engine, indexSets: sets }: Observed, withoutWrites: (run: () => void) => void) {
-    this.#withoutWrites = withoutWrites;
+  constructor(layout: Layout, { engine, indexSets: sets }: Observed, host: KeeperHost) {
+    this.#host = host;
     this.#layout = layout;
     this.#engine = engine;
     this.#sets = sets;
     const stored = StoredSet.find(engine.store, sets, layout.prefix, layout.signature);
-    if (stored !== undefined) this.#adopt(stored);
+    const outdated = layout.hasWords && StoredSet.find(engine.store, sets, layout.prefix, layout.baseSignature);
+    // With both sets, an older release has run in between. It has left the words of deleted rows in the newer one.
+    if (outdated) sets.drop(stored === undefined ? [outdated.key] : [outdated.key, stored.key]);
+    else if (stored !== undefined) this.#adopt(stored);
   }
 
   #adopt(stored: StoredSet): void {
     this.#stored = stored;
+    if (this.#layout.hasWords) this.#words = new WordKeeper(stored, this.#layout.indexes.length, this.#host.wake);
     this.#stale = stored.marks();
     this.#marked = new Set(this.#stale);
-    this.#sets.sets.get(stored.key)!.keeper = (names) => this.#withoutWrites(() => this.#index(stored, names));
+    this.#sets.sets.get(stored.key)!.keeper = (names) =>
+      this.#host.withoutWrites(() => this.#index(stored, names, this.#sets.wordBudget));
   }
 
   /** The set, unless it has been dropped. It may be incomplete. */
@@ -83,9 +100,18 @@ export class Keeper {
     const { head } = stored;
     if (!hasSameDefaults(stored, this.#layout)) this.discard();
     else if (head.buildFrom !== null) this.#build(stored, head.buildFrom);
-    else if (this.#stale.length > 0) this.#index(stored, this.#stale.splice(-STEP_ROWS));
+    else if (this.#stale.length > 0) this.#index(stored, this.#stale.splice(-STEP_ROWS), stepBudget());
     else if (head.usedDay !== today()) this.#noteUse(stored);
     else return false;
+    return true;
+  }
+
+  /** Like `step`, for deferred words. */
+  stepWords(): boolean {
+    const { stored } = this;
+    if (stored === undefined || this.#words?.hasDeferred !== true) return false;
+    const budget = stepBudget();
+    this.#index(stored, this.#words.takeDeferred(STEP_ROWS, budget), budget);
     return true;
   }
 
@@ -117,7 +143,7 @@ export class Keeper {
       next = endOfPrefix(key > from ? key : path);
       break;
     }
-    this.#index(stored, names);
+    this.#index(stored, names, stepBudget());
     stored.head.buildFrom = next;
     stored.saveHead();
   }
@@ -127,7 +153,7 @@ export class Keeper {
     stored.saveHead();
   }
 
-  #index(stored: StoredSet, names: Iterable<string>): void {
+  #index(stored: StoredSet, names: Iterable<string>, budget: WordBudget): void {
     const accept: AcceptDefault = (name, encoded) => {
       const known = stored.head.defaults.find(([other]) => other === name);
       if (known !== undefined) return known[1] === encoded;
@@ -137,9 +163,11 @@ export class Keeper {
     };
     try {
       for (const name of names) {
-        const entries = this.#layout.entriesOf(this.#engine, name, accept);
-        stored.setEntries(name, entries ?? []);
-        const isMarked = entries === null;
+        const contents = this.#layout.contentsOf(this.#engine, name, accept);
+        const { entries, searched } = contents ?? NO_CONTENTS;
+        if (this.#layout.indexes.length > 0) stored.setEntries(name, entries);
+        this.#words?.update(name, searched, budget);
+        const isMarked = contents === null;
         if (isMarked === this.#marked.has(name)) continue;
         stored.setMark(name, isMarked);
         if (!isMarked) this.#marked.delete(name);

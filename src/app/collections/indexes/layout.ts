@@ -3,13 +3,13 @@
  * index describes the store, and a query adds what its view shows differently (finder.ts).
  *
  * An index with a set has one entry per element, or one with an absent value if the set is empty. The index of words
- * follows the others, and has an entry for each word of the `search` fields (words.ts).
+ * follows the others, and has an entry for each word of the `search` fields (word-keeper.ts).
  *
  * Entries do not depend on other rows, so an orphan has them too (relations.ts). They end with the row's cascading
  * references, by which a count leaves orphans out without reading rows.
  *
  * A row is *irregular* if entries cannot describe it: a field that matters expires or is corrupt, an indexed value is an
- * object or too long for a key, a set or a text is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
+ * object or too long for a key, a set is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
  */
 import { readStored } from '../../../../crdts/corruption.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
@@ -28,16 +28,17 @@ import type { Column, Definition } from '../definition.ts';
 import { outputsOf } from '../rows.ts';
 import { POSITION, type Sorts, withTies } from '../sorting.ts';
 import { isValid, type Reading, readingOf } from '../validation.ts';
-import { keysIn } from '../words.ts';
 import { kindOf, partOf } from './keys.ts';
-import { signatureOf } from './signature.ts';
+import { signatureOf, withWords } from './signature.ts';
 
 /** The parts of one key. It leaves room below the limit of a store for the prefixes of a set and of a space. */
 export const PARTS_BYTES_MAX = 1_500;
 
 /** Each change of a row rewrites the list of all its entries. */
 const ELEMENTS_MAX = 256;
-const WORDS_MAX = 4_096;
+
+/** True if the part of an id leaves room in a key for any word. */
+export const isSearchableId = (part: string): boolean => part.length <= PARTS_BYTES_MAX - 100;
 
 export interface Index {
   /** Its place in the definition. */
@@ -53,7 +54,14 @@ export interface Index {
 /** Is told of each indexed field that shows its default. Returns false if the row must count as irregular. */
 export type AcceptDefault = (name: string, encoded: string) => boolean;
 
-const NO_ENTRIES: readonly IndexEntry[] = [];
+export interface Contents {
+  /** In the order of their list, without those of words. */
+  readonly entries: readonly IndexEntry[];
+  /** The values of the `search` fields. */
+  readonly searched: readonly unknown[];
+}
+
+export const NO_CONTENTS: Contents = { entries: [], searched: [] };
 const IRREGULAR = Symbol('irregular');
 
 /** Converts between an id and the row's *name*, which is the id as it is written in a path. */
@@ -64,6 +72,9 @@ export class Layout {
   readonly indexes: readonly Index[];
   readonly prefix: Path;
   readonly signature: string;
+  /** It leaves out the version of words, so that clients and members of different releases share the other indexes. */
+  readonly baseSignature: string;
+  readonly hasWords: boolean;
   readonly #definition: Definition;
   readonly #fields: readonly { readonly column: Column; readonly suffix: Path; readonly isIndexed: boolean }[];
 
@@ -81,7 +92,9 @@ export class Layout {
       suffix: suffixOf(column.storedName, column.type),
       isIndexed: indexed.has(column.name),
     }));
-    this.signature = signatureOf(definition, columns);
+    this.hasWords = definition.search.length > 0;
+    this.baseSignature = signatureOf(definition, columns);
+    this.signature = this.hasWords ? withWords(this.baseSignature) : this.baseSignature;
   }
 
   /** Returns the default of a field now, as `AcceptDefault` gets it. */
@@ -90,39 +103,24 @@ export class Layout {
     return encoded(column && readingOf(column, undefined)?.output);
   }
 
-  /** Returns the entries in the order of their list, none if queries show no such row, or null if the row is irregular. */
-  entriesOf(engine: Engine, name: string, accept: AcceptDefault): readonly IndexEntry[] | null {
+  /** Returns `NO_CONTENTS` if queries show no such row, or null if the row is irregular. */
+  contentsOf(engine: Engine, name: string, accept: AcceptDefault): Contents | null {
     try {
       const map = `${this.prefix}${name}\0${TYPE_BYTES.map}`;
       const values = name === '' ? undefined : readStored(map, () => this.#valuesOf(engine, map, accept));
-      if (values === undefined) return NO_ENTRIES;
+      if (values === undefined) return NO_CONTENTS;
       if (values === IRREGULAR) return null;
       values.set('id', idOfName(name));
       const entries = this.indexes.map((index) => entriesIn(index, (field) => values.get(field)));
-      const words = this.#wordEntries(values);
-      if (words === undefined || !entries.every((each) => each !== undefined)) return null;
+      if (this.hasWords && !isSearchableId(partOf(values.get('id'), 'asc')!)) return null;
+      if (!entries.every((each) => each !== undefined)) return null;
       const all = entries.map((each) => each[0]!);
       for (const each of entries) for (let at = 1; at < each.length; at++) all.push(each[at]!);
-      return words.length === 0 ? all : all.concat(words);
+      return { entries: all, searched: this.#definition.search.map((field) => values.get(field)) };
     } catch (error) {
       if (['RecordDamaged', 'Malformed'].includes((error as HearsayError).code)) return null;
       throw error;
     }
-  }
-
-  /** Returns undefined if entries cannot describe the words. */
-  #wordEntries(values: ReadonlyMap<string, unknown>): readonly IndexEntry[] | undefined {
-    const { search } = this.#definition;
-    if (search.length === 0) return NO_ENTRIES;
-    const keys = keysIn(search.map((name) => values.get(name)));
-    if (keys.size > WORDS_MAX) return undefined;
-    const id = partOf(values.get('id'), 'asc')!;
-    const entries = Array.from(keys, (key) => ({
-      index: this.indexes.length,
-      parts: partOf(key, 'asc') + id,
-      kinds: '',
-    }));
-    return entries.every(({ parts }) => parts.length <= PARTS_BYTES_MAX) ? entries : undefined;
   }
 
   /** A validator may itself replace an invalid value with its default, as zod's `catch` does. */

@@ -146,7 +146,7 @@ export class MemberIndexes implements IndexesFeature {
 
   read(prefix: string, request: IndexRequest): IndexAnswer | undefined {
     const named = this.#definitions.find(
-      (each) => `/${prefix}`.endsWith(`/${each.name}/`) && layoutOf(each).signature === request.signature,
+      (each) => `/${prefix}`.endsWith(`/${each.name}/`) && canAnswer(layoutOf(each), request),
     );
     if (named === undefined) return undefined;
     const under = prefix.slice(0, -named.name.length - 1);
@@ -162,6 +162,12 @@ export class MemberIndexes implements IndexesFeature {
       return undefined;
     }
   }
+}
+
+/** A client with version 1 of words has other keys outside ASCII. Without an answer, it reads the rows itself. */
+function canAnswer(layout: Layout, { signature, words }: IndexRequest): boolean {
+  if (signature === layout.signature) return true;
+  return signature === layout.baseSignature && (words?.prefixes ?? []).every((prefix) => /^[a-z0-9]+$/.test(prefix));
 }
 
 class TooLarge extends Error {}

@@ -129,7 +129,8 @@ export class RemoteFinder {
     options: ReadOptions,
   ): Promise<IndexAnswer | undefined> {
     const layout = this.#layout;
-    const answer = await rows.index(`${this.#definition.name}/`, { ...request, signature: layout.signature }, options);
+    const signature = request.words === undefined ? layout.baseSignature : layout.signature;
+    const answer = await rows.index(`${this.#definition.name}/`, { ...request, signature }, options);
     return answer?.defaults.every(([name, encoded]) => layout.defaultOf(name) === encoded) ? answer : undefined;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Finds the rows of a search in the index of words, whose entries are a key (words.ts) and an id.
+ * Finds the rows of a search in the index of words, whose entries are a key (../search/words.ts) and an id.
  *
  * The entries of one key are a *list* of ids in order. A prefix is the union of the lists of its keys, and a search is
  * the intersection of its prefixes. Each list can seek, so a rare word skips most entries of a common one, and the
@@ -13,6 +13,7 @@ import type { Fit } from './fit.ts';
 import { partOf, PartReader } from './keys.ts';
 import { type Layout, PARTS_BYTES_MAX } from './layout.ts';
 import type { StoredSet } from './stored-set.ts';
+import { WILDCARD } from './word-keeper.ts';
 
 /** Only the longest prefixes are looked up. The others are tested on the rows. */
 const PREFIXES_MAX = 6;
@@ -65,9 +66,10 @@ class Words {
     this.#isReversed = isReversed;
   }
 
-  /** Yields the rows from the id `from` on that have a key with each prefix. */
+  /** Yields the rows from the id `from` on that have a key with each prefix, or a wildcard. */
   *idsWithAll(prefixes: readonly string[], from: string | undefined): Generator<string> {
-    const seeks = prefixes.map((prefix) => this.#union(this.#listsOf(prefix)));
+    const wildcards = this.#listsOf(WILDCARD);
+    const seeks = prefixes.map((prefix) => this.#union([...this.#listsOf(prefix), ...wildcards]));
     const part = from === undefined ? '' : partOf(from, 'asc')!;
     // A store may refuse a bound that is too long.
     let target = part !== '' && part.length < PARTS_BYTES_MAX - 100 ? part : this.#isReversed ? '\xff' : '';

@@ -14,6 +14,9 @@ import { isValid } from '../validation.ts';
 /** Raise it when the layout or the meaning of stored entries changes. */
 const LAYOUT_VERSION = 1;
 
+/** Raise it when the keys of words change. Version 1 is not named in signatures, and its words depended on the runtime. */
+const WORDS_VERSION = 2;
+
 /** The objects of one validator that are described. */
 const OBJECTS_MAX = 2_000;
 
@@ -32,6 +35,9 @@ export function signatureOf(definition: Definition, columns: readonly Column[]):
   const text = JSON.stringify(later.flat().length === 0 ? parts : [...parts, ...later]);
   return [hashOf(text, 1), hashOf(text, 2)].join();
 }
+
+/** Extends the signature of a definition with `search` to its index of words. */
+export const withWords = (signature: string): string => `${signature},${WORDS_VERSION}`;
 
 /** FNV-1a with a final mix. The result has 32 bits. */
 export function hashOf(text: string, seed = 0): number {

@@ -7,6 +7,7 @@ import { fromByteString, toByteString, Writer } from '../../../../crdts/bytes.ts
 import type { Path } from '../../../../crdts/path.ts';
 import { NO_BYTES } from '../../../../crdts/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import {
   CHECKSUM_BYTES,
   type IndexEntry,
@@ -15,6 +16,8 @@ import {
   MARKS_MAX,
   PREFIX_AT,
   unpackEntries,
+  unpackWords,
+  type WordList,
 } from '../../../core/replica/data/index-sets.ts';
 import { hashOf } from './signature.ts';
 
@@ -112,7 +115,37 @@ export class StoredSet {
     for (const [key, value] of this.#store.range(start, end, options)) yield [key, opened(key, value)];
   }
 
-  /** Replaces the entries of a row. They are in the order that `unpackEntries` describes. Throws `CorruptIndex`. */
+  hasEntries(prefix: Key): boolean {
+    return [...this.#store.range(prefix, endOfKeys(prefix), { limit: 1 })].length > 0;
+  }
+
+  putEntry(key: Key, content: string): void {
+    this.#store.put(key, sealed(key, content));
+  }
+
+  deleteEntry(key: Key): void {
+    this.#store.delete(key);
+  }
+
+  /** Replaces the words of a row, and returns the number of entries that it has written or deleted. Throws `CorruptIndex`. */
+  setWords(name: string, { index, id, words }: WordList): number {
+    const listKey = `${this.#keys}w${name}`;
+    const stored = this.#store.get(listKey);
+    const before = stored === undefined ? '' : opened(listKey, stored);
+    const after = words.length === 0 ? '' : String.fromCharCode(index) + id + words.join('');
+    if (before === after) return 0;
+    const prefix = this.prefixOf(index);
+    const removed = new Set(before === '' ? undefined : unpackWords(before).words);
+    const added = before === '' ? words : words.filter((word) => !removed.has(word));
+    if (before !== '') for (const word of words) removed.delete(word);
+    for (const word of added) this.putEntry(prefix + word + id, '');
+    for (const word of removed) this.deleteEntry(prefix + word + id);
+    if (after === '') this.#store.delete(listKey);
+    else this.#store.put(listKey, sealed(listKey, after));
+    return added.length + removed.size;
+  }
+
+  /** Replaces the other entries of a row. They are in the order that `unpackEntries` describes. Throws `CorruptIndex`. */
   setEntries(name: string, entries: readonly IndexEntry[]): void {
     const store = this.#store;
     const rowKey = `${this.#keys}r${name}`;

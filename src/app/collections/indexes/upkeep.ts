@@ -8,7 +8,7 @@ import type { IndexedSpace, Observed, SpaceContext } from '../../../api/store/sp
 import { soon } from '../../../platform/system/timers.ts';
 import { hostOf, type Source } from '../../live/source.ts';
 import { SETS_MAX, sweep, today } from './catalog.ts';
-import { Keeper } from './keeper.ts';
+import { Keeper, type KeeperHost } from './keeper.ts';
 import type { Layout } from './layout.ts';
 import { throughStalls } from '../../../platform/system/stalled-waits.ts';
 
@@ -63,7 +63,10 @@ export class Upkeep {
     return this.#isStopped || this.#source?.isClosed === true;
   }
 
-  readonly #withoutWrites = (run: () => void): void => (this.#source ? this.#source.withoutWrites(run) : run());
+  readonly #host: KeeperHost = {
+    withoutWrites: (run) => (this.#source ? this.#source.withoutWrites(run) : run()),
+    wake: () => this.wake(),
+  };
 
   /** Call after the space has changed. */
   changed(): void {
@@ -114,7 +117,7 @@ export class Upkeep {
     if (replica === undefined || this.#keepers.size === this.#layouts.size) return replica;
     try {
       for (const [key, layout] of this.#layouts)
-        if (!this.#keepers.has(key)) this.#keepers.set(key, new Keeper(layout, replica, this.#withoutWrites));
+        if (!this.#keepers.has(key)) this.#keepers.set(key, new Keeper(layout, replica, this.#host));
     } catch {
       // The storage is closed or has failed. Whoever reads it next gets the error.
     }
@@ -151,6 +154,8 @@ export class Upkeep {
     const replica = this.#attach();
     if (replica === undefined) return false;
     for (const keeper of this.#keepers.values()) if (keeper.step()) return true;
+    // Writes may be waiting for another collection's build, and nothing waits for words.
+    for (const keeper of this.#keepers.values()) if (keeper.stepWords()) return true;
     return sweep(replica.engine.store, replica.indexSets);
   }
 }

@@ -14,6 +14,7 @@
  *     q set s name → ""           a stale mark. `name` is the rest of the row's key, as in its path
  *     q set e index parts → …     an entry. `index` is one byte
  *     q set r name → …            the list of a row's entries, by which they are deleted when the row changes
+ *     q set w name → …            the same for its entries in the index of words
  *
  * Invariant: while a set has its head, each row is indexed, marked, changed in the open batch, or ahead of the build.
  * Deleting the head drops the set. A keeper deletes the other keys later.
@@ -33,6 +34,9 @@ export const PREFIX_AT = 6;
 /** A set with more marks is dropped. Reading that many rows takes a query about 200 ms. */
 export const MARKS_MAX = 10_000;
 
+/** The entries of words that one batch writes or deletes, in all sets. They take about 10 MB and 50 ms. */
+const BATCH_WORDS_MAX = 20_000;
+
 const FINGERPRINT_KEY = 'k\0\0';
 
 /** Returns the prefix of a set's other keys. */
@@ -48,6 +52,18 @@ export interface IndexEntry {
   readonly kinds: string;
 }
 
+/** A row in the index of words. The parts of each entry are one of `words`, and `id`. */
+export interface WordList {
+  readonly index: number;
+  readonly id: string;
+  readonly words: readonly string[];
+}
+
+/** The work on words that a batch or a background step may still do. Its last row may overdraw it. */
+export interface WordBudget {
+  entriesLeft: number;
+}
+
 export interface IndexSet {
   /** Updates the entries of these rows. It must not write records. */
   keeper?: (names: ReadonlySet<string>) => void;
@@ -59,6 +75,8 @@ export class IndexSets {
   readonly sets = new Map<Key, IndexSet>();
   /** By the prefix of each set: the names of the rows that the open batch has changed. */
   readonly open = new Map<Path, Set<string>>();
+  /** That of the open batch. */
+  readonly wordBudget: WordBudget = { entriesLeft: BATCH_WORDS_MAX };
   readonly #engine: Engine;
   /** Heads that the next batch deletes. */
   readonly #dropped: Key[] = [];
@@ -104,6 +122,7 @@ export class IndexSets {
   save(): void {
     const { store } = this.#engine;
     this.update();
+    this.wordBudget.entriesLeft = BATCH_WORDS_MAX;
     for (const head of this.#dropped.splice(0)) store.delete(head);
     if (this.sets.size > 0) store.put(STAMP_KEY, this.#stamp());
   }
@@ -127,22 +146,48 @@ export class IndexSets {
     for (const name of names) {
       const [key, row] = [`${keys}s${name}`, `${head.slice(PREFIX_AT)}${name}\0`];
       const wasMarked = store.get(key) !== undefined;
+      const words = eraseWords(store, keys, name, this.wordBudget);
+      if (words === 'corrupt') return this.drop([head]);
       // A row of which nothing is left needs no mark, so evicting any number of rows keeps the set.
-      const isMarked = this.#engine.hasRecords(row, endOfPrefix(row));
+      const isMarked = words === 'left' || this.#engine.hasRecords(row, endOfPrefix(row));
       set.markCount += +isMarked - +wasMarked;
-      if (!eraseEntries(store, keys, name) || set.markCount > MARKS_MAX) return this.drop([head]);
+      if (!eraseEntries(store, keys, name, this.wordBudget) || set.markCount > MARKS_MAX) return this.drop([head]);
       if (isMarked && !wasMarked) store.put(key, NO_BYTES);
       else if (wasMarked && !isMarked) store.delete(key);
     }
   }
 }
 
-/** Entries are copies of values, and must not outlive them. Returns false if the row's list of entries is corrupt. */
-function eraseEntries(store: OrderedStore, keys: Key, name: string): boolean {
+/** Beyond the budget, the words are left for the next keeper. */
+function eraseWords(store: OrderedStore, keys: Key, name: string, budget: WordBudget): 'erased' | 'left' | 'corrupt' {
+  const value = store.get(`${keys}w${name}`);
+  if (value === undefined) return 'erased';
+  if (budget.entriesLeft <= 0) return 'left';
+  const { index, id, words } = unpackWords(toByteString(value).slice(CHECKSUM_BYTES));
+  budget.entriesLeft -= words.length;
+  store.delete(`${keys}w${name}`);
+  const entries = words.map((word) => ({ index, parts: word + id, kinds: '' }));
+  return deleteAll(store, keys, entries) ? 'erased' : 'corrupt';
+}
+
+/** A longer list has the elements of a large set, or the words that an older release has put there. */
+const LONG_LIST = 300;
+
+/** Entries are copies of values, and must not outlive them. Returns false if the list is corrupt, or long and beyond the budget. */
+function eraseEntries(store: OrderedStore, keys: Key, name: string, budget: WordBudget): boolean {
   const value = store.get(`${keys}r${name}`);
   if (value === undefined) return true;
   const entries = unpackEntries(toByteString(value).slice(CHECKSUM_BYTES));
+  if (entries.length > LONG_LIST) {
+    if (budget.entriesLeft <= 0) return false;
+    budget.entriesLeft -= entries.length;
+  }
   store.delete(`${keys}r${name}`);
+  return deleteAll(store, keys, entries);
+}
+
+/** Returns false if there is none, or one is missing. */
+function deleteAll(store: OrderedStore, keys: Key, entries: readonly IndexEntry[]): boolean {
   for (const { index, parts } of entries) {
     const key = `${keys}e${String.fromCharCode(index)}${parts}`;
     if (store.get(key) === undefined) return false;
@@ -150,6 +195,15 @@ function eraseEntries(store: OrderedStore, keys: Key, name: string): boolean {
   }
   return entries.length > 0;
 }
+
+/** Reads a row's list of words: one byte for the index, the part of the id, and the part of each word. */
+export function unpackWords(bytes: string): WordList {
+  const [id = '', ...words] = bytes.slice(1).match(TEXT_PART) ?? [];
+  return { index: bytes.charCodeAt(0), id, words };
+}
+
+/** A zero ends it, unless that is the second or third byte of a character (src/app/collections/indexes/keys.ts). */
+const TEXT_PART = /(?:[\x01-\x7f]|[\x80-\xbf].|\xc0..)+\0/gs;
 
 /**
  * Reads a row's list of entries. Each has two bytes for the length of its parts, the parts, the kinds, and a zero. The list begins with

@@ -124,6 +124,13 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await hasTasks(bob, ['Order <b>tea</b>']);
   await bob.getByLabel('Search').fill('cafe desc');
   await hasTasks(bob, ['Descale']);
+  // The list stays while an input method composes, and follows once that ends.
+  const keyboard = await bob.context().newCDPSession(bob);
+  await keyboard.send('Input.imeSetComposition', { text: "bei'j", selectionStart: 5, selectionEnd: 5 });
+  expect(await bob.getByLabel('Search').inputValue()).toBe("cafe descbei'j");
+  await hasTasks(bob, ['Descale']);
+  await keyboard.send('Input.insertText', { text: '北京' });
+  await bob.getByText('No task matches.').waitFor();
   await bob.getByLabel('Search').fill('');
   await click(bob, 'Open: Order <b>tea</b>');
   const renders = new Set<string>();

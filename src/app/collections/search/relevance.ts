@@ -1,0 +1,64 @@
+/**
+ * The order of `isRanked`. A row's *rank* is a number, and the lowest comes first.
+ *
+ * It depends only on the row and the typed text. Statistics of the collection, as in BM25, would differ between devices and
+ * between spaces, and each write would move all rows of a live query and outdate its cursors.
+ */
+import type { Passage } from './row-text.ts';
+import { fold, isUnspaced } from './words.ts';
+
+/** How closely a passage matches. The examples are for `C-1`. */
+const CLOSENESS = {
+  /** c-1 */
+  equal: 0,
+  /** C 1 */
+  sameWords: 1,
+  /** Spare C-1 */
+  quoted: 2,
+  /** Spare C/1 */
+  phrase: 3,
+  /** C-12 */
+  start: 4,
+  /** Spare C-12 */
+  startOfPhrase: 5,
+  /** Cable, 10 mm */
+  scattered: 6,
+} as const;
+
+/** A rank has one digit of this base per criterion. Larger counts are ties. Five digits fit in a safe integer. */
+const BASE = 1_024;
+
+/** One typed word. */
+export interface Term {
+  readonly word: string;
+  readonly isIn: (passage: Passage) => boolean;
+}
+
+/** Returns the function that ranks a row by its best passage. `words` are those of `typed`, with repeats. */
+export function ranking(
+  typed: string,
+  words: readonly string[],
+  terms: readonly Term[],
+): (passages: readonly Passage[]) => number {
+  const literal = fold(typed).trim();
+  const phrase = words.join(' ');
+  const [begun, whole] = [` ${phrase}`, ` ${phrase} `];
+  const closenessOf = (passage: Passage): number => {
+    if (passage.words === whole) return fold(passage.text).trim() === literal ? CLOSENESS.equal : CLOSENESS.sameWords;
+    if (passage.words.includes(whole))
+      return fold(passage.text).includes(literal) ? CLOSENESS.quoted : CLOSENESS.phrase;
+    if (passage.words.startsWith(begun)) return CLOSENESS.start;
+    return passage.words.includes(isUnspaced(phrase) ? phrase : begun) ? CLOSENESS.startOfPhrase : CLOSENESS.scattered;
+  };
+  return (passages) => {
+    const partialCount = terms.filter(({ word }) => !passages.some((each) => each.words.includes(` ${word} `))).length;
+    let best = Number.MAX_SAFE_INTEGER;
+    for (const passage of passages) {
+      const missingCount = terms.filter(({ isIn }) => !isIn(passage)).length;
+      const criteria = [closenessOf(passage), partialCount, missingCount, passage.field, passage.words.length];
+      const rank = criteria.reduce((sum, digit) => sum * BASE + Math.min(digit, BASE - 1), 0);
+      best = Math.min(best, rank);
+    }
+    return best;
+  };
+}
