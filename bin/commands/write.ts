@@ -6,6 +6,7 @@ import { keysFromInput } from '../keys.ts';
 import { type Json, note, print, printJson, valueText } from '../output.ts';
 import { shellSession } from '../shell/session.ts';
 import { typesAt } from '../types-at.ts';
+import { asFieldValues, LeftBehind } from './described-rows.ts';
 import { Misses, noteMissedKeys, type Removal } from './no-effect.ts';
 import { checkOtherTypes, refuseMixing } from './other-types.ts';
 import { ask, type PlaceOptions, placeQuery, printedAs } from './data.ts';
@@ -16,11 +17,16 @@ export interface WriteOptions extends PlaceOptions {
   readonly merge?: boolean;
 }
 
+export interface DeleteOptions extends PlaceOptions {
+  readonly cascade?: boolean;
+}
+
 interface Written extends Removal {
   readonly type?: string;
   /** A counter's sum. It is unknown on a member that does not hold the space. */
   readonly value?: Json;
   readonly isSloppy?: boolean;
+  readonly warnings?: readonly string[];
 }
 
 /** The maximum number of concurrent requests. */
@@ -31,7 +37,7 @@ export async function set(key: string, text: string, options: WriteOptions): Pro
   if (merge && type !== 'map') throw usageFailure('--merge needs --type map.');
   const input = text === '-' ? readInput(options.string === true) : text;
   if (text === '-' && (await writeBack(key, input, options))) return;
-  const value = parseValue(text, options.string === true, input);
+  const [value = null] = await asFieldValues(key, [parseValue(text, options.string === true, input)], options);
   const isList =
     type === 'map' && Array.isArray(value) && (await typesAt(key, options.field ?? [], options)).includes('list');
   if (type === 'map' && !isList && kindOf(value) !== 'a JSON object')
@@ -41,7 +47,8 @@ export async function set(key: string, text: string, options: WriteOptions): Pro
   const query = { ...placeQuery(options), merge: merge ? 'true' : undefined };
   const answer = await ask<Written>(options, 'PUT', key, query, { value, ttlMs: options.ttl });
   await printWritten(options, answer);
-  if (answer.type !== type) return noteUnchanged(options);
+  // The field of a row takes its type from the schema.
+  if (answer.type !== type) return answer.dots.length === 0 ? noteUnchanged(options) : undefined;
   // The user did not see piped input, and cannot tell how it was read.
   if (text === '-' && !options.json && !options.string) note(`Stored ${type === 'map' ? 'a map' : kindOf(value)}.`);
   await warnOfOtherTypes();
@@ -97,7 +104,8 @@ export async function changeSet(
   options: WriteOptions,
 ): Promise<void> {
   const query = placeQuery(options, 'set');
-  const values = texts.map((text) => parseValue(text, options.string === true));
+  const parsed = texts.map((text) => parseValue(text, options.string === true));
+  const values = await asFieldValues(key, parsed, options);
   if (op === 'add') await refuseMixing(key, 'set', options);
   const warnOfOtherTypes = checkOtherTypes(key, options.type ?? 'set', options);
   const misses = new Misses<Json>();
@@ -150,12 +158,18 @@ export async function setFlags(value: boolean, keys: readonly string[], options:
   await warnOfOtherTypes();
 }
 
-export async function del(keys: readonly string[], options: PlaceOptions): Promise<void> {
+export async function del(keys: readonly string[], options: DeleteOptions): Promise<void> {
+  const { cascade, field, type = 'map' } = options;
+  const isOfRows = field === undefined && type === 'map';
+  if (cascade && !isOfRows) throw usageFailure('--cascade deletes whole rows. Omit --field and --type.');
   const misses = new Misses<string>();
+  const leftBehind = isOfRows && !cascade && !options.json ? new LeftBehind(options) : undefined;
   for await (const some of (await arePiped(keys, options)) ? pipedKeys(options) : [keys])
-    await forEach(some, options, async (key) =>
-      misses.count(key, await ask(options, 'DELETE', key, placeQuery(options))),
-    );
+    await forEach(some, options, async (key) => {
+      const answer = await ask<Written>(options, 'DELETE', key, { ...placeQuery(options), cascade });
+      if (answer.dots.length > 0) await leftBehind?.note(key);
+      return misses.count(key, answer);
+    });
   await noteMissedKeys('del', misses, options);
 }
 
@@ -199,6 +213,7 @@ const warned = new WeakSet<PlaceOptions>();
 
 function printWritten(options: PlaceOptions, answer: Partial<Written>): Promise<void> | undefined {
   if (options.json) return printJson(answer);
+  for (const warning of answer.warnings ?? []) note(`Stored, but not shown: ${warning}.`);
   if (answer.isSloppy !== true || warned.has(options)) return undefined;
   warned.add(options);
   note('The write relies on members that do not hold the space. Reads may miss it until its holders are back.');

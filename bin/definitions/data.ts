@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { parseCount, parseDuration } from '../arguments.ts';
 import type { GetOptions, PlaceOptions } from '../commands/data.ts';
-import type { WriteOptions } from '../commands/write.ts';
+import type { DeleteOptions, WriteOptions } from '../commands/write.ts';
 import {
   atOption,
   examples,
@@ -125,6 +125,9 @@ With --type, they read as false, 0 and empty.`,
 Fields keep their types, so you can edit the output of get and pipe it back.
 See "Whole maps" in docs/backend/HTTP-API.md.
 
+In a row of a collection that "hearsay schema" lists, each field gets the type
+that the app reads, and a value that the app would not show is refused.
+
 Piped input that is exactly what get prints for the key keeps the value, its
 type and its time to live, unless you pass --string or --ttl.`,
     )
@@ -144,6 +147,7 @@ type and its time to live, unless you pass --string or --ttl.`,
     .action(async (key: string, value: string, options: WriteOptions) => (await write()).set(key, value, options));
 
   withW(placeCommand(program, 'del', 'Delete keys: all their types, or only the one given with --type.', TYPES, KEYS))
+    .option('--cascade', 'delete a row as the app does: with its children, documents and files')
     .addHelpText(
       'after',
       examples(
@@ -155,7 +159,7 @@ type and its time to live, unless you pass --string or --ttl.`,
         'hearsay del todo --type list',
       ),
     )
-    .action(async (keys: string[], options: PlaceOptions) => (await write()).del(keys, options));
+    .action(async (keys: string[], options: DeleteOptions) => (await write()).del(keys, options));
 
   withW(placeCommand(program, 'incr', 'Add to a counter and print its new value.'))
     .argument(

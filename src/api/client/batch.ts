@@ -21,6 +21,8 @@ export type BatchOperation =
           readonly types?: Readonly<Record<string, 'register' | 'counter' | 'set' | 'stock'>>;
         } & TtlOption)
       | { readonly op: 'delete'; readonly type?: TypeName | 'list' | 'document' | 'stock' }
+      /** See `DeleteOptions`. */
+      | { readonly op: 'delete'; readonly type?: 'map'; readonly cascade: boolean }
       /** Deletes the register only if it has this value. */
       | { readonly op: 'delete'; readonly type: 'register'; readonly value: Value }
       | { readonly op: 'add'; readonly type: 'counter'; readonly amount?: number }
@@ -44,6 +46,8 @@ export interface RowOperation {
   readonly positions?:
     | readonly { readonly id: string; readonly position: string; readonly isDefault?: boolean }[]
     | undefined;
+  /** For a delete. See `DeleteOptions`. */
+  readonly cascade?: boolean;
   /** The row's id, which is also the end of `key`. It is not sent. */
   readonly id?: string;
 }

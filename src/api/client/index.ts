@@ -99,6 +99,7 @@ export type { LeftRecord, MoveOptions, MoveResult } from './move.ts';
 export type { ServerEvent } from './events.ts';
 export {
   type BiasOption,
+  type DeleteOptions,
   keySegment,
   type ReadOptions,
   type RemoteCounter,

@@ -35,6 +35,14 @@ export interface WriteOptions extends WaitOptions {
   readonly idempotencyKey?: string | undefined;
 }
 
+export interface DeleteOptions extends WriteOptions {
+  /**
+   * For the key of a row: also deletes its cascading children, documents and files, and clears the references to it, in
+   * one batch. Throws `InvalidRequest` if the node does not know the row's collection. Default: false.
+   */
+  readonly cascade?: boolean | undefined;
+}
+
 export interface TtlOption {
   /** Time to live in ms, greater than 0. Default: no expiry. */
   readonly ttlMs?: number | undefined;
@@ -133,6 +141,9 @@ async function write<Answer extends Written>(
     signal,
   });
 }
+
+/** A node of an earlier release refuses the parameter, also if it is false. */
+const cascadeQuery = (options: DeleteOptions | undefined): Query => (options?.cascade ? { cascade: true } : {});
 
 /** A register: a single value. */
 export class RemoteRegister<T extends Storable<T> = Value> extends Handle {
@@ -338,8 +349,8 @@ export class RemoteMap extends Handle {
     return this.field(name).delete(options);
   }
 
-  clear(options?: WriteOptions): Promise<Written> {
-    return this.write('DELETE', options);
+  clear(options?: DeleteOptions): Promise<Written> {
+    return write(this.requests, this.address, 'DELETE', options, { type: this.type, ...cascadeQuery(options) });
   }
 
   /** Returns the map as a plain object. Throws `AnswerTooLarge` for a large map; use `entries` instead. */
@@ -410,8 +421,8 @@ export class RemotePlace {
   }
 
   /** Removes the values of all types that the node has seen here. Concurrent updates survive. */
-  delete(options?: WriteOptions): Promise<Written> {
-    return write(this.#requests, this.#address, 'DELETE', options);
+  delete(options?: DeleteOptions): Promise<Written> {
+    return write(this.#requests, this.#address, 'DELETE', options, cascadeQuery(options));
   }
 
   /** Returns the documents stored here, such as those of Yjs or Automerge. */

@@ -10,7 +10,7 @@ import { insertOnAnyRelease } from './earlier-rows.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
-import { keySegment, type ReadOptions, RemotePlace, type WriteOptions } from './places.ts';
+import { keySegment, type DeleteOptions, type ReadOptions, RemotePlace, type WriteOptions } from './places.ts';
 import { itemsOf, type Requests } from './requests.ts';
 
 export interface ListedRow {
@@ -186,7 +186,7 @@ export class RemoteRows {
   }
 
   /** Deletes a row with all its fields. */
-  delete(key: string, options?: WriteOptions): Promise<Written> {
+  delete(key: string, options?: DeleteOptions): Promise<Written> {
     return new RemotePlace(this.#requests, key).map().clear(options);
   }
 

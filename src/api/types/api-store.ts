@@ -59,6 +59,8 @@ export interface ApiPlaces {
 export interface BatchingHost extends Host<Writes> {
   /** Writes one batch. Its quorum also covers the stored data under `reliesOn`, which `compose` may still add to. */
   batch(compose: () => unknown, reliesOn?: readonly Path[]): Writes;
+  /** Inside a batch: throws `WriteRefused` if the write rules refuse its edits so far. */
+  askRules(): void;
 }
 
 export interface ApiView extends ApiPlaces {

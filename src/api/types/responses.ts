@@ -36,6 +36,8 @@ export interface Written {
   readonly acknowledged?: readonly string[];
   /** Whether the write relies on members that are not holders of its space. Present only if `sloppy` was set. */
   readonly isSloppy?: boolean;
+  /** The stored values that the app does not show, by row and field. Absent if there are none. */
+  readonly warnings?: readonly string[];
 }
 
 /** The value of one type at a place. */

@@ -30,6 +30,7 @@ import {
 } from '../../../../crdts/path.ts';
 import { expiryOf, liveEntries } from '../../../../crdts/record.ts';
 import type { Edit } from '../../../../crdts/records.ts';
+import { suffixOf } from '../../../../crdts/row-layout.ts';
 import { StockHandle } from '../../../../crdts/stock.ts';
 import { STOCK } from '../../../../crdts/stock-path.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
@@ -54,6 +55,8 @@ export interface AssignmentOptions {
   readonly expires?: number | undefined;
   /** The type of a field that the outermost map lacks. It must fit the value. Default: a register. */
   readonly typeOfNew?: ((field: string, value: Value) => FieldType) | undefined;
+  /** The types of fields of the outermost map, whatever it stores under their names. They must fit the values. */
+  readonly declared?: ReadonlyMap<string, FieldType> | undefined;
 }
 
 export type FieldType = TypeName | 'stock';
@@ -116,8 +119,13 @@ export class Assignment {
     if (isFields(value) && this.#options.isMerged)
       for (const name of storedNamesOf(value)) this.#compare(fieldPrefix(map, name));
     else this.#compare(map);
-    if (isFields(value)) this.#fields(map, value, this.#options.isMerged, spared, this.#options.typeOfNew);
+    if (isFields(value)) this.#fields(map, value, this.#options.isMerged, spared, this.#options);
     else this.#list(map, value);
+  }
+
+  remove(thing: Path): void {
+    this.#compare(thing);
+    this.#write(removalsUnder(this.#host, thing));
   }
 
   /** Whether the type of `thing` can hold `value`. */
@@ -146,7 +154,7 @@ export class Assignment {
     fields: Fields,
     isMerged: boolean,
     spared: readonly string[] = [],
-    typeOfNew?: AssignmentOptions['typeOfNew'],
+    { typeOfNew, declared }: Pick<AssignmentOptions, 'typeOfNew' | 'declared'> = {},
   ): void {
     refuseLedger(Object.keys(fields));
     const prefixes = isMerged ? storedNamesOf(fields).map((name) => fieldPrefix(map, name)) : [map];
@@ -163,6 +171,14 @@ export class Assignment {
     const targets = new Map<Path, Value>();
     for (const [name, value] of Object.entries(fields)) {
       if (skipsChunks && isChunk(name)) continue;
+      const declaredType = declared?.get(name);
+      if (declaredType !== undefined) {
+        const storedName = name.replace(TYPE_SUFFIX, '');
+        const path = map + suffixOf(declared?.has(storedName) ? storedName : name, declaredType);
+        if (declaredType === 'stock' && hasStock(this.#host, path)) checkUnchanged(this.#host, path, value, name);
+        targets.set(path, value);
+        continue;
+      }
       const thing = stored.get(name);
       if (name === STOCK && thing === undefined && hasStock(this.#host, map)) checkUnchanged(this.#host, map, value);
       else if (thing === undefined) {

@@ -9,17 +9,17 @@
  * To add a kind of operation, add its fields to `OPERATION` and a case to `stepOf`.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { ApiPlaces } from '../../types/api-store.ts';
+import type { Catalog } from '../../../core/schema/catalog.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body, Call } from '../route.ts';
 import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import { checkKey } from '../server/callers.ts';
 import type { AskedType } from './kinds.ts';
-import { isBlindPut, putValue } from './put.ts';
 import { EDITS, POSITIONS, rowWriteOf, writeRow } from './row-writing.ts';
 import { refuseLedger } from './stocks.ts';
-import { checkFields, isBlindOperation, OPERATION_BODY, operate, placeAt, PUT_BODY, remove, TYPES } from './values.ts';
+import { checkFields, isBlindOperation, OPERATION_BODY, placeAt, PUT_BODY, TYPES } from './values.ts';
+import { isBlindPutAt, type Writer } from './writer.ts';
 
 export const OPERATION: Schema = {
   ...object(
@@ -30,6 +30,7 @@ export const OPERATION: Schema = {
       ...optional(OPERATION_BODY),
       ...optional(PUT_BODY),
       'merge?': BOOLEAN,
+      'cascade?': BOOLEAN,
       'edits?': EDITS,
       'positions?': POSITIONS,
       op: oneOf('set', 'delete', 'add', 'take', 'remove', 'insert', 'move', 'update'),
@@ -46,13 +47,13 @@ function optional({ properties = {} }: Schema): Record<string, Schema> {
 /** A validated operation that the caller may perform. */
 export interface Step {
   /** See `Route.isBlind`. */
-  readonly isBlind: boolean;
+  readonly isBlind: (catalog: Catalog) => boolean;
   /** Runs inside the batch, so it is synchronous and reads what earlier steps wrote. An error cancels the batch. */
-  readonly apply: (places: ApiPlaces) => unknown;
+  readonly apply: (writer: Writer) => unknown;
 }
 
 /** `operation` must match `OPERATION`. Throws `InvalidRequest`, `InvalidValue`, `NotPermitted`. */
-export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, 'caller' | 'isHint'>): Step {
+export function stepOf(operation: Body, { caller }: Pick<Call, 'caller'>): Step {
   const { key, fields = [], type, ...body } = operation as Operation;
   checkKey(caller, key, true);
   refuseLedger(fields);
@@ -66,22 +67,29 @@ export function stepOf(operation: Body, { caller, isHint = false }: Pick<Call, '
       checkFields(body, ['op', 'value', 'ttlMs', 'merge', 'types']);
       if (!('value' in body)) throw invalidRequest(`{"op": "set"} needs a 'value'.`);
       const put = { type, body, isMerged: body['merge'] as boolean | undefined };
-      return { isBlind: isBlindPut(put), apply: (places) => putValue(placeAt(places, address), put, isHint) };
+      return {
+        isBlind: (catalog) => isBlindPutAt(catalog, address, put),
+        apply: (writer) => writer.put(address, put)(),
+      };
     }
     case 'delete': {
-      checkFields(body, type === 'register' ? ['op', 'value'] : ['op']);
+      checkFields(body, type === 'register' ? ['op', 'value'] : ['op', 'cascade']);
+      if (body['cascade'] === true) return { isBlind: () => false, apply: (writer) => writer.cascade(address, type)() };
       const expected = 'value' in body ? fromJson(body['value']) : undefined;
-      const apply = (places: ApiPlaces): unknown => {
-        const place = placeAt(places, address);
-        return (expected === undefined || isDeepStrictEqual(place.register().get(), expected)) && remove(place, type);
+      const apply = (writer: Writer): unknown => {
+        const place = placeAt(writer.places, writer.addressToRemove(address));
+        return (
+          (expected === undefined || isDeepStrictEqual(place.register().get(), expected)) &&
+          writer.remove(address, type)()
+        );
       };
-      return { isBlind: false, apply };
+      return { isBlind: () => false, apply };
     }
     default:
       if (type === undefined) throw invalidRequest("This operation needs a 'type': counter, stock, set, list or row.");
       return {
-        isBlind: isBlindOperation(type, body),
-        apply: (places) => operate(placeAt(places, address), type, body),
+        isBlind: () => isBlindOperation(type, body),
+        apply: (writer) => writer.operate(address, type, body)(),
       };
   }
 }
@@ -98,5 +106,5 @@ function rowStep(key: string, body: Body, caller: Call['caller']): Step {
   checkFields(body, ['op', 'edits', 'positions']);
   if (!('edits' in body)) throw invalidRequest("An insert or update of a row needs 'edits'.");
   const write = rowWriteOf(key, body, caller);
-  return { isBlind: false, apply: (places) => writeRow(places, write) };
+  return { isBlind: () => false, apply: (writer) => writeRow(writer.places, writer.row(write)) };
 }

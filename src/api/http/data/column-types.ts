@@ -1,12 +1,12 @@
 /**
- * Finds the type of a field that a row lacks. An unused counter or an empty set is not stored, and the node knows no
- * schema. So the first row of the collection that has the field decides.
+ * Guesses the type of a field that a row lacks and no description has. An unused counter or an empty set is not
+ * stored. So the first row of the collection that has the field decides.
  */
 import { groupsIn, type Host } from '../../../../crdts/host.ts';
-import { endOfName, keysPrefix, nameAt, type Path } from '../../../../crdts/path.ts';
+import { endOfName, fieldPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
 import { ID, ID_SUFFIX, isId } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
-import { type FieldType, holds, kindAt, mismatch, typeAt } from './assignment.ts';
+import { type FieldType, holds, kindAt, mismatch, thingsAt, typeAt } from './assignment.ts';
 
 /** The most fields that one request reads. Usually the first row answers. */
 const FIELDS_MAX = 2_000;
@@ -26,10 +26,26 @@ export const idIn = (key: string): string | undefined => /.\/([^/]+)$/s.exec(key
 export class ColumnTypes {
   readonly #host: Host<unknown>;
   readonly #searches = new Map<string, Search>();
+  /** By collection and field: the key in which this request has last given the field a type. */
+  readonly #written = new Map<string, string>();
   #readCount = 0;
 
   constructor(host: Host<unknown>) {
     this.#host = host;
+  }
+
+  /** A batch may name a type in its first row only, after the search has passed that row. */
+  noteWritten(key: string, field: string): void {
+    this.#written.set(collectionIn(key) + field, key);
+  }
+
+  #writtenType(prefix: string, field: string): ColumnType | undefined {
+    const key = this.#written.size === 0 ? undefined : this.#written.get(prefix + field);
+    if (key === undefined) return undefined;
+    const map = typed(keyPrefix(key), 'map');
+    const [thing] = thingsAt(this.#host, fieldPrefix(map, field));
+    const isRow = holds(this.#host, map + ID_SUFFIX, key.slice(prefix.length));
+    return isRow && thing !== undefined ? kindAt(this.#host, thing) : undefined;
   }
 
   /** `key` must hold a row. Throws `TypeMismatch` if the column's counter, stock or set cannot hold the value. */
@@ -54,7 +70,7 @@ export class ColumnTypes {
 
   #takenType(prefix: string, field: string): TakenType | undefined {
     if (field === ID) return undefined;
-    const type = this.#find(prefix, field);
+    const type = this.#find(prefix, field) ?? this.#writtenType(prefix, field);
     return type === 'counter' || type === 'stock' || type === 'set' || type === 'list' ? type : undefined;
   }
 

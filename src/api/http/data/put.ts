@@ -12,7 +12,7 @@ import type { Body } from '../route.ts';
 import type { AskedType } from './kinds.ts';
 import { checkUnchanged, hasStock } from './stocks.ts';
 import { put } from './values.ts';
-import { putMap, putMapBlindly, putUnchanged } from './whole-map.ts';
+import { putMap, putMapBlindly, putUnchanged, type Typing } from './whole-map.ts';
 
 export interface Put {
   /** Default: a register. */
@@ -22,20 +22,28 @@ export interface Put {
   readonly isMerged: boolean | undefined;
 }
 
-/** Returns the write, and the type that it addressed. For `isHint`, see `Call`. */
-export function putValue(
-  place: Place<Writes>,
-  { type: asked, body, isMerged }: Put,
-  isHint: boolean,
-): { type: AskedType; written: Writes } {
-  const type = asked ?? 'register';
+/** Throws `InvalidRequest`. */
+export function checkPut({ type, body, isMerged }: Put): void {
   if (isMerged !== undefined && type !== 'map') throw invalidRequest("'merge' needs type=map.");
   if ('types' in body && type !== 'map') throw invalidRequest("'types' needs type=map.");
   // The schema's alternatives are not validated.
   if (typeof (body['ttlMs'] ?? 0) !== 'number') throw invalidRequest("'ttlMs' must be a number or null.");
+}
+
+/** Call `checkPut` first. Returns the write, and the type that it addressed. For `isHint`, see `Call`. */
+export function putValue(
+  place: Place<Writes>,
+  { type: asked, body, isMerged }: Put,
+  isHint: boolean,
+  typing: Typing,
+): { type: AskedType; written: Writes } {
+  const type = asked ?? 'register';
   if (meansStock(place, asked, body)) return { type: 'stock', written: putStock(place, body) };
   if (type === 'map')
-    return { type, written: isHint ? putMapBlindly(place, body) : putMap(place, body, isMerged === true) };
+    return {
+      type,
+      written: isHint ? putMapBlindly(place, body, typing) : putMap(place, body, isMerged === true, typing),
+    };
   return (isHint ? undefined : putUnchanged(place, asked, body)) ?? { type, written: put(place, type, body) };
 }
 

@@ -33,6 +33,7 @@ export function withReadBudget(host: BatchingHost & Pick<RowHost, 'context'>): A
     },
     write: (edits) => host.write(edits),
     batch: (compose, reliesOn) => host.batch(compose, reliesOn),
+    askRules: () => host.askRules(),
     nowMs: () => host.nowMs(),
     check: (options, name) => host.check?.(options, name),
     positions: host.positions!,

@@ -41,7 +41,8 @@ export const PUT_BODY = object({
   },
   'types?': {
     ...table(oneOf('register', 'counter', 'set', 'stock')),
-    description: 'With `type=map`: the types of fields of the value, such as {"votes": "counter"}.',
+    description:
+      'With `type=map`: the types of fields of the value, such as {"votes": "counter"}. Default: those of the published schema.',
   },
 });
 

@@ -32,35 +32,55 @@ import {
   tooMany,
   typeAt,
 } from './assignment.ts';
-import { ColumnTypes, idIn } from './column-types.ts';
+import { type ColumnTypes, idIn } from './column-types.ts';
 import { sharedExpiry } from './expiry.ts';
 import { type AskedType, storedType } from './kinds.ts';
 import { canonicalText } from './list-matching.ts';
 
+/** What a description makes of the given object (row-values.ts). Names are the stored ones, except in `translated`. */
+export interface Described {
+  /** Replaces the `value` of the body. */
+  readonly fields: Fields;
+  readonly declared: ReadonlyMap<string, FieldType>;
+  /** The given names that `declared` covers. */
+  readonly translated?: readonly string[];
+  /** The registers to remove, also in a merge. */
+  readonly emptied?: readonly string[];
+  /** The fields to keep, also without a merge. */
+  readonly spared?: readonly string[];
+}
+
+/** Where the types of a row's fields come from. */
+export interface Typing {
+  readonly described?: Described | undefined;
+  /** For the fields that no description has. */
+  readonly columns: ColumnTypes;
+}
+
 /** Throws `InvalidRequest`, and as `Assignment`. Nothing is written then. */
-export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Writes {
+export function putMap(place: Place<Writes>, body: Body, isMerged: boolean, { columns, described }: Typing): Writes {
   const host = place['host'] as BatchingHost;
   const { path: map } = place.map();
-  const given = fromAnswer(body['value']);
+  const given = described?.fields ?? fromAnswer(body['value']);
   const expires = expiresOf(host, body) ?? (isFields(given) && endsExpiry(host, map, given) ? 0 : undefined);
   const isRow = isFields(given) && (isMerged || ID in given) && isTypedRow(host, map);
-  const columns = new ColumnTypes(host);
   // A counter cannot expire.
   const hasColumns = !expires && isFields(given) && (isMerged || ID in given) && hasOwnId(host, map, given[ID]);
-  const named = namedTypes(host, map, given, body);
+  const named = namedTypes(host, map, given, body, described?.translated);
   const typeOfNew = (field: string, value: Value): FieldType =>
     named.get(field) ?? (hasColumns ? columns.typeFor(nameAt(map, 0), field, value) : 'register');
-  const options = { isMerged, isStrict: isRow, typeOfNew };
+  const options = { isMerged, isStrict: isRow, typeOfNew, declared: described?.declared };
   const assignment = new Assignment(host, { ...options, expires });
   const isList = Array.isArray(given) && assignment.fits(map, given);
   const { [EDITED]: edited, ...others } = isList ? {} : fieldsOf(given);
   // The mark of an edited row is a flag, also in a copy of that row.
   const isMarked = edited === true && ID in others;
   const value = isMarked ? others : (given as Fields | readonly Value[]);
-  const spared = isRow || isMarked ? [EDITED, ORDER] : [];
+  const spared = (isRow || isMarked ? [EDITED, ORDER] : []).concat(described?.spared ?? []);
   return host.batch(() => {
     const wasExpiring = expires === undefined && expiresWhole(host, map);
     assignment.map(map, value, spared);
+    for (const name of described?.emptied ?? []) assignment.remove(typed(fieldPrefix(map, name), 'register'));
     if (assignment.changeCount === 0) return;
     // Otherwise the changed fields would outlive the rest of the map.
     if (wasExpiring) new Assignment(host, { ...options, expires: 0 }).map(map, value, spared);
@@ -69,12 +89,18 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean): Wri
 }
 
 /** Returns the `types` of the given fields. Throws `InvalidRequest`, or `TypeMismatch` if a value or a stored field disagrees. */
-function namedTypes(host: Host<Writes>, map: Path, given: Value, { types = {} }: Body): Map<string, FieldType> {
+function namedTypes(
+  host: Host<Writes>,
+  map: Path,
+  given: Value,
+  { types = {} }: Body,
+  skipped: readonly string[] = [],
+): Map<string, FieldType> {
   const named = new Map<string, FieldType>();
   for (const [field, type] of Object.entries(types as Readonly<Record<string, unknown>>)) {
     if (type !== 'register' && type !== 'counter' && type !== 'set' && type !== 'stock')
       throw invalidRequest("Each value of 'types' must be register, counter, set or stock.");
-    if (!isFields(given) || !Object.hasOwn(given, field)) continue;
+    if (!isFields(given) || !Object.hasOwn(given, field) || skipped.includes(field)) continue;
     const [key, value] = [nameAt(map, 0), given[field]];
     const isInteger = typeof value === 'bigint' || Number.isSafeInteger(value);
     if (type === 'set' ? !Array.isArray(value) : type !== 'register' && !isInteger)
@@ -90,17 +116,18 @@ function namedTypes(host: Host<Writes>, map: Path, given: Value, { types = {} }:
 }
 
 /** Merges an object into a guest copy, which has nothing to compare it with. Each property becomes a register. */
-export function putMapBlindly(place: Place<Writes>, body: Body): Writes {
+export function putMapBlindly(place: Place<Writes>, body: Body, { described }: Typing): Writes {
   const host = place['host'];
   const expires = expiresOf(host, body) ?? 0;
   return host.write(
-    Object.entries(fieldsOf(fromAnswer(body['value']))).map(([name, value]) =>
+    Object.entries(described?.fields ?? fieldsOf(fromAnswer(body['value']))).map(([name, value]) =>
       setRegister(typed(fieldPrefix(place.map().path, name), 'register'), value, expires),
     ),
   );
 }
 
-function fieldsOf(value: Value): Fields {
+/** Throws `InvalidRequest`, `BatchTooLarge`. */
+export function fieldsOf(value: Value): Fields {
   if (!isFields(value)) throw invalidRequest('The value of a map must be a JSON object, such as {"name": "Ann"}.');
   if (Object.keys(value).length > ITEMS_MAX) throw tooMany();
   return value;
@@ -158,8 +185,18 @@ export function isTypedRow(host: Host<unknown>, map: Path): boolean {
 export function putUnchanged(
   place: Place<Writes>,
   asked: AskedType | undefined,
-  { value, ttlMs }: Body,
+  body: Body,
 ): { type: AskedType; written: Writes } | undefined {
+  const found = unchangedAt(place, asked, body);
+  return found && { type: found.type, written: found.host.batch(() => {}, [found.thing]) };
+}
+
+/** Finds the value that `putUnchanged` accepts. */
+export function unchangedAt(
+  place: Place<Writes>,
+  asked: AskedType | undefined,
+  { value, ttlMs }: Body,
+): { type: AskedType; thing: Path; host: BatchingHost } | undefined {
   const host = place['host'] as BatchingHost;
   // Only a register reads as text. This and the next test keep most PUTs from scanning.
   if (ttlMs !== undefined || typeof value === 'string') return undefined;
@@ -175,5 +212,5 @@ export function putUnchanged(
   const stored =
     type === 'list' ? place.list().slice() : [...place.things()].find((each) => each.type === type)?.value();
   if (canonicalText(stored ?? (type === 'counter' ? 0 : [])) !== canonicalText(fromAnswer(value))) return undefined;
-  return { type, written: host.batch(() => {}, [thing]) };
+  return { type, thing, host };
 }

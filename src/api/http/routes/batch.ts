@@ -3,20 +3,23 @@
  * those of any write, and see the batch as a whole. data/batch-operations.ts has the operations.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import type { ApiView, BatchingHost, Written } from '../../types/api-store.ts';
+import type { ApiView, BatchingHost } from '../../types/api-store.ts';
 import { OPERATION, type Step, stepOf } from '../data/batch-operations.ts';
+import { catalogOf } from '../data/catalog.ts';
 import { withReadBudget } from '../data/read-budget.ts';
+import { inOperation } from '../data/row-check.ts';
 import { SHORTAGE_CODES } from '../data/stocks.ts';
+import { CHECK_CODES, Writer } from '../data/writer.ts';
 import { orEarlierAttempt, SESSION_ANSWER, WRITE_HEADERS, WRITE_PARAMETERS, writing } from '../demands.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID, list, object, TEXT } from '../schema.ts';
-import { receiptOf, VALUE_CODES, WRITE_CODES } from './keys.ts';
+import { receiptOf, VALUE_CODES, WARNINGS, WRITE_CODES } from './keys.ts';
 
 /** As for an import. One operation may write many records, and a batch has at most 10,000. */
 const OPERATIONS_MAX = 1_000;
 
 /** The errors that an earlier attempt of the same batch can cause, by what it wrote. */
-const STATE_CODES = ['BatchTooLarge', 'ItemUnknown', 'NotFound', 'RowExists', 'TypeMismatch'];
+const STATE_CODES = ['BatchTooLarge', 'ItemUnknown', 'NotFound', 'RowExists', 'TypeMismatch', ...CHECK_CODES];
 
 export const BATCH_ROUTE: Route = {
   method: 'POST',
@@ -39,26 +42,39 @@ export const BATCH_ROUTE: Route = {
       ],
     },
   ),
-  answer: json(object({ dots: list(TEXT), 'acknowledged?': list(ID), 'isSloppy?': BOOLEAN }), SESSION_ANSWER),
+  answer: json(
+    object({ dots: list(TEXT), 'acknowledged?': list(ID), 'isSloppy?': BOOLEAN, 'warnings?': WARNINGS }),
+    SESSION_ANSWER,
+  ),
   codes: [...new Set([...WRITE_CODES, ...VALUE_CODES, ...STATE_CODES, ...SHORTAGE_CODES, 'InvalidAmount'])],
-  isBlind: (call) => stepsOf(call).every(({ isBlind }) => isBlind),
+  isBlind(call) {
+    const catalog = catalogOf(call);
+    return stepsOf(call).every(({ isBlind }) => isBlind(catalog));
+  },
   handle: batch,
 };
 
 function batch(call: Call): Promise<Answer> {
   const steps = stepsOf(call);
-  return writing(call, async (places) => receiptOf(call, await applyOnce(call, places, steps)));
+  return writing(call, (places) => applyOnce(call, places, steps));
 }
 
 const stepsOf = (call: Call): Step[] =>
   (call.body['operations'] as readonly Body[]).map((operation, at) => naming(at, () => stepOf(operation, call)));
 
-function applyOnce(call: Call, places: ApiView, steps: readonly Step[]): Promise<Written> {
+async function applyOnce(call: Call, places: ApiView, steps: readonly Step[]): Promise<object> {
+  let warningsField = {};
   const compose = (): void => {
-    const limited = withReadBudget(places.key('')['host'] as BatchingHost);
-    steps.forEach(({ apply }, at) => naming(at, () => apply(limited)));
+    const writer = new Writer(call, withReadBudget(places.key('')['host'] as BatchingHost));
+    for (const [at, { apply }] of steps.entries()) {
+      writer.operation = at;
+      naming(at, () => apply(writer));
+    }
+    writer.finishBatch();
+    warningsField = writer.warningsField;
   };
-  return orEarlierAttempt(call, places, STATE_CODES, () => places.withStock(compose));
+  const written = await orEarlierAttempt(call, places, STATE_CODES, () => places.withStock(compose));
+  return { ...receiptOf(call, written), ...warningsField };
 }
 
 /** Adds the index of the operation to the errors of `run`. */
@@ -66,8 +82,6 @@ function naming<Result>(operation: number, run: () => Result): Result {
   try {
     return run();
   } catch (error) {
-    if (!(error instanceof HearsayError)) throw error;
-    const { code, message, facts } = error;
-    throw new HearsayError(code, `operations[${operation}]: ${message}`, { ...facts, operation }, error);
+    throw error instanceof HearsayError ? inOperation(operation, error) : error;
   }
 }

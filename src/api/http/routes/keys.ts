@@ -25,7 +25,7 @@ import { RAW_MEDIA, rawAnswer } from '../data/raw.ts';
 import { unwrapRead } from '../data/read-body.ts';
 import { refuseLedger, SHORTAGE_CODES } from '../data/stocks.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
-import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
+import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, NUMBER, object, orNull, type Schema, TEXT } from '../schema.ts';
 import {
   type Address,
@@ -33,21 +33,21 @@ import {
   conflictsOf,
   hasElement,
   OPERATION_BODY,
-  operate,
   placeAt,
   PUT_BODY,
   isBlindOperation,
   isContainer,
   isSet,
   readOne,
-  remove,
   stockJson,
   tooLarge,
   TYPE,
   VALUE,
 } from '../data/values.ts';
 import { watchEvents } from '../streams/watching.ts';
-import { isBlindPut, type Put, putValue } from '../data/put.ts';
+import type { Put } from '../data/put.ts';
+import { catalogOf } from '../data/catalog.ts';
+import { type Change, CHECK_CODES, isBlindPutAt, Writer } from '../data/writer.ts';
 
 /** Parameters that select a value within a key. */
 export const PLACE_PARAMETERS = {
@@ -86,6 +86,11 @@ const READ_ANSWER: Schema = {
   ],
 };
 
+export const WARNINGS: Schema = {
+  ...list(TEXT),
+  description: 'The stored values that the app does not show, by row and field. At most 20.',
+};
+
 const WRITTEN = object(
   {
     ...PLACE_FIELDS,
@@ -94,6 +99,7 @@ const WRITTEN = object(
     dots: list(TEXT),
     'acknowledged?': list(ID),
     'isSloppy?': BOOLEAN,
+    'warnings?': WARNINGS,
     'isUnfinished?': { ...BOOLEAN, description: 'A large delete is still running, and has no dots yet.' },
   },
   {
@@ -139,6 +145,7 @@ export const WRITE_CODES = [
   'BatchTooLarge',
   'WriteRefused',
   'IdempotencyKeyReused',
+  'InvalidRow',
   'InvalidValue',
   'Leaving',
   'OperationPending',
@@ -235,7 +242,9 @@ export const KEY_ROUTES: readonly Route[] = [
      * A `PUT` with the type of a counter, stock, set or list accepts only its current value. Without `type`, the current value
      * of a key's only type creates no register.
      *
-     * With `type=map`, it writes a [whole map](docs/backend/HTTP-API.md#whole-maps).
+     * With `type=map`, it writes a [whole map](docs/backend/HTTP-API.md#whole-maps). In a
+     * [row of a published collection](docs/backend/HTTP-API.md#rows-of-a-collection), each field has the type that the app reads,
+     * and a `PUT` also assigns a counter or set.
      */
     summary: 'Set a register (the default type), turn a flag on or off, or write a whole map',
     query: {
@@ -248,8 +257,8 @@ export const KEY_ROUTES: readonly Route[] = [
     body: { ...PUT_BODY, description: 'The whole response of a GET is also accepted.' },
     unwrap: unwrapRead,
     codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'TypeMismatch'],
-    isBlind: (call) => isBlindPut(putOf(call)),
-    handle: (call) => change(call, (place) => putValue(place, putOf(call), call.isHint === true)),
+    isBlind: (call) => isBlindPutAt(catalogOf(call), addressOf(call), putOf(call)),
+    handle: (call) => change(call, (writer) => writer.put(addressOf(call), putOf(call))),
   },
   {
     ...WRITE,
@@ -269,7 +278,7 @@ export const KEY_ROUTES: readonly Route[] = [
     body: OPERATION_BODY,
     codes: [...WRITE_CODES, ...VALUE_CODES, ...SHORTAGE_CODES, 'InvalidAmount', 'ItemUnknown'],
     isBlind: ({ query, body }) => isBlindOperation(query.text<AskedType>('type'), body),
-    handle: (call) => change(call, applyOperation),
+    handle: (call) => change(call, planOperation),
   },
   {
     ...WRITE,
@@ -280,10 +289,19 @@ export const KEY_ROUTES: readonly Route[] = [
      *
      * If deleting a very large container takes over 20 s, the response comes early, with `isUnfinished` and no `dots`,
      * unless the request has `w` or a session.
+     *
+     * With `cascade`, it [deletes a row as the app does](docs/backend/HTTP-API.md#delete-a-row).
      */
     summary: 'Delete the values of all types, or of one type',
+    query: {
+      ...WRITE.query,
+      cascade: {
+        schema: BOOLEAN,
+        description: 'For a row: also delete its children, documents and files, and clear the references to it.',
+      },
+    },
     codes: WRITE_CODES,
-    handle: (call) => change(call, erase),
+    handle: (call) => change(call, planDelete),
   },
   {
     method: 'GET',
@@ -420,13 +438,6 @@ function detailsOf(place: Place<Writes>, type: TypeName, value: unknown): { conf
   return { ...(conflicts && { conflicts }), ...(!isOff && ttlField(place, type)) };
 }
 
-interface Change {
-  readonly written: Writes;
-  readonly type: AskedType | undefined;
-  /** An extra value for the response. */
-  readonly value?: Json | undefined;
-}
-
 /** Clients time out after 30 s of silence. */
 const WRITE_WAIT_MS = 20_000;
 
@@ -453,15 +464,17 @@ async function awaitWrite(written: Writes): Promise<Written> {
 const DOTS_MAX = 10_000;
 
 /** Synchronous, so that its reads and writes see the same state. */
-type Act = (place: Place<Writes>, type: AskedType | undefined, body: Body) => Change;
+type Plan = (writer: Writer, call: Call) => () => Change;
 
 /** The steps shared by all writes. */
-function change(call: Call, act: Act): Promise<Answer> {
+function change(call: Call, plan: Plan): Promise<Answer> {
   const address = addressOf(call);
   refuseLedger(address.fields);
   return writing(call, async (places) => {
-    const place = placeAt(places, address);
-    const { written, type, value } = changeOnce(call, place, act);
+    const writer = new Writer(call, places);
+    const { written, type, place } = changeOnce(call, writer, plan);
+    // Read the sum now, before any later addition. It is sent only after this addition is durable.
+    const value = type === 'counter' && call.method === 'POST' ? readOne(place, type) : undefined;
     const isAsked = call.query.has('w') || call.headers[SESSION_HEADER] !== undefined;
     const receipt = await (isAsked ? written : awaitWrite(written));
     return {
@@ -472,6 +485,7 @@ function change(call: Call, act: Act): Promise<Answer> {
       // A take may have waited for its share, so the amount is known only now.
       ...(type === 'stock' && call.method === 'POST' && { value: stockJson(place) }),
       ...receiptOf(call, receipt),
+      ...writer.warningsField,
       ...(receipt === UNFINISHED && { isUnfinished: true }),
     };
   });
@@ -491,18 +505,23 @@ export function receiptOf(call: Call, receipt: Written): object {
 
 /**
  * An unknown list item may have been moved under this idempotency key before, and removed since. A field may have
- * changed its type. The idempotency check must then run before the error is reported.
+ * changed its type, or a parent may be gone. The idempotency check must then run before the error is reported.
  */
-function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: Act): Change {
-  const type = query.text<AskedType>('type');
+function changeOnce(call: Call, writer: Writer, plan: Plan): Change {
   try {
-    return act(place, type, body);
+    return writer.alone(plan(writer, call));
   } catch (error) {
-    const isNamed = headers[OPERATION_HEADER] !== undefined;
-    if (!isNamed || !(error instanceof HearsayError) || !['ItemUnknown', 'TypeMismatch'].includes(error.code))
+    const isNamed = call.headers[OPERATION_HEADER] !== undefined;
+    if (
+      !isNamed ||
+      !(error instanceof HearsayError) ||
+      !['ItemUnknown', 'TypeMismatch', ...CHECK_CODES].includes(error.code)
+    )
       throw error;
+    const type = call.query.text<AskedType>('type');
+    const place = placeAt(writer.places, addressOf(call));
     // Uses private members, because no handle method queues a write that is known to fail.
-    return { type, written: place['host'].write([new Refusal(place['prefix'], error)]) };
+    return { type, place, written: writer.host.write([new Refusal(place['prefix'], error)]) };
   }
 }
 
@@ -515,14 +534,16 @@ function putOf({ query, body }: Call): Put {
   };
 }
 
-function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {
+function planOperation(writer: Writer, call: Call): () => Change {
+  const type = call.query.text<AskedType>('type');
   if (type === undefined) throw invalidRequest('POST needs a type. Add type=counter, stock, set or list to the URL.');
-  const written = operate(place, type, body);
-  // Read the sum now, before any later addition. It is sent only after this addition is durable.
-  return { type, written, value: type === 'counter' ? readOne(place, type) : undefined };
+  return writer.operate(addressOf(call), type, call.body);
 }
 
-const erase = (place: Place<Writes>, type: AskedType | undefined): Change => ({ type, written: remove(place, type) });
+function planDelete(writer: Writer, call: Call): () => Change {
+  const type = call.query.text<AskedType>('type');
+  return call.query.flag('cascade') ? writer.cascade(addressOf(call), type) : writer.remove(addressOf(call), type);
+}
 
 function watch({ store, query, headers, signal }: Call): Answer {
   // The header wins: a browser that reconnects repeats the original URL and sends its position in the header.

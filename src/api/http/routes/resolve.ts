@@ -7,21 +7,21 @@
  */
 import { formatDot } from '../../../../crdts/dot.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
-import type { Place } from '../../../../crdts/handles.ts';
 import { expiryAt, readRecord } from '../../../../crdts/host.ts';
 import { kindOfName } from '../../../../crdts/map-kinds.ts';
 import { elementPath, type Path, typed } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries } from '../../../../crdts/record.ts';
-import { decodeValue, overwrite, setRegister } from '../../../../crdts/types/register.ts';
-import type { Writes } from '../../types/api-store.ts';
+import type { Edit } from '../../../../crdts/records.ts';
+import { decodeValue, overwrite, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import { writing } from '../demands.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
 import { refuseLedger } from '../data/stocks.ts';
-import { placeAt, VALUE } from '../data/values.ts';
-import { PLACE_FIELDS, PLACE_PARAMETERS } from './keys.ts';
+import { type Address, placeAt, VALUE } from '../data/values.ts';
+import { Writer } from '../data/writer.ts';
+import { PLACE_FIELDS, PLACE_PARAMETERS, WARNINGS } from './keys.ts';
 
 /** The types whose records can conflict. */
 const TYPES = ['register', 'flag-disable-wins', 'set-remove-wins'] as const;
@@ -62,9 +62,10 @@ export const RESOLVE_ROUTE: Route = {
     },
     { examples: [{ seen: [], value: 'first' }] },
   ),
-  answer: json(object({ ...PLACE_FIELDS, type: oneOf(...TYPES), dots: list(TEXT) })),
+  answer: json(object({ ...PLACE_FIELDS, type: oneOf(...TYPES), dots: list(TEXT), 'warnings?': WARNINGS })),
   codes: [
     'ClockWrong',
+    'InvalidRow',
     'InvalidTtl',
     'InvalidValue',
     'Leaving',
@@ -86,8 +87,10 @@ function resolve(call: Call): Promise<Answer> {
   const [fields, type] = [query.all('field'), query.text<Resolvable>('type') ?? 'register'];
   check(type, fields, body);
   return writing(call, async (places) => {
-    const { dots } = await replace(placeAt(places, { key, fields }), type, body);
-    return { key, ...(fields.length > 0 && { fields }), type, dots };
+    const writer = new Writer(call, places);
+    const edit = replacement(writer, { key, fields }, type, body);
+    const { dots } = await writer.alone(() => writer.host.write([edit]));
+    return { key, ...(fields.length > 0 && { fields }), type, dots, ...writer.warningsField };
   });
 }
 
@@ -103,26 +106,32 @@ function check(type: Resolvable, fields: readonly string[], body: Body): void {
 }
 
 /** Uses private members, because handles expose neither dots nor expiry times. */
-function replace(place: Place<Writes>, type: Resolvable, body: Body): Writes {
-  const host = place['host'];
+function replacement(writer: Writer, address: Address, type: Resolvable, body: Body): Edit {
+  const { host } = writer;
+  const given = 'value' in body ? writer.register(address, fromJson(body['value'])) : undefined;
+  const place = placeAt(writer.places, given?.address ?? address);
   const whole = typed(place['prefix'], type);
   const path: Path = 'element' in body ? elementPath(whole, fromJson(body['element'])) : whole;
   const versions = readRecord(host, path, liveEntries);
   const seen = new Set(body['seen'] as readonly string[]);
   if (versions.length !== seen.size || !versions.every((entry) => seen.has(dotOf(entry))))
     throw new HearsayError('ValueChanged', 'The value has changed since it was read. Nothing was written.');
-  if ('value' in body) {
+  if (given !== undefined) {
     const ttlMs = body['ttlMs'] as number | null | undefined;
     const expires = ttlMs === undefined ? expiryOf(versions) : ttlMs === null ? 0 : expiryAt(host, { ttlMs });
-    return host.write([setRegister(path, fromJson(body['value']), expires)]);
+    return given.value === undefined ? removeRecord(path) : setRegister(path, given.value, expires);
   }
   const kept = versions.find((entry) => dotOf(entry) === body['keep']);
   if (kept === undefined) throw invalidRequest("'keep' must be one of the dots in 'seen'.");
   // A corrupt payload must not be written again as a new version.
-  if (type === 'register') readRecord(host, path, () => decodeValue(kept.body));
+  if (type === 'register')
+    writer.keep(
+      address,
+      readRecord(host, path, () => decodeValue(kept.body)),
+    );
   // A record lives until its last version expires. Keeping a version whose own time has passed must not delete it.
   const hasPassed = kept.expires !== 0 && kept.expires <= host.nowMs();
-  return host.write([overwrite(path, kept.body.slice(), hasPassed ? expiryOf(versions) : kept.expires)]);
+  return overwrite(path, kept.body.slice(), hasPassed ? expiryOf(versions) : kept.expires);
 }
 
 const dotOf = ({ actor, n }: Entry): string => formatDot(actor, n);

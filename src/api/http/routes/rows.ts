@@ -1,6 +1,6 @@
 /**
- * The routes behind a client's collections. The node knows how a row is stored. The client applies the schema, and the node
- * uses it only to keep indexes. The test for the row's existence and the write are one synchronous step, and the write is one batch.
+ * The routes behind a client's collections. The client applies its schema, and the node checks the edits against the published
+ * one. The test for the row's existence and the write are one synchronous step, and the write is one batch.
  */
 import { PATH_BYTES_MAX } from '../../../../crdts/path.ts';
 import { isStockEdit, refuseTakes } from '../../../../crdts/row-layout.ts';
@@ -12,6 +12,7 @@ import { listRows, readRow, readRows } from '../data/row-reading.ts';
 import { EDITS, editsOf, MISSING, POSITIONS, type RowWrite, rowWriteOf, writeRow } from '../data/row-writing.ts';
 import { SHORTAGE_CODES } from '../data/stocks.ts';
 import { TYPE, VALUE } from '../data/values.ts';
+import { CHECK_CODES, Writer } from '../data/writer.ts';
 import {
   DEMAND_CODES,
   OPERATION_HEADER,
@@ -27,7 +28,7 @@ import {
 } from '../demands.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID as NODE_ID, integer, list, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
-import { pageOf, receiptOf, VALUE_CODES, WRITE_CODES } from './keys.ts';
+import { pageOf, receiptOf, VALUE_CODES, WARNINGS, WRITE_CODES } from './keys.ts';
 
 const FIELD = { field: { schema: list(TEXT), description: 'Only this field. Repeat it for several. Default: all.' } };
 
@@ -55,7 +56,7 @@ const INDEX_KEY: Schema = { ...TEXT, maxLength: 1_600, pattern: '^[\\u0000-\\u00
 const READ_CODES = [...DEMAND_CODES, 'InvalidValue', 'OutsideInterests', 'PathTooLong', 'RecordDamaged'];
 
 /** The errors that an earlier attempt of the same write can cause. */
-const STATE_CODES = ['NotFound', 'RowExists'];
+const STATE_CODES = ['NotFound', 'RowExists', ...CHECK_CODES];
 
 export const ROW_ROUTES: readonly Route[] = [
   {
@@ -63,7 +64,7 @@ export const ROW_ROUTES: readonly Route[] = [
     path: '/v1/rows',
     /**
      * The row routes serve [a client's collections](docs/backend/CLIENT.md#collections). A row is the map under
-     * `<collection>/<id>`. The node knows no schema, so only a write rule validates values.
+     * `<collection>/<id>`. Names and values are the stored ones.
      *
      * Here `field` selects fields of the row, and does not nest. `limit` counts keys of every type, so a page may be
      * empty and still have a `next`. Beyond 10,000 records or 8 MiB per map, values are left out: read them from
@@ -165,6 +166,7 @@ export const ROW_ROUTES: readonly Route[] = [
      * - **`positions`** lists `{ id, position }` for the manual order of this row and others of its collection.
      * - In an insert, **`isDefault: true`** on a register's `set` or on a position makes it lose against any concurrent
      *   value that was entered.
+     * - A [published schema](docs/backend/HTTP-API.md#rows-of-a-collection) checks the edits, but allows those of other versions of the app.
      * - [Sessions and idempotency keys](docs/backend/HTTP-API.md#quorums-sessions-and-retries) work as for keys.
      */
     summary: 'Insert a row of a collection, or change some of its fields, in one batch',
@@ -184,6 +186,7 @@ export const ROW_ROUTES: readonly Route[] = [
         key: TEXT,
         dots: list(TEXT),
         'isMissing?': BOOLEAN,
+        'warnings?': WARNINGS,
         'acknowledged?': list(NODE_ID),
         'isSloppy?': BOOLEAN,
       }),
@@ -205,7 +208,11 @@ function write(call: Call): Promise<Answer> {
   return writing(call, async (places) => {
     const key = call.part;
     try {
-      return { key, ...receiptOf(call, await apply(call, places, request)) };
+      const writer = new Writer(call, places);
+      const planned = writer.row(request);
+      const attempt = (): PromiseLike<Written> => writer.alone(() => apply(call, places, planned));
+      const written = await orEarlierAttempt(call, places, STATE_CODES, attempt);
+      return { key, ...receiptOf(call, written), ...writer.warningsField };
     } catch (error) {
       if (error !== MISSING) throw error;
       refuseTakes(request.collection, request.id, request.edits);
@@ -215,8 +222,7 @@ function write(call: Call): Promise<Answer> {
 }
 
 function apply(call: Call, places: ApiView, request: RowWrite): PromiseLike<Written> {
-  if (request.edits.some(isStockEdit))
-    return orEarlierAttempt(call, places, STATE_CODES, () => places.withStock(() => writeRow(places, request)));
+  if (request.edits.some(isStockEdit)) return places.withStock(() => writeRow(places, request));
   const host = places.key(call.part)['host'];
   const edits = editsOf(places, host, request);
   // An earlier attempt with this idempotency key may be the cause of the refusal, so the host looks it up first.

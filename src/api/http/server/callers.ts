@@ -157,3 +157,6 @@ export function checkKey(caller: Caller, key: string, isWrite: boolean, isOfPref
   const text = `The caller may ${isWrite ? 'write' : 'read'} only keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
   throw new HearsayError('NotPermitted', text, { prefixes });
 }
+
+export const mayRead = ({ prefixes }: Caller, key: string): boolean =>
+  prefixes === null || prefixes.some((prefix) => key.startsWith(prefix));

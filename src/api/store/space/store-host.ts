@@ -60,6 +60,7 @@ export type WritingHost = Pick<
   readonly stocks?: SpaceStocks | undefined;
   rowAt?(map: Path): RowRecords | undefined;
   pageOfRows?(start: Path, end: Path): RowRecords[] | undefined;
+  askRules?(demand: Demand): void;
   taking?(attempt: () => unknown): Write;
   /** True for a closed handle of a space. Other handles may still write to the space. */
   readonly isClosed?: boolean;
@@ -203,6 +204,11 @@ export class StoreHost implements Host<Write> {
 
   batch(compose: () => unknown, demand: Demand = this.#demand): Write {
     return this.context.aroundWrite(null, () => this.#compose(compose, demand));
+  }
+
+  /** See `BatchingHost`. */
+  askRules({ scope }: Demand): void {
+    this.#rules?.check(this.#drafting.draft?.edits ?? [], scope?.token, (path) => this.#read(path));
   }
 
   #write(edits: readonly Edit[], demand: Demand): Write {

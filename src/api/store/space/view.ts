@@ -144,6 +144,10 @@ class DemandingHost implements Host<Write> {
     return this.#store.batch(compose, { ...this.#demand, reliesOn });
   }
 
+  askRules(): void {
+    this.#store.askRules?.(this.#demand);
+  }
+
   removeUnder(prefix: Path): Write {
     return this.#store.removeUnder(prefix, this.#demand);
   }

@@ -1,0 +1,95 @@
+/**
+ * Deletes a described row as the app's own delete does (src/app/collections/row-delete.ts): with its cascading children,
+ * the documents and files of them all, and the clearing references to them.
+ *
+ * The caller acts like a device. It leaves the rows that it may not read, which become orphans, and fails for those that
+ * it may read but not write.
+ */
+import { overLimit } from '../../../../crdts/error.ts';
+import { removeUnder } from '../../../../crdts/host.ts';
+import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typed } from '../../../../crdts/path.ts';
+import { ID, ID_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
+import { removeRecord, writeTombstone } from '../../../../crdts/types/register.ts';
+import { type RowHost, unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
+import type { Catalog, Referrer } from '../../../core/schema/catalog.ts';
+import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
+import type { Caller } from '../route.ts';
+import { checkKey, mayRead } from '../server/callers.ts';
+import { ENTRIES_MAX, registerAt, signatureOf } from './row-lookups.ts';
+import { keyOf, type ProposedRow, type RowName, RowRelations } from './row-relations.ts';
+
+export interface CascadeScope {
+  readonly host: RowHost;
+  readonly catalog: Catalog;
+  readonly caller: Caller;
+  /** The rows that earlier operations of the batch have written. No lookup has them yet. */
+  readonly written: readonly ProposedRow[];
+}
+
+export interface Cascade {
+  /** By key. */
+  readonly deleted: ReadonlyMap<string, RowName>;
+  readonly cleared: readonly { readonly key: string; readonly storedName: string }[];
+}
+
+/** Writes nothing. Throws `BatchTooLarge`, `NotPermitted`, `indexNotReady`. */
+export function cascadeOf(scope: CascadeScope, root: RowName): Cascade {
+  const deleted = new Map([[keyOf(root), root]]);
+  const cleared: Cascade['cleared'][number][] = [];
+  // The children of a row that is not here may be waiting for it.
+  if (!exists(scope.host, keyOf(root))) return { deleted, cleared };
+  const referrers = new Map<string, readonly Referrer[]>();
+  for (const { collection, id } of deleted.values()) {
+    if (!referrers.has(collection.name)) referrers.set(collection.name, scope.catalog.referrersOf(collection));
+    for (const referrer of referrers.get(collection.name)!) {
+      const { storedName, reference } = referrer.field.description;
+      for (const child of childrenOf(scope, referrer, id)) {
+        const key = keyOf(child);
+        checkKey(scope.caller, key, true);
+        if (reference?.onDelete === 'cascade') deleted.set(key, child);
+        else cleared.push({ key, storedName });
+        if (deleted.size + cleared.length > BATCH_OPERATIONS_MAX)
+          throw overLimit(
+            'BatchTooLarge',
+            'The size of the cascade',
+            BATCH_OPERATIONS_MAX,
+            'delete some children first',
+          );
+      }
+    }
+  }
+  return { deleted, cleared: cleared.filter(({ key }) => !deleted.has(key)) };
+}
+
+function* childrenOf(scope: CascadeScope, { child, field }: Referrer, parentId: string): Generator<RowName> {
+  const { host, catalog, caller, written } = scope;
+  const { storedName } = field.description;
+  const stored = new RowRelations(host, catalog).candidates(child, [field], signatureOf([field], () => parentId)!);
+  if (stored === undefined)
+    throw overLimit('BatchTooLarge', `The number of rows in ${child.name}`, ENTRIES_MAX, "use the collection's delete");
+  const drafted = written.filter(({ registers }) => registers.get(storedName) === parentId).map(({ id }) => id);
+  for (const id of new Set([...stored, ...drafted])) {
+    const row = { collection: child, id };
+    const key = keyOf(row);
+    if (mayRead(caller, key) && registerAt(host, key, storedName) === parentId && exists(host, key)) yield row;
+  }
+}
+
+/** It must run inside a batch. */
+export function writeCascade(host: RowHost, { deleted, cleared }: Cascade): void {
+  host.write(cleared.map(({ key, storedName }) => removeRecord(mapOf(key) + suffixOf(storedName, 'register'))));
+  for (const [key, { collection }] of deleted) {
+    const { documents, files } = collection.description;
+    const belongings = (names: readonly string[], end: string): string[] =>
+      names.map((name) => `${key}/${name}${end}`).filter((each) => keysPrefix(each).length < PATH_BYTES_MAX);
+    // In a row that is gone already, files and edits stay until their devices have got them back.
+    for (const each of exists(host, key) ? belongings(files, '/') : []) removeUnder(host, keysPrefix(each));
+    for (const each of belongings(documents, '')) removeUnder(host, keyPrefix(each));
+    if (unclaimedIn(host, mapOf(key)).length > 0) host.write([writeTombstone(mapOf(key) + ID_SUFFIX)]);
+    else removeUnder(host, mapOf(key));
+  }
+}
+
+const mapOf = (key: string): Path => typed(keyPrefix(key), 'map');
+
+const exists = (host: RowHost, key: string): boolean => registerAt(host, key, ID) !== undefined;

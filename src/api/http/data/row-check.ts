@@ -1,0 +1,107 @@
+/**
+ * Collects what one request does to described rows, and then says whether the app will show them. Rows are judged as the
+ * whole request leaves them, so a batch may write a child before its parent, or replace a required field in two steps.
+ *
+ * An *issue* fails the request. A *warning* goes into the response of a write that has to stay possible, such as the first
+ * field of a row that a script builds field by field.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { ID } from '../../../../crdts/row-layout.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { DescribedCollection } from '../../../core/schema/catalog.ts';
+import { invalidRow, lackingFields, REQUIRED, type RowIssue } from '../../../core/schema/row-input.ts';
+import { type RecordSource, registerAt } from './row-lookups.ts';
+import { keyOf, type ProposedRow, type RowRelations } from './row-relations.ts';
+
+/** For one response. */
+const WARNINGS_MAX = 20;
+
+export class CheckedRow implements ProposedRow {
+  readonly collection: DescribedCollection;
+  readonly id: string;
+  readonly key: string;
+  readonly registers = new Map<string, Value | undefined>();
+  readonly issues: RowIssue[] = [];
+  readonly warnings: RowIssue[] = [];
+  /** The most that the request writes to it. Only a `row` has to be complete, and `removals` need no parent. */
+  extent: 'removals' | 'fields' | 'row' = 'removals';
+  /** In a batch: the index of the operation to blame. */
+  operation: number | undefined;
+  readonly #host: RecordSource;
+
+  constructor(host: RecordSource, collection: DescribedCollection, key: string) {
+    this.#host = host;
+    this.collection = collection;
+    this.id = key.slice(collection.name.length + 1);
+    this.key = key;
+  }
+
+  /** Returns a register as the request has left it so far. */
+  read(storedName: string): Value | undefined {
+    return this.registers.has(storedName)
+      ? this.registers.get(storedName)
+      : registerAt(this.#host, this.key, storedName);
+  }
+
+  get exists(): boolean {
+    return this.read(ID) !== undefined;
+  }
+
+  noteFieldWrite(): void {
+    if (this.extent === 'removals') this.extent = 'fields';
+  }
+
+  /** Call for a write that replaces all fields, before its values are noted. */
+  noteReplacement(): void {
+    this.extent = 'row';
+    for (const { description } of this.collection.fields) this.registers.set(description.storedName, undefined);
+    this.registers.set(ID, this.id);
+  }
+}
+
+/** Returns the warnings. Without `relations`, it judges only the given values. Throws `InvalidRow`, `indexNotReady`. */
+export function checkRows(rows: readonly CheckedRow[], relations: RowRelations | undefined): string[] {
+  for (const row of rows) refuse(row, row.issues);
+  if (relations === undefined) return [];
+  const existing = new Set(rows.filter((row) => row.exists));
+  for (const row of existing) relations.propose(row);
+  for (const row of rows) {
+    if (existing.has(row)) checkExisting(row, relations);
+    else checkAbsent(row);
+  }
+  const textsOf = (row: CheckedRow): string[] =>
+    row.warnings.map(({ field, message }) => `${keyOf(row)}: ${field}: ${message}`);
+  return rows.flatMap(textsOf).slice(0, WARNINGS_MAX);
+}
+
+function checkExisting(row: CheckedRow, relations: RowRelations): void {
+  const { collection, extent, registers } = row;
+  const lacking = lackingFields(collection, ({ description }) => row.read(description.storedName));
+  const isWritten = ({ field }: RowIssue): boolean => registers.has(collection.named(field)!.description.storedName);
+  refuse(row, extent === 'row' ? lacking : lacking.filter(isWritten));
+  if (extent === 'removals') return;
+  for (const issue of lacking) row.warnings.push(hiddenUntilFixed(issue));
+  // Row rules find unique values in the stored indexes, which cost no memory.
+  refuse(row, collection.hasRowRules ? relations.referenceIssues(row) : relations.issuesOf(row));
+}
+
+/** A single field does not create its row: a vote for a deleted task must not bring back an empty task. */
+function checkAbsent(row: CheckedRow): void {
+  if (row.registers.has(ID)) refuse(row, [{ field: ID, message: `${REQUIRED}. To delete the row, delete its key` }]);
+  if (row.extent !== 'removals') row.warnings.push(hiddenUntilFixed({ field: ID, message: REQUIRED }));
+}
+
+const hiddenUntilFixed = ({ field, message }: RowIssue): RowIssue => ({
+  field,
+  message: `${message}. Until then, the app hides the row`,
+});
+
+function refuse({ collection, id, operation }: CheckedRow, issues: readonly RowIssue[]): void {
+  if (issues.length === 0) return;
+  const error = invalidRow(collection, id, issues);
+  throw operation === undefined ? error : inOperation(operation, error);
+}
+
+/** Adds the index of a batch's operation to an error. */
+export const inOperation = (operation: number, error: HearsayError): HearsayError =>
+  new HearsayError(error.code, `operations[${operation}]: ${error.message}`, { ...error.facts, operation }, error);

@@ -1,0 +1,184 @@
+/**
+ * Translates the values of a request for a described row, and notes them in its `CheckedRow`. It writes nothing.
+ *
+ * A value with an issue is returned as it was given. The write is still composed with it, so that a write rule or a
+ * stored type can refuse it with its own error code (writer.ts).
+ */
+import type { Place } from '../../../../crdts/handles.ts';
+import type { Host } from '../../../../crdts/host.ts';
+import { fieldPrefix } from '../../../../crdts/path.ts';
+import { type FieldEdit, ID, ORDER } from '../../../../crdts/row-layout.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { DescribedField } from '../../../core/schema/described-field.ts';
+import {
+  fieldFor,
+  type FieldInput,
+  fieldInput,
+  formOfName,
+  rowInput,
+  valueInput,
+  varyingDefaults,
+} from '../../../core/schema/row-input.ts';
+import { hasKind, valueKindOf } from '../../../core/schema/value-types.ts';
+import { type Fields, type FieldType, isReadable, kindAt, thingsAt, typeAt } from './assignment.ts';
+import { canonicalText } from './list-matching.ts';
+import type { CheckedRow } from './row-check.ts';
+import type { RowWrite } from './row-writing.ts';
+import type { Described } from './whole-map.ts';
+
+/** A row, and where it is stored. */
+export interface RowTarget {
+  readonly row: CheckedRow;
+  readonly host: Host<unknown>;
+  readonly place: Place<unknown>;
+}
+
+export interface ObjectOptions {
+  readonly types: Readonly<Record<string, string>>;
+  /** A `hint` is a merge into a guest copy, which cannot tell whether the row exists. */
+  readonly mode: 'replace' | 'merge' | 'hint';
+}
+
+/** For the PUT of a map. */
+export function describedObject(target: RowTarget, given: Fields, { types, mode }: ObjectOptions): Described {
+  const { row } = target;
+  const { collection, id } = row;
+  const twins = twinsIn(target, given);
+  const plain =
+    twins.size === 0 ? given : Object.fromEntries(Object.entries(given).filter(([name]) => !twins.has(name)));
+  const { fields, others, issues } = rowInput(collection, id, plain, { types });
+  const isGiven = (field: DescribedField): boolean => fields.some((each) => each.field === field);
+  const isComplete = (): boolean => collection.fields.every((field) => !field.description.isRequired || isGiven(field));
+  const isNew = mode === 'hint' ? isComplete() : !row.exists;
+  // Replacing a row must not change the time at which it was created.
+  const kept = collection.fields.filter(
+    (field) =>
+      field.description.hasVaryingDefault && !isGiven(field) && row.read(field.description.storedName) !== undefined,
+  );
+  const keptNames = kept.map(({ description }) => description.storedName);
+  const defaults = isNew ? varyingDefaults(collection, (field) => isGiven(field) || kept.includes(field)) : [];
+
+  row.extent = 'row';
+  if (mode === 'replace') row.noteReplacement();
+  for (const name of keptNames) row.registers.delete(name);
+  const values = new Map<string, Value>();
+  if (isNew || mode === 'replace' || ID in given) values.set(ID, id);
+  row.registers.set(ID, id);
+  const declared = new Map<string, FieldType>();
+  const emptied: string[] = [];
+  const take = ({ field, value }: FieldInput): void => {
+    const { storedName, type } = field.description;
+    if (type === 'register') row.registers.set(storedName, value);
+    if (value === undefined) return void emptied.push(storedName);
+    // Two fields of the app may share a stored name.
+    const name = declared.has(storedName) ? `${storedName} (${type})` : storedName;
+    values.set(name, value);
+    declared.set(name, type);
+  };
+  fields.forEach(take);
+  defaults.forEach(take);
+  for (const name of others) values.set(name, given[name]!);
+  for (const [name, field] of twins) {
+    const value =
+      field === undefined ? given[name] : describedValue(target, field.description.storedName, field, given[name]!);
+    if (value !== undefined) values.set(name, value);
+    else emptied.push(field!.description.storedName);
+  }
+  for (const { field: name, message } of issues) {
+    values.set(name, given[name]!);
+    noteIssue(target, name, given[name]!, message);
+  }
+  const translated = fields.map(({ name }) => name);
+  // An earlier version of the app may store its own field under what is now a name in the app.
+  const aliases = translated.filter((name) => collection.storedAs(name).length === 0);
+  return {
+    fields: Object.fromEntries(values),
+    declared,
+    emptied,
+    translated,
+    spared: [ORDER, ...keptNames, ...aliases],
+  };
+}
+
+/** A read gives a name that has two types as `tags` and `tags (set)`. Returns the field that each such name stands for. */
+function twinsIn({ row, host, place }: RowTarget, given: Fields): Map<string, DescribedField | undefined> {
+  const twins = new Map<string, DescribedField | undefined>();
+  if (!Object.keys(given).some((name) => name.endsWith(')'))) return twins;
+  for (const { description } of row.collection.fields) {
+    const { storedName } = description;
+    const things = thingsAt(host, fieldPrefix(place.map().path, storedName));
+    const names = things.map((thing, at) => (at === 0 ? storedName : `${storedName} (${typeAt(thing)})`));
+    if (!names.slice(1).some((name) => Object.hasOwn(given, name))) continue;
+    for (const [at, name] of names.entries())
+      if (Object.hasOwn(given, name))
+        twins.set(name, fieldFor(row.collection, storedName, kindAt(host, things[at]!)).field);
+  }
+  return twins;
+}
+
+/** For the whole value of one field, which the request calls `name`. Returns undefined for an empty register. */
+export function describedValue(
+  target: RowTarget,
+  name: string,
+  field: DescribedField,
+  given: Value,
+): Value | undefined {
+  const { value, issue } = fieldInput(field, given, formOfName(field, name));
+  if (issue !== undefined) {
+    noteIssue(target, name, given, issue);
+    return given;
+  }
+  if (field.description.type === 'register') target.row.registers.set(field.description.storedName, value);
+  return value;
+}
+
+/** A script that reads a row, edits one field and writes the row back also repeats what other versions of the app have stored. */
+function noteIssue({ row, host, place }: RowTarget, name: string, given: Value, message: string): void {
+  const things = isReadable(host, fieldPrefix(place.map().path, name)) ? [...place.map().field(name).things()] : [];
+  const same = things.find((thing) => canonicalText(thing.value() ?? null) === canonicalText(given));
+  if (same === undefined) row.issues.push({ field: name, message });
+  else row.warnings.push({ field: name, message });
+  if (same?.type === 'register') row.registers.set(name, given);
+}
+
+/**
+ * For `/v1/rows`. Its edits come from a collection, which may be of another version of the app. That version may have more
+ * choices in a field, or another type under its name, and may write them here as it may on a device.
+ */
+export function describedEdits(row: CheckedRow, write: RowWrite): RowWrite {
+  if (write.isInsert) row.noteReplacement();
+  const edits = write.edits.map((edit) => describedEdit(row, edit));
+  const hasValue = ({ description }: DescribedField): boolean => row.read(description.storedName) !== undefined;
+  for (const { field, value } of write.isInsert ? varyingDefaults(row.collection, hasValue) : []) {
+    const { storedName } = field.description;
+    edits.push({ field: storedName, type: 'register', op: 'set', value: value!, isDefault: true });
+    row.registers.set(storedName, value);
+  }
+  return { ...write, edits };
+}
+
+function describedEdit(row: CheckedRow, edit: FieldEdit): FieldEdit {
+  const { field: name, type, op } = edit;
+  if (type === 'register') row.registers.set(name, edit.value);
+  if (op !== 'set' && op !== 'add') return edit;
+  row.noteFieldWrite();
+  const { field, issue: ofType } = fieldFor(row.collection, name, type);
+  if (field?.description.storedName !== name) {
+    const message = field === undefined ? ofType : `the app reads it from the field ${field.description.storedName}`;
+    if (message !== undefined) row.warnings.push({ field: name, message });
+    return edit;
+  }
+  if (type === 'counter' || type === 'stock') return edit;
+  const { value, issue } = type === 'set' ? valueInput(field, edit.value) : fieldInput(field, edit.value);
+  if (issue !== undefined) {
+    const { isRequired, accepts, reference } = field.description;
+    const mayBeWidened =
+      !isRequired && !reference && (edit.value === null || hasKind(accepts, valueKindOf(edit.value)));
+    (mayBeWidened ? row.warnings : row.issues).push({ field: name, message: issue });
+    return edit;
+  }
+  // The writer's version may tell null from no value. This one shows both as empty.
+  if (value === undefined || value === edit.value) return edit;
+  if (type === 'register') row.registers.set(name, value);
+  return { ...edit, value };
+}

@@ -1,0 +1,325 @@
+/**
+ * The one way in which requests write keys. Under a described collection it takes names and types from the description,
+ * and confirms a row only if the app will show it. Any other key is written as it is given.
+ *
+ * Each method *plans* an operation, and returns the function that writes it. A single request plans, checks and then
+ * writes (`alone`). A batch plans and writes each operation in turn, and checks at its end (`finishBatch`).
+ *
+ * Write rules are asked before `InvalidRow` is thrown. So their refusals keep the code `WriteRefused`, and only a
+ * permitted write learns which values are taken.
+ */
+import { hasCode } from '../../../../crdts/error.ts';
+import type { Place } from '../../../../crdts/handles.ts';
+import { fieldPrefix } from '../../../../crdts/path.ts';
+import { ID } from '../../../../crdts/row-layout.ts';
+import type { Value } from '../../../../crdts/value.ts';
+import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
+import type { DescribedField } from '../../../core/schema/described-field.ts';
+import { fieldFor, fieldInput, formOfName, issuesOfId, valueInput } from '../../../core/schema/row-input.ts';
+import type { ApiPlaces, BatchingHost, Writes } from '../../types/api-store.ts';
+import { fromAnswer, fromJson, toJson } from '../json.ts';
+import { invalidRequest } from '../request.ts';
+import type { Body, Call } from '../route.ts';
+import { mayRead } from '../server/callers.ts';
+import { type Fields, isFields, thingsAt } from './assignment.ts';
+import { catalogOf } from './catalog.ts';
+import { ColumnTypes } from './column-types.ts';
+import type { AskedType } from './kinds.ts';
+import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
+import { cascadeOf, writeCascade } from './row-cascade.ts';
+import { CheckedRow, checkRows } from './row-check.ts';
+import { RowRelations } from './row-relations.ts';
+import { describedEdits, describedObject, describedValue, type RowTarget } from './row-values.ts';
+import type { RowWrite } from './row-writing.ts';
+import { type Address, operate, placeAt, remove } from './values.ts';
+import { type Described, fieldsOf, putMap, unchangedAt } from './whole-map.ts';
+
+/** The errors of a check. A retry gets the result of its first attempt instead, whatever has changed since. */
+export const CHECK_CODES = ['InvalidRow', 'WriteRefused'];
+
+export interface Change {
+  readonly written: Writes;
+  readonly type: AskedType | undefined;
+  /** Where it has written. A field has its stored name here. */
+  readonly place: Place<Writes>;
+}
+
+/** The type with which a write reaches the field of a row. */
+const typeInRow = ({ fields }: Address, type: AskedType | undefined): AskedType | undefined =>
+  fields.length > 1 ? 'map' : type;
+
+/** Lives for one attempt of a request, which is one synchronous step. */
+export class Writer {
+  readonly places: ApiPlaces;
+  readonly host: BatchingHost;
+  /** In a batch: the index of the operation that is planned. */
+  operation: number | undefined;
+  readonly #call: Call;
+  #knownCatalog: Catalog | undefined;
+  /** By key. */
+  readonly #rows = new Map<string, CheckedRow>();
+  /** By collection. */
+  readonly #guesses = new Map<string, ColumnTypes>();
+  #warnings: readonly string[] = [];
+
+  constructor(call: Call, places: ApiPlaces) {
+    this.places = places;
+    this.host = places.key('')['host'] as BatchingHost;
+    this.#call = call;
+  }
+
+  get #catalog(): Catalog {
+    this.#knownCatalog ??= catalogOf(this.#call);
+    return this.#knownCatalog;
+  }
+
+  /** Most keys without rows have no slash, and their writes do not read the schema. */
+  #collectionAt(key: string): DescribedCollection | undefined {
+    return key.includes('/') ? this.#catalog.collectionAt(key) : undefined;
+  }
+
+  // ---------------------------------------------------------------- checking
+
+  /** Checks the one planned operation, and writes it. Throws `InvalidRow`, `indexNotReady`, and as `write`. */
+  alone<Result>(write: () => Result): Result {
+    try {
+      this.#check();
+    } catch (error) {
+      if (!hasCode(error, ['InvalidRow'])) throw error;
+      void this.host.batch(() => {
+        write();
+        this.host.askRules();
+        throw error;
+      });
+      throw error;
+    }
+    return write();
+  }
+
+  /** Call inside the batch, after its last operation. Throws like `alone`. */
+  finishBatch(): void {
+    try {
+      this.#check();
+    } catch (error) {
+      if (hasCode(error, ['InvalidRow'])) this.host.askRules();
+      throw error;
+    }
+  }
+
+  /** For the response, after the check. */
+  get warningsField(): { readonly warnings?: readonly string[] } {
+    return this.#warnings.length === 0 ? {} : { warnings: this.#warnings };
+  }
+
+  #check(): void {
+    if (this.#rows.size === 0) return;
+    const { isHint, caller } = this.#call;
+    const relations = isHint ? undefined : new RowRelations(this.host, this.#catalog, (key) => mayRead(caller, key));
+    this.#warnings = checkRows([...this.#rows.values()], relations);
+  }
+
+  // ---------------------------------------------------------------- planning
+
+  put(address: Address, put: Put): () => Change {
+    checkPut(put);
+    const { key, fields } = address;
+    const types = (put.body['types'] ?? {}) as Readonly<Record<string, string>>;
+    this.#noteTypes(key, fields.length === 0 ? Object.keys(types) : []);
+    const target = this.#targetAt(key);
+    if (target === undefined) return this.#putAsGiven(address, put);
+    const given = fromAnswer(put.body['value']);
+    if (fields.length > 0) return this.#putField(target, address, put, given);
+    if (put.type === 'map' && isFields(given)) {
+      const mode = this.#call.isHint ? 'hint' : put.isMerged ? 'merge' : 'replace';
+      return this.#putAsGiven(address, put, describedObject(target, fieldsOf(given), { types, mode }));
+    }
+    // A note such as `tasks/last-sync` is no attempt to write a row.
+    const isMeantAsRow = (put.type ?? 'register') === 'register' && (isFields(given) || target.row.exists);
+    if (isMeantAsRow && unchangedAt(this.places.key(key), put.type, put.body) === undefined) noteRegisterAsRow(target);
+    return this.#putAsGiven(address, put);
+  }
+
+  #putAsGiven(address: Address, put: Put, described?: Described): () => Change {
+    const place = placeAt(this.places, address);
+    const typing = { columns: this.#guessesAt(address.key), described };
+    return () => ({ place, ...putValue(place, put, this.#call.isHint === true, typing) });
+  }
+
+  #putField(target: RowTarget, address: Address, put: Put, given: Value): () => Change {
+    const { key, fields } = address;
+    const name = fields[0]!;
+    // A read gives a stock as a number, with the type `map`.
+    const asked = typeInRow(address, put.type === 'map' && typeof given === 'number' ? 'stock' : put.type);
+    const field = this.#fieldToWrite(target, name, asked);
+    const withValue = (value: Value): Put => ({
+      ...put,
+      type: 'register',
+      body: { ...put.body, value: toJson(value) },
+    });
+    if (name === ID && (asked ?? 'register') === 'register')
+      return this.#putAsGiven(address, withValue(idOf(target, given)));
+    if (field === undefined) return this.#putAsGiven(address, put);
+    const { storedName, type } = field.description;
+    const stored = { key, fields: [storedName] };
+    const place = placeAt(this.places, stored);
+    const value = describedValue(target, name, field, given);
+    if (value === undefined) return () => ({ place, type, written: remove(place, type) });
+    if (type === 'register') return this.#putAsGiven(stored, withValue(value));
+    if (target.row.issues.length > 0) return this.#putAsGiven(stored, put);
+    const described = { fields: { [storedName]: value }, declared: new Map([[storedName, type]]) };
+    const typing = { columns: this.#guessesAt(key), described };
+    return () => ({ place, type, written: putMap(this.places.key(key), put.body, true, typing) });
+  }
+
+  operate(address: Address, type: AskedType, body: Body): () => Change {
+    const { key, fields } = address;
+    const [name] = fields;
+    this.#noteTypes(key, fields.slice(0, 1));
+    const planned = (at: Address, operation: Body): (() => Change) => {
+      const place = placeAt(this.places, at);
+      return () => ({ place, type, written: operate(place, type, operation) });
+    };
+    const target = name === undefined ? undefined : this.#targetAt(key);
+    if (target === undefined || name === undefined) return planned(address, body);
+    const isRemoval = body['op'] === 'remove' || body['op'] === 'take';
+    const asked = typeInRow(address, type);
+    const field = isRemoval
+      ? fieldFor(target.row.collection, name, asked).field
+      : this.#fieldToWrite(target, name, asked);
+    if (field === undefined) return planned(address, body);
+    const stored = { key, fields: [field.description.storedName] };
+    if (type !== 'set' || body['value'] === undefined) return planned(stored, body);
+    const given = fromJson(body['value']);
+    // An invalid element must stay removable.
+    if (isRemoval && placeAt(this.places, stored).set().has(given)) return planned(stored, body);
+    const { value = given, issue } = valueInput(field, given, formOfName(field, name));
+    if (issue !== undefined && !isRemoval) target.row.issues.push({ field: name, message: issue });
+    return planned(stored, { ...body, value: toJson(value) });
+  }
+
+  remove(address: Address, type: AskedType | undefined): () => Change {
+    const stored = this.addressToRemove(address);
+    const { key, fields } = stored;
+    if (fields.length === 0 && (type ?? 'map') === 'map') this.#rows.delete(key);
+    const row = fields.length === 1 && (type ?? 'register') === 'register' ? this.#targetAt(key)?.row : undefined;
+    if (row?.exists || row?.registers.has(fields[0]!)) row.registers.set(fields[0]!, undefined);
+    const place = placeAt(this.places, stored);
+    return () => ({ place, type, written: remove(place, type) });
+  }
+
+  /** What a row stores under a field's name in the app, such as the value of an earlier version, is removed first. */
+  addressToRemove(address: Address): Address {
+    const { key, fields } = address;
+    const collection = fields.length === 1 ? this.#collectionAt(key) : undefined;
+    const storedName = collection && fieldFor(collection, fields[0]!).field?.description.storedName;
+    if (storedName === undefined || storedName === fields[0]) return address;
+    const isStored = thingsAt(this.host, fieldPrefix(this.places.key(key).map().path, fields[0]!)).length > 0;
+    return isStored ? address : { key, fields: [storedName] };
+  }
+
+  /** Throws `InvalidRequest`, and as `cascadeOf`. */
+  cascade({ key, fields }: Address, type: AskedType | undefined): () => Change {
+    if (fields.length > 0 || (type ?? 'map') !== 'map')
+      throw invalidRequest("'cascade' deletes a whole row. Omit the field and the type.");
+    const root = this.#targetAt(key)?.row;
+    if (root === undefined)
+      throw invalidRequest(
+        `'cascade' needs a row of a collection, but the node knows none for ${JSON.stringify(key)}. See "hearsay schema".`,
+      );
+    const { host } = this;
+    const scope = { host, catalog: this.#catalog, caller: this.#call.caller, written: [...this.#rows.values()] };
+    const cascade = cascadeOf(scope, root);
+    for (const each of cascade.deleted.keys()) this.#rows.delete(each);
+    for (const each of cascade.cleared) this.#rows.get(each.key)?.registers.set(each.storedName, undefined);
+    return () => ({ place: this.places.key(key), type, written: host.batch(() => writeCascade(host, cascade)) });
+  }
+
+  /** Plans an insert or update, and returns it as the caller must write it. */
+  row(write: RowWrite): RowWrite {
+    const key = `${write.collection}/${write.id}`;
+    for (const { field, type } of write.edits) if (type !== 'register') this.#noteTypes(key, [field]);
+    const row = this.#targetAt(key)?.row;
+    return row === undefined ? write : describedEdits(row, write);
+  }
+
+  /** Plans the resolution of a register, and returns what the caller must write. An undefined value removes it. */
+  register(address: Address, given: Value): { readonly address: Address; readonly value: Value | undefined } {
+    const { key, fields } = address;
+    const [name] = fields;
+    const target = this.#targetAt(key);
+    if (target !== undefined && name === undefined && (isFields(given) || target.row.exists)) noteRegisterAsRow(target);
+    if (target === undefined || name === undefined) return { address, value: given };
+    const field = this.#fieldToWrite(target, name, typeInRow(address, 'register'));
+    if (field === undefined)
+      return { address, value: name === ID && fields.length === 1 ? idOf(target, given) : given };
+    return {
+      address: { key, fields: [field.description.storedName] },
+      value: describedValue(target, name, field, given),
+    };
+  }
+
+  /** Plans keeping one of a register's concurrent values. Another version of the app may have written it. */
+  keep({ key, fields }: Address, value: Value): void {
+    const row = fields.length === 1 ? this.#targetAt(key)?.row : undefined;
+    if (row === undefined) return;
+    const name = fields[0]!;
+    row.noteFieldWrite();
+    row.registers.set(name, value);
+    const message = fieldFor(row.collection, name, 'register').field?.toShown(value).issue;
+    if (message !== undefined) row.warnings.push({ field: name, message });
+  }
+
+  /** Returns undefined unless the key is that of a described row. */
+  #targetAt(key: string): RowTarget | undefined {
+    const collection = this.#collectionAt(key);
+    if (collection === undefined) return undefined;
+    const row = this.#rows.get(key) ?? new CheckedRow(this.host, collection, key);
+    this.#rows.set(key, row);
+    if (row.issues.length === 0) row.operation = this.operation;
+    return { row, host: this.host, place: this.places.key(key) };
+  }
+
+  #fieldToWrite({ row }: RowTarget, name: string, type: AskedType | undefined): DescribedField | undefined {
+    const { field, issue } = fieldFor(row.collection, name, type);
+    if (issue !== undefined) row.issues.push({ field: name, message: issue });
+    row.noteFieldWrite();
+    return field;
+  }
+
+  #guessesAt(key: string): ColumnTypes {
+    const collection = key.slice(0, key.lastIndexOf('/') + 1);
+    if (!this.#guesses.has(collection)) this.#guesses.set(collection, new ColumnTypes(this.host));
+    return this.#guesses.get(collection)!;
+  }
+
+  #noteTypes(key: string, fields: readonly string[]): void {
+    for (const field of fields) this.#guessesAt(key).noteWritten(key, field);
+  }
+}
+
+function noteRegisterAsRow({ row }: RowTarget): void {
+  const message = 'a row is a map, not a register. Use type=map (--type map), or write one of its fields';
+  row.issues.push({ field: 'row', message });
+}
+
+/** Returns what to store in the field `id`. */
+function idOf({ row }: RowTarget, given: Value): Value {
+  const issues = issuesOfId(row.id, given);
+  row.issues.push(...issues);
+  row.registers.set(ID, row.id);
+  return issues.length === 0 ? row.id : given;
+}
+
+/** See `Route.isBlind`. Assigning a described counter, set or stock needs its value, and so does emptying a register. */
+export function isBlindPutAt(catalog: Catalog, { key, fields: [name] }: Address, put: Put): boolean {
+  const collection = catalog.collectionAt(key);
+  if (collection === undefined || !isBlindPut(put)) return isBlindPut(put);
+  const given = fromAnswer(put.body['value']);
+  const values: Fields = name !== undefined ? { [name]: given } : isFields(given) ? given : {};
+  return Object.entries(values).every(([each, value]) => {
+    const { field } = fieldFor(collection, each);
+    if (field === undefined) return true;
+    const input = fieldInput(field, value, formOfName(field, each));
+    return input.issue !== undefined || (field.description.type === 'register' && input.value !== undefined);
+  });
+}
