@@ -5,8 +5,9 @@ import { defineCollection, type Definition } from '../collections/definition.ts'
 import { definitionsIn, isDefinition, isSchema } from '../collections/schema.ts';
 import { COLUMN_TYPES, type ColumnType } from './cells.ts';
 import { traitsOf, typeOfField } from './field-types.ts';
-import { hashOf, tableName } from './names.ts';
+import { hashOf, patternOf, tableName } from './names.ts';
 import { invalidOption, type MirrorOptions } from './options.ts';
+import { References } from './references.ts';
 
 export interface Mirrored {
   readonly definition: Definition;
@@ -25,6 +26,7 @@ export interface Mirrored {
 
 export class Collections {
   readonly all: readonly Mirrored[];
+  readonly references: References;
   /** Changes if the same data may give other rows. */
   readonly signature: string;
   readonly #byName: ReadonlyMap<string, Mirrored>;
@@ -52,7 +54,8 @@ export class Collections {
     const traits = this.all.map(({ definition: { name, isOrdered, columns }, hasSchema, types: known }) => {
       return [name, isOrdered, hasSchema, [...known], Array.from(columns.values(), traitsOf)];
     });
-    this.signature = hashOf(JSON.stringify(traits));
+    this.references = new References(this.all.map(({ definition }) => definition));
+    this.signature = hashOf(JSON.stringify([...traits, ...this.references.traits]));
   }
 
   /** `name` is a key without its last slash and the id. An exact name comes before a pattern. */
@@ -81,8 +84,7 @@ function mirrored(given: Definition | string, table: string, overrides: Map<stri
     types.set(field, type);
     overrides.delete(path);
   }
-  const parts = name.split('*').map((part) => part.replaceAll(/[$()+.?[\\\]^{|}]/g, '\\$&'));
-  const pattern = parts.length > 1 ? new RegExp(`^${parts.join('[^/]*')}$`) : undefined;
+  const pattern = patternOf(name);
   const keys = pattern === undefined ? ['space', ID] : ['space', 'collection', ID];
   const storedTypes = new Map<string, TypeName[]>();
   for (const { storedName, type } of columns.values())

@@ -7,6 +7,8 @@ import { createHash } from 'node:crypto';
 export const OTHER_KEYS = 'other_keys';
 export const PROBLEMS = 'mirror_problems';
 export const STATE = 'mirror_state';
+/** See related-rows.ts. No collection's table can have this name. */
+export const RELATIONS = '~relations';
 
 /** Tells which rows a listing has written. See plan.ts. */
 export const GENERATION = '_generation';
@@ -46,6 +48,12 @@ export function tableName(collection: string, all: readonly string[]): string {
   const name = simplified(collection);
   const isTaken = name !== collection && all.some((other) => other !== collection && simplified(other) === name);
   return isVerbatim(name) && !isTaken && ![OTHER_KEYS, PROBLEMS, STATE].includes(name) ? name : hashed(collection);
+}
+
+/** For the name of a collection with `*`, which matches and captures any text without a slash. */
+export function patternOf(name: string): RegExp | undefined {
+  const parts = name.split('*').map((part) => part.replaceAll(/[$()+.?[\\\]^{|}]/g, '\\$&'));
+  return parts.length > 1 ? new RegExp(`^${parts.join('([^/]*)')}$`) : undefined;
 }
 
 /** Indexes share their names with tables, so the usual `tasks_pkey` could be that of a collection. */

@@ -11,7 +11,8 @@ import type { FeedBatch } from '../../runtime/feed/contract.ts';
 import type { Table } from './catalog.ts';
 import { escaped } from './cells.ts';
 import type { Collections } from './collections.ts';
-import { type Cells, type KeyChange, rowsOf } from './rows.ts';
+import { type Copy, copyOf, relationCells, type RowKey } from './related-rows.ts';
+import { type Cells, type KeyChange, type KeyName, rowsOf } from './rows.ts';
 import type { Tables } from './tables.ts';
 
 export interface Progress {
@@ -24,7 +25,7 @@ export interface Progress {
 
 export interface Put {
   /** As the feed names it. */
-  readonly change: KeyChange;
+  readonly change: KeyName;
   readonly keyCells: readonly string[];
   readonly generation: number;
   readonly cells: Cells;
@@ -34,6 +35,14 @@ export interface TableWork {
   readonly puts: Put[];
   /** The primary keys. */
   readonly deletes: (readonly string[])[];
+  /** Those of the rows that the next sweep deletes, unless they are written before it. */
+  readonly outdated?: (readonly string[])[];
+}
+
+/** A row that refers to others. */
+export interface Child {
+  readonly copy: Copy;
+  readonly generation: number;
 }
 
 export interface Problem extends Pick<Put, 'change' | 'generation'> {
@@ -47,6 +56,10 @@ export interface Plan {
   /** Every table, with the columns that it has after `statements`. */
   readonly work: ReadonlyMap<Table, TableWork>;
   readonly problems: readonly Problem[];
+  /** These rows are not in `work` and `problems`, because they depend on what Postgres has. See orphans.ts. */
+  readonly children: readonly Child[];
+  /** The changed keys that rows may refer to. */
+  readonly parents: readonly RowKey[];
   /** Deletes the rows of each space that are older than its generation. */
   readonly sweeps: ReadonlyMap<string, number>;
   /** Deletes all rows that are older than this generation. */
@@ -56,6 +69,8 @@ export interface Plan {
   readonly progress: Progress;
   readonly position: string;
 }
+
+export type Writes = Pick<Plan, 'work' | 'problems'>;
 
 /** The default space is '', which is no space's name. A primary key cannot be NULL. */
 export const spaceCell = (space: string | null): string => escaped(space ?? '');
@@ -84,17 +99,28 @@ export function planOf(batch: FeedBatch, before: Progress, collections: Collecti
 
   const work = new Map(tables.all.map((table): [Table, TableWork] => [table, { puts: [], deletes: [] }]));
   const problems: Problem[] = [];
+  const children: Child[] = [];
+  const parents: RowKey[] = [];
   for (const [change, written] of latest.values()) {
     const add = (table: Table, keyCells: readonly string[], cells: Cells | undefined): void => {
       const { puts, deletes } = work.get(table) as TableWork;
       if (cells === undefined) deletes.push(keyCells);
       else puts.push({ change, keyCells, generation: written, cells });
     };
-    const { row, other, reasons } = rowsOf(change, collections, tables);
+    const rows = rowsOf(change, collections, tables);
+    const { row, related, other, reasons } = rows;
     const space = spaceCell(change.space);
-    const keyCells = [space, escaped(change.key)];
-    if (row !== undefined) add(row.table, [space, ...row.keyCells], row.cells);
+    const keyCells: RowKey = [space, escaped(change.key)];
+    const copy = copyOf(change, space, rows);
     add(tables.otherKeys, keyCells, other);
+    if (related !== undefined && tables.relations !== undefined)
+      add(tables.relations, keyCells, related.links && relationCells(tables.relations, space, related.links, copy));
+    if (related?.mayHaveChildren) parents.push(keyCells);
+    if (copy !== undefined) {
+      children.push({ copy, generation: written });
+      continue;
+    }
+    if (row !== undefined) add(row.table, [space, ...row.keyCells], row.cells);
     add(tables.problems, keyCells, undefined);
     if (reasons.length > 0) problems.push({ change, generation: written, reason: reasons.join('; ') });
   }
@@ -104,6 +130,8 @@ export function planOf(batch: FeedBatch, before: Progress, collections: Collecti
     // The next plan may add columns while this one is being written.
     work: new Map(Array.from(work, ([table, each]) => [{ ...table, columns: [...table.columns] }, each])),
     problems,
+    children,
+    parents,
     sweeps,
     sweepAll: batch.isCaughtUp ? reset : null,
     retired: tables.retired,

@@ -11,7 +11,7 @@ import { parkedCell } from './collisions.ts';
 import type { Database } from './database.ts';
 import { rowFaultOf } from './errors.ts';
 import { GENERATION, PARKED, PROBLEMS, qualified, quoted } from './names.ts';
-import { type Plan, type Problem, type Put, spaceCell } from './plan.ts';
+import { type Plan, type Problem, type Put, spaceCell, type TableWork, type Writes } from './plan.ts';
 
 const REASON_CHARS_MAX = 1_000;
 /** Sending this many keys costs more than asking whether the table has any row. */
@@ -27,16 +27,17 @@ export class RowWriter {
   }
 
   /** Returns the problems that it has recorded. */
-  async write(plan: Plan, isCareful: boolean, mayHaveParked: boolean): Promise<Problem[]> {
+  async write(plan: Writes, isCareful: boolean, mayHaveParked: boolean): Promise<Problem[]> {
     const tables = [...plan.work.keys()];
     const problems = new Map(plan.problems.map((problem) => [problem.change, problem]));
     if (isCareful) await this.#database.query('SET CONSTRAINTS ALL IMMEDIATE');
     const parked = new Set<Put>();
     for (const [table, { puts }] of mayHaveParked ? plan.work : [])
       for (const put of await this.#updateParked(table, puts, problems)) parked.add(put);
-    for (const [table, { deletes, puts: all }] of plan.work) {
+    for (const [table, { deletes, outdated = [], puts: all }] of plan.work) {
       const puts = all.filter((put) => !parked.has(put));
       await this.#delete(table, deletes);
+      await this.#outdate(table, outdated);
       if (isCareful) await this.#putCarefully(table, puts, problems);
       else await this.#put(table, puts);
     }
@@ -48,9 +49,15 @@ export class RowWriter {
     return [...problems.values()];
   }
 
+  /** For an internal table, which refuses no row. */
+  async writeTable(table: Table, { puts, deletes }: TableWork): Promise<void> {
+    await this.#delete(table, deletes);
+    await this.#put(table, puts);
+  }
+
   /** Deletes the rows that a listing or a reset has not delivered. Call it after `write`. */
   async sweep(plan: Plan): Promise<void> {
-    for (const table of plan.work.keys()) await this.#sweep(table, plan);
+    for (const table of plan.work.keys()) await this.sweepTable(table, plan);
   }
 
   /** Returns those of the problems that `mirror_problems` still has, with their present reasons. */
@@ -134,19 +141,21 @@ export class RowWriter {
     if (rows.length === 0) return;
     // Each key is deleted from `other_keys` and `mirror_problems`, which are often empty.
     if (rows.length >= MANY_DELETES && (await this.#isEmpty(name))) return;
-    const columns = keys.map(quoted).join(', ');
-    await this.#database.query(
-      `DELETE FROM ${this.#path(name)} AS t USING unnest(${keys.map((_, i) => `$${i + 1}::text[]`).join(', ')}) AS d (${columns})
-        WHERE ${keys.map((key) => `t.${quoted(key)} = d.${quoted(key)}`).join(' AND ')}`,
-      keys.map((_, i) => rows.map((keyCells) => keyCells[i])),
-    );
+    const { join, values } = matchOf(keys, rows);
+    await this.#database.query(`DELETE FROM ${this.#path(name)} AS t USING ${join}`, values);
+  }
+
+  async #outdate({ name, keys }: Table, rows: readonly (readonly string[])[]): Promise<void> {
+    if (rows.length === 0) return;
+    const { join, values } = matchOf(keys, rows);
+    await this.#database.query(`UPDATE ${this.#path(name)} AS t SET ${GENERATION} = 0 FROM ${join}`, values);
   }
 
   async #isEmpty(table: string): Promise<boolean> {
     return (await this.#database.query(`SELECT FROM ${this.#path(table)} LIMIT 1`)).length === 0;
   }
 
-  async #sweep({ name }: Table, { sweeps, sweepAll, retired }: Plan): Promise<void> {
+  async sweepTable({ name }: Table, { sweeps, sweepAll, retired }: Plan): Promise<void> {
     const from = `DELETE FROM ${this.#path(name)} AS t`;
     if (sweepAll !== null) await this.#database.query(`${from} WHERE ${GENERATION} < $1`, [sweepAll]);
     if (sweeps.size === 0 || retired.includes(name)) return;
@@ -160,6 +169,16 @@ export class RowWriter {
     return qualified(this.#schema, table);
   }
 }
+
+/** Returns the SQL that selects the rows of `t` with these primary keys, and its parameters. */
+const matchOf = (
+  keys: readonly string[],
+  rows: readonly (readonly string[])[],
+): { join: string; values: unknown[] } => ({
+  join: `unnest(${keys.map((_, i) => `$${i + 1}::text[]`).join(', ')}) AS d (${keys.map(quoted).join(', ')})
+    WHERE ${keys.map((key) => `t.${quoted(key)} = d.${quoted(key)}`).join(' AND ')}`,
+  values: keys.map((_, i) => rows.map((keyCells) => keyCells[i])),
+});
 
 /** Returns the quoted columns, an SQL expression for the rows, and its parameters. */
 function sourceOf(

@@ -9,9 +9,11 @@ import type { Table } from './catalog.ts';
 import { type Cell, cellOf, type ColumnType, escaped, jsonText, typeOfValue } from './cells.ts';
 import type { Collections, Mirrored } from './collections.ts';
 import { MORE, POSITION } from './names.ts';
+import type { Related } from './references.ts';
 import { indexOf, type Tables } from './tables.ts';
 
 export type KeyChange = KeySet | KeyDeleted | KeyUnreadable;
+export type KeyName = Pick<KeyChange, 'space' | 'key'>;
 
 /** By the index of the column. A hole is NULL. */
 export type Cells = (Cell | undefined)[];
@@ -19,8 +21,14 @@ export type Cells = (Cell | undefined)[];
 export interface KeyRows {
   /** Set if the key is one of a collection. Without `cells`, the row is deleted. */
   readonly row:
-    | { readonly table: Table; readonly keyCells: readonly string[]; readonly cells: Cells | undefined }
+    | {
+        readonly table: Table;
+        readonly keyCells: readonly string[];
+        readonly cells: Cells | undefined;
+        readonly hasReferences: boolean;
+      }
     | undefined;
+  readonly related: Related | undefined;
   readonly other: Cells | undefined;
   readonly reasons: readonly string[];
 }
@@ -29,7 +37,9 @@ export function rowsOf(change: KeyChange, collections: Collections, tables: Tabl
   const reasons = change.type === 'unreadable' ? [change.reason] : [];
   const slash = change.key.lastIndexOf('/');
   const [name, id] = [change.key.slice(0, slash), change.key.slice(slash + 1)];
-  const collection = slash > 0 && id !== '' ? collections.find(name) : undefined;
+  const mayBeRow = slash > 0 && id !== '';
+  const collection = mayBeRow ? collections.find(name) : undefined;
+  const related = mayBeRow ? collections.references.of(change, name, collection?.definition) : undefined;
   const values =
     change.type === 'set'
       ? [[change.valueType, change.value] as const, ...Object.entries(change.otherValues ?? {})]
@@ -39,16 +49,16 @@ export function rowsOf(change: KeyChange, collections: Collections, tables: Tabl
     const map = values[0]?.[0] === 'map' ? values.shift()?.[1] : undefined;
     const keyCells = collection.pattern === undefined ? [escaped(id)] : [escaped(name), escaped(id)];
     const cells = map === undefined ? undefined : cellsOfMap(collection, id, change as KeySet, tables, reasons);
-    row = { table: tables.of(collection), keyCells, cells };
+    row = { table: tables.of(collection), keyCells, cells, hasReferences: collection.definition.references.length > 0 };
   }
   const [first, ...others] = values;
-  if (first === undefined) return { row, other: undefined, reasons };
+  if (first === undefined) return { row, related, other: undefined, reasons };
   const other: Cells = [];
   const { otherKeys } = tables;
   other[indexOf(otherKeys, 'type')] = first[0];
   other[indexOf(otherKeys, 'value')] = jsonText(first[1]) ?? misfit('value', 'jsonb', reasons);
   if (others.length > 0) other[indexOf(otherKeys, 'other_values')] = jsonText(Object.fromEntries(others));
-  return { row, other, reasons };
+  return { row, related, other, reasons };
 }
 
 /** Returns undefined if the app shows no row. */

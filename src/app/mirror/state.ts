@@ -9,7 +9,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { type Catalog, labelOf, mayBeTruncated, readCatalog, type Table } from './catalog.ts';
 import type { Database } from './database.ts';
 import { conflict } from './errors.ts';
-import { GENERATION, OTHER_KEYS, primaryKeyName, PROBLEMS, qualified, quoted, STATE } from './names.ts';
+import { GENERATION, OTHER_KEYS, primaryKeyName, PROBLEMS, qualified, quoted, RELATIONS, STATE } from './names.ts';
 import type { Settings } from './options.ts';
 import type { Progress } from './plan.ts';
 import { checkHasKey, type RestoreWatch } from './restores.ts';
@@ -70,7 +70,7 @@ export function readState(
     const state = stored ?? EMPTY;
     const catalog = await readCatalog(database, schema);
     const names = state.tables.map(({ name }) => name);
-    for (const name of [...names, ...wanted, OTHER_KEYS, PROBLEMS]) {
+    for (const name of [...names, ...wanted, OTHER_KEYS, PROBLEMS, RELATIONS]) {
       const relation = catalog.get(name);
       if (relation?.columns.has(GENERATION)) checkHasKey(database, relation);
     }

@@ -19,6 +19,7 @@ import {
   PROBLEMS,
   qualified,
   quoted,
+  RELATIONS,
 } from './names.ts';
 
 /** A row must fit a page of 8 KiB, and Postgres keeps up to 24 bytes of each value there. Further fields go to `_more`. */
@@ -29,6 +30,8 @@ export class Tables {
   readonly isIntact: boolean;
   readonly otherKeys: Table;
   readonly problems: Table;
+  /** Undefined if no collection has a reference. */
+  readonly relations: Table | undefined;
   /** The names of the tables whose collections were removed. */
   readonly retired: readonly string[];
   readonly #schema: string;
@@ -66,7 +69,9 @@ export class Tables {
       if (definition.isOrdered) this.#ensureColumn(table, POSITION, 'text');
       this.#ensureColumn(table, MORE, 'jsonb');
     }
-    const used = [OTHER_KEYS, PROBLEMS, ...collections.map(({ table }) => table)];
+    const hasReferences = collections.some(({ definition }) => definition.references.length > 0);
+    this.relations = hasReferences ? this.#ensureRelations() : undefined;
+    const used = [OTHER_KEYS, PROBLEMS, RELATIONS, ...collections.map(({ table }) => table)];
     this.retired = [...this.#own.keys()].filter((name) => !used.includes(name));
   }
 
@@ -97,6 +102,15 @@ export class Tables {
   /** Returns the statements that Postgres has not been given yet. */
   takeStatements(): string[] {
     return this.#statements.splice(0);
+  }
+
+  #ensureRelations(): Table {
+    const isIndexed = this.#catalog.get(RELATIONS)?.columns.has('parents') === true;
+    const table = this.#ensure(RELATIONS, ['space', 'key'], { cascades: 'jsonb', parents: 'jsonb', copy: 'text' });
+    // With `fastupdate`, each lookup would scan the list of recent entries.
+    const index = `CREATE INDEX ON ${qualified(this.#schema, RELATIONS)} USING gin (parents) WITH (fastupdate = off)`;
+    if (!isIndexed) this.#statements.push(index);
+    return table;
   }
 
   #ensure(name: string, keys: readonly string[], columns: Readonly<Record<string, ColumnType>>): Table {

@@ -12,6 +12,7 @@ import { type Locks, withLocks } from './locks.ts';
 import { GENERATION, PROBLEMS, qualified, STATE } from './names.ts';
 import { checkMatches } from './no-match.ts';
 import type { Settings } from './options.ts';
+import { Orphans } from './orphans.ts';
 import type { Plan, Problem } from './plan.ts';
 import { checkNotDropping } from './restores.ts';
 import { RowWriter } from './row-writer.ts';
@@ -31,6 +32,7 @@ export class Writer {
   readonly #collections: readonly Mirrored[];
   readonly #signature: string;
   readonly #rows: RowWriter;
+  readonly #orphans: Orphans;
   readonly #collisions: Collisions;
   #known: Known;
   /** Of the last plan that was written. */
@@ -49,6 +51,7 @@ export class Writer {
     this.#collections = collections;
     this.#signature = signature;
     this.#rows = new RowWriter(database, settings.schema);
+    this.#orphans = new Orphans(database, settings.schema, this.#rows);
     this.#collisions = new Collisions(database, settings.schema);
     this.#known = known;
   }
@@ -80,6 +83,8 @@ export class Writer {
         work,
         statements: [],
         problems: [],
+        children: [],
+        parents: [],
         sweeps: new Map(),
         sweepAll: null,
         retired: [],
@@ -130,7 +135,9 @@ export class Writer {
       const revision = await writeState(this.#database, this.#settings, state);
       const isDefined = statements.length === 0 && this.#last !== undefined;
       const catalog = isDefined ? this.#known.catalog : await this.#define(tables, statements);
-      const recorded = await this.#rows.write(plan, isCareful, isCareful || this.#collisions.mayHaveRows);
+      const recorded: Problem[] = [];
+      for await (const writes of this.#orphans.writesOf(plan))
+        recorded.push(...(await this.#rows.write(writes, isCareful, isCareful || this.#collisions.mayHaveRows)));
       await checkMatches(this.#database, this.#settings, this.#collections, plan);
       await this.#rows.sweep(plan);
       const hasParked = recorded.some(({ parked }) => parked !== undefined);
@@ -150,10 +157,10 @@ export class Writer {
     return writeLabels(this.#database, this.#settings.schema, tables);
   }
 
-  #locksOf({ work, sweeps, sweepAll }: Plan): Locks {
-    const isSweeping = sweeps.size > 0 || sweepAll !== null;
+  #locksOf({ work, sweeps, sweepAll, parents, children }: Plan): Locks {
+    const mayWriteAll = sweeps.size > 0 || sweepAll !== null || parents.length + children.length > 0;
     const written = [...work].flatMap(([table, { puts, deletes }]) =>
-      isSweeping || puts.length + deletes.length > 0 || table.name === PROBLEMS ? [table] : [],
+      mayWriteAll || puts.length + deletes.length > 0 || table.name === PROBLEMS ? [table] : [],
     );
     const altered = [...work.keys()].filter((table) =>
       table.columns.some(({ name, type }) => this.#known.catalog.get(table.name)?.columns.get(name) !== type),
