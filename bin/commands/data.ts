@@ -5,6 +5,7 @@ import { jsonText } from '../controls.ts';
 import { apart, documentText, summary } from '../documents.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { bytesText, secondsText, shellQuote } from '../format.ts';
+import { isOmitted, withoutOmitted } from '../internal-fields.ts';
 import { keyLine } from '../keys.ts';
 import { isTerminal, type Json, note, oneLine, print, printJson, table, valueCell, valueText } from '../output.ts';
 import { SessionFile } from '../session-file.ts';
@@ -130,7 +131,8 @@ export async function get(key: string, options: GetOptions): Promise<void> {
   if (options.json) return printJson(answer);
   const values = 'values' in answer ? answer.values : [answer];
   for (const thing of values) {
-    const { type, value, conflicts } = thing;
+    const { type, conflicts } = thing;
+    const value = options.field?.length ? thing.value : withoutOmitted(key, type, thing.value);
     const label = (name: string): string => (values.length > 1 ? `${name}\t` : '');
     const { rest, kinds } = type === 'document' ? { rest: undefined, kinds: [type] } : apart(value);
     const [name = type] = typesOf(thing).filter((each) => each !== 'document');
@@ -192,7 +194,8 @@ async function getPages(key: string, { after, ...options }: GetOptions): Promise
   switch (options.type) {
     case 'map': {
       const query = { ...placeQuery(options), values: 'true' };
-      await printListing(pagesOf<Listed>(source, path, query, { ...options, after }, nameCount), 'FIELD', options);
+      const pages = pagesOf<Listed>(source, path, query, { ...options, after }, nameCount);
+      await printListing(options.json || options.field?.length ? pages : shownFields(key, pages), 'FIELD', options);
       return;
     }
     case 'list': {
@@ -218,6 +221,10 @@ async function getPages(key: string, { after, ...options }: GetOptions): Promise
         'Pass --type set, set-remove-wins, map or list.',
       );
   }
+}
+
+async function* shownFields(key: string, pages: AsyncIterable<readonly Listed[]>): AsyncGenerator<readonly Listed[]> {
+  for await (const items of pages) yield items.filter((item) => !isOmitted(key, [nameOf(item)]));
 }
 
 function linesOf(type: string, value: Json): string[] {
@@ -320,7 +327,8 @@ function lines(items: readonly Listed[], { json, keys }: ListOptions, head: stri
 
 /** Returns the cells for the value, or for the size if sizes were requested. */
 function detailsOf(item: Listed, type: string): string[] {
-  const { value, records, bytes = 0, isMore, isDamaged } = item;
+  const { key = '', records, bytes = 0, isMore, isDamaged } = item;
+  const value = item.value && withoutOmitted(key, type, item.value);
   if (isDamaged === true) return ['(damaged)'];
   if (records === undefined) return [valueCell(summary(value, type, typesOf(item)))];
   const more = isMore === true ? '+' : '';

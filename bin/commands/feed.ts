@@ -9,6 +9,7 @@ import { confirm } from '../confirm.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { FEED_HEAD, feedRows } from '../feeds-text.ts';
+import { withoutOmitted } from '../internal-fields.ts';
 import { isTerminal, note, oneLine, print, printJson, table, valueCell } from '../output.ts';
 import { stopSignals } from '../platform.ts';
 import type { NodeOptions } from '../source.ts';
@@ -85,7 +86,7 @@ function lineOf(change: FeedChange): string {
   if (change.type === 'reset') return change.type;
   const fields = [change.type, oneLine(change.space ?? '')];
   if ('key' in change) fields.push(oneLine(change.key), oneLine(change.writer.user ?? ''));
-  if (change.type === 'set') fields.push(valueCell(toJson(change.value)));
+  if (change.type === 'set') fields.push(valueCell(withoutOmitted(change.key, change.valueType, toJson(change.value))));
   if (change.type === 'unreadable') fields.push(oneLine(change.reason));
   return fields.join('\t');
 }

@@ -1,9 +1,11 @@
 /** `hearsay watch`: prints changes under a prefix as they happen, and resumes after a broken connection. */
+import { ORDER } from '../../src/api/text/internal-fields.ts';
 import { dataOf, type NodeOptions } from '../source.ts';
 import { toJson, type WatchItem } from '../../src/api/client/index.ts';
 import { connect } from '../client.ts';
 import { jsonText } from '../controls.ts';
 import { kindOf } from '../documents.ts';
+import { isOmitted } from '../internal-fields.ts';
 import { note, oneLine, paint, print, valueCell } from '../output.ts';
 import { warnOfWildcards } from '../wildcards.ts';
 
@@ -36,7 +38,7 @@ export async function watch(
   for await (const item of items) {
     const line = json ? jsonOf(item) : lineOf(item);
     if (line !== undefined) await print(line);
-    if (item.event === 'change' && --left === 0) return;
+    if (item.event === 'change' && line !== undefined && --left === 0) return;
   }
 }
 
@@ -62,6 +64,11 @@ function lineOf(item: WatchItem): string | undefined {
   if (item.event === 'listing-begins') note('Current values (anything not listed no longer exists):');
   if (item.event === 'listing-ends') note('Changes from now on:');
   if (item.event !== 'change') return undefined;
+  // A move changes only internal fields, and would otherwise go unreported.
+  if (isOmitted(item.key, item.fields) && item.isDamaged !== true)
+    return item.fields[0] === ORDER && item.isPresent
+      ? [oneLine(item.key), 'row', paint('(new position)', 'dim')].join('\t')
+      : undefined;
   const kind = kindOf(item.fields.at(-1) ?? '');
   // A document's chunks are not readable, so only report that it changed.
   if (kind !== undefined)
