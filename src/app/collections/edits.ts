@@ -19,7 +19,7 @@ import type { Source } from '../live/source.ts';
 import type { Column, Definition, Reference } from './definition.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { AsInput } from './fields.ts';
-import { newId } from './ids.ts';
+import { newId } from '../../platform/system/row-ids.ts';
 import { inputFor, inputOf, shows } from './inputs.ts';
 import { Readings } from './readings.ts';
 import type { IsMissing } from './rows.ts';

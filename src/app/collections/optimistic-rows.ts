@@ -8,7 +8,7 @@ import type { Column } from './column.ts';
 import { registerOf } from './edits.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { asInput, type Fields } from './fields.ts';
-import { newId } from './ids.ts';
+import { newId } from '../../platform/system/row-ids.ts';
 import { inputFor } from './inputs.ts';
 import { type Issue, type Reading, readingOf } from './validation.ts';
 import type { ValidationResult } from './validator.ts';

@@ -9,7 +9,7 @@
 import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import timerPromises from 'node:timers/promises';
-import { latest } from '../../app/collections/ids.ts';
+import { latest } from '../../platform/system/row-ids.ts';
 import { positions, replacePositions } from '../../api/store/space/positions.ts';
 import { currentProcess, outside, type Process, Task } from './scheduler.ts';
 

@@ -11,7 +11,7 @@ import { Engine } from '../../../crdts/engine.ts';
 import type { Host } from '../../../crdts/host.ts';
 import { MemoryStore } from '../../../crdts/memory.ts';
 import { type LeafBookkeeping, SpaceContext } from '../../api/store/space/context.ts';
-import { latest } from '../../app/collections/ids.ts';
+import { latest } from '../../platform/system/row-ids.ts';
 import type { IndexSets } from '../../core/replica/data/index-sets.ts';
 
 /** Only a leaf has any. */
