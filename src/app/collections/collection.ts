@@ -61,7 +61,7 @@ import { isRemote, type Remote, RemoteCollection } from './remote-collection.ts'
 import type { Problem } from './rows.ts';
 import type { Table } from './table.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
-import { type Duplicate, holdersOf, liveDuplicates, uniqueColumn } from './unique.ts';
+import { type Duplicate, holdersOf, liveDuplicates } from './unique.ts';
 
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
 
@@ -116,10 +116,13 @@ export class Collection<F extends Fields> {
 
   /**
    * Returns the row that has this value in a unique field, or undefined if there is none. Of several, it returns the one
-   * with the lowest id. Throws `InvalidOption`.
+   * with the lowest id. For a unique group, pass its values, as in `getBy({ task, label })`. Throws `InvalidOption`.
    */
-  readonly getBy = <Name extends UniqueName<F>>(name: Name, value: Row<F>[Name & keyof Row<F>]): Row<F> | undefined =>
-    holdersOf(this.#parts, uniqueColumn(this.definition, name), value)[0] as Row<F> | undefined;
+  readonly getBy: {
+    (values: Partial<Row<F>>): Row<F> | undefined;
+    <Name extends UniqueName<F>>(name: Name, value: Row<F>[Name & keyof Row<F>]): Row<F> | undefined;
+  } = (by: string | Partial<Row<F>>, value?: unknown) =>
+    holdersOf(this.#parts, typeof by === 'string' ? { [by]: value } : by)[0] as Row<F> | undefined;
 
   /** Returns the live value of one row. */
   readonly row = (id: string): Live<Row<F> | undefined> =>
@@ -256,7 +259,7 @@ export class Collection<F extends Fields> {
   }
 
   /**
-   * The rows that have the value of a unique field although a row with a lower id has it too, as after a partition. They
+   * The rows that have the value of a unique field or group although a row with a lower id has it too, as after a partition. They
    * stay visible, and leave this list when either row is changed or deleted.
    */
   get duplicates(): Live<readonly Duplicate<Row<F>>[]> {
@@ -286,7 +289,7 @@ export class Collection<F extends Fields> {
     const mayExist = removals.length > 0 || (mayBeUsed && this.#table.exists(id));
     if (mayExist && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
-    checkEdits(this.#parts, id, fields);
+    checkEdits(this.#parts, 'insert', id, fields);
     if (definition.isOrdered || after !== undefined)
       for (const edit of this.#place(id, after))
         edits.push(after === undefined ? { ...edit, origin: 'default' } : edit);
@@ -352,7 +355,7 @@ export class Collection<F extends Fields> {
 
   #update(target: Target, given: object, fields: readonly FieldEdit[]): Write {
     const { id, map } = target;
-    checkEdits(this.#parts, id, fields, () => this.#table.exists(id));
+    checkEdits(this.#parts, 'update', id, fields);
     const edits = fields.filter(isRecordEdit).map((edit) => editOf(map, edit));
     const stocks = fields.filter(isStockEdit);
     if (stocks.length === 0) {

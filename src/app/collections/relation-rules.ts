@@ -27,7 +27,7 @@ import {
   suffixOfReference,
 } from './relations.ts';
 import type { AnyRow } from './rows.ts';
-import { isClaim, TAKEN } from './unique.ts';
+import { isClaim, takenIssue, valuesIn } from './unique-groups.ts';
 import { describe } from './validation.ts';
 
 const MOVED = 'Somebody has moved a part of this elsewhere meanwhile. Delete it again.';
@@ -131,11 +131,11 @@ export function checkParents(row: ProposedRow, after: AnyRow, { reader }: Propos
 /** A row that has a duplicate already may keep its value. An orphan's value is taken, because its parent may return. */
 export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: ProposedBatch): true | string {
   const { definition, before } = row;
-  const taken = [...definition.columns.values()].filter(({ name, isUnique }) => {
-    if (!isUnique || !isClaim(after[name]) || (before !== null && isSame(before.row[name], after[name]))) return false;
-    const holders = storedRowsWith(reader.after, definition, { [name]: after[name] });
-    return holders.some(({ id }) => id !== row.id);
+  const issues = definition.uniques.flatMap((group) => {
+    const changed = group.find((name) => before === null || !isSame(before.row[name], after[name]));
+    if (changed === undefined || !isClaim(group, after)) return [];
+    const holders = storedRowsWith(reader.after, definition, valuesIn(group, after));
+    return holders.some(({ id }) => id !== row.id) ? [takenIssue(group, changed)] : [];
   });
-  const issues = taken.map(({ name }) => ({ field: name, message: TAKEN }));
   return issues.length === 0 || `Invalid row for ${definition.name}: ${describe(issues)}.`;
 }

@@ -38,7 +38,7 @@ import type { Problem } from './rows.ts';
 import { invalidOption } from './sorting.ts';
 import { ExactSum } from './sum.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
-import { type Duplicate, uniqueColumn } from './unique.ts';
+import type { Duplicate } from './unique.ts';
 
 /** A `Client`, one of its spaces, or a session. */
 export interface Remote {
@@ -87,13 +87,17 @@ export class RemoteCollection<F extends Fields> {
   readonly get = async (id: string, options?: ReadOptions): Promise<Row<F> | undefined> =>
     (await this.#table.get(this.#rows, id, options)) as Row<F> | undefined;
 
-  /** Returns the row that has this value in a unique field, as `Collection.getBy` does. Throws `InvalidOption`. */
-  readonly getBy = async <Name extends UniqueName<F>>(
-    name: Name,
-    value: Row<F>[Name & keyof Row<F>],
-    options?: ListOptions,
-  ): Promise<Row<F> | undefined> => {
-    const [row] = await this.#relations(options).holdersOf(this.definition, uniqueColumn(this.definition, name), value);
+  /** Returns the row that has this value in a unique field or group, as `Collection.getBy` does. Throws `InvalidOption`. */
+  readonly getBy: {
+    (values: Partial<Row<F>>, options?: ListOptions): Promise<Row<F> | undefined>;
+    <Name extends UniqueName<F>>(
+      name: Name,
+      value: Row<F>[Name & keyof Row<F>],
+      options?: ListOptions,
+    ): Promise<Row<F> | undefined>;
+  } = async (by: string | Partial<Row<F>>, second?: unknown, third?: ListOptions) => {
+    const [values, options] = typeof by === 'string' ? [{ [by]: second }, third] : [by, second as ListOptions];
+    const [row] = await this.#relations(options).holdersOf(this.definition, values);
     return row as Row<F> | undefined;
   };
 

@@ -9,8 +9,8 @@ import type { ReadOptions } from '../../api/client/places.ts';
 import type { RemoteRows } from '../../api/client/rows.ts';
 import { equality } from './conditions.ts';
 import type { Column, Definition, Reference } from './definition.ts';
-import { invalidRow } from './edits.ts';
-import { isSame, keyOf } from './equality.ts';
+import { invalidRow, registerOf } from './edits.ts';
+import { isSame } from './equality.ts';
 import type { IncludePlan } from './include.ts';
 import { planOf, type QueryPlan, withCondition } from './query-plan.ts';
 import { CYCLIC, isCascading } from './relations.ts';
@@ -18,8 +18,19 @@ import { canHave, missingParents, storedParent } from './remote-parents.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { AnyRow } from './rows.ts';
 import { compareRaw } from './sorting.ts';
-import { type Duplicate, isClaim, TAKEN } from './unique.ts';
-import { type Issue, readingOf } from './validation.ts';
+import { claimsPlan, type Duplicate } from './unique.ts';
+import {
+  type Group,
+  groupOf,
+  isClaim,
+  keyIn,
+  takenIssue,
+  type Values,
+  valuesIn,
+  writtenIn,
+  writtenValues,
+} from './unique-groups.ts';
+import type { Issue } from './validation.ts';
 
 /** That of `POST /v1/batch`. */
 const OPERATIONS_MAX = 1_000;
@@ -74,15 +85,13 @@ export class RemoteRelations {
     return lists.map(({ length }) => Object.freeze(attached.slice(at, (at += length))));
   }
 
-  /** Returns the rows that show the value, the winner first. */
-  async holdersOf(
-    definition: Definition,
-    column: Column,
-    value: unknown,
-    table = this.#tableOf(definition),
-  ): Promise<AnyRow[]> {
-    if (!isClaim(value)) return [];
-    const plan = withCondition(planOf(definition, {}), { ...equality(column, value), values: [value] });
+  /** Returns the rows that show the values of a group, the winner first. Throws `InvalidOption`. */
+  async holdersOf(definition: Definition, values: Values, table = this.#tableOf(definition)): Promise<AnyRow[]> {
+    const group = groupOf(definition, values);
+    if (!isClaim(group, values)) return [];
+    const plan = group
+      .map((name) => ({ ...equality(definition.columns.get(name)!, values[name]), values: [values[name]] }))
+      .reduce(withCondition, planOf(definition, {}));
     const found = await table.query(this.#rows, plan, this.#options);
     return found.map(({ row }) => row).sort((a, b) => compareRaw(a.id, b.id));
   }
@@ -90,16 +99,14 @@ export class RemoteRelations {
   async duplicates(definition: Definition): Promise<readonly Duplicate<AnyRow>[]> {
     const table = this.#tableOf(definition);
     const duplicates: Duplicate<AnyRow>[] = [];
-    for (const { name: field, isUnique } of definition.columns.values()) {
-      if (!isUnique) continue;
-      const values: AnyRow[] = [];
-      const plan = withCondition(planOf(definition, {}), { name: field, test: isClaim });
-      await table.forEach(this.#rows, plan, this.#options, ({ row }) =>
-        values.push({ id: row.id, [field]: row[field] }),
+    for (const fields of definition.uniques) {
+      const claims: AnyRow[] = [];
+      await table.forEach(this.#rows, claimsPlan(definition, fields), this.#options, ({ row }) =>
+        claims.push({ ...valuesIn(fields, row), id: row.id }),
       );
-      const ids = sharing(values, field).flatMap((group) => group.map(({ id }) => id));
-      for (const [winner, ...others] of sharing(await table.several(this.#rows, ids, this.#options), field))
-        for (const row of others) duplicates.push(Object.freeze({ field, winner: winner!, row }));
+      const ids = sharing(claims, fields).flatMap((rows) => rows.map(({ id }) => id));
+      for (const [winner, ...others] of sharing(await table.several(this.#rows, ids, this.#options), fields))
+        for (const row of others) duplicates.push(Object.freeze({ field: fields[0]!, fields, winner: winner!, row }));
     }
     return Object.freeze(duplicates);
   }
@@ -116,17 +123,20 @@ export class RemoteRelations {
     const parentIds = ({ column }: Reference): unknown[] => [writtenIn(edits, column)?.value];
     const isMissing = await missingParents(this.#rows, definition, parentIds, this.#options);
     const issues: Issue[] = [];
-    for (const column of definition.columns.values()) {
-      const parent = definition.references.find((each) => each.column === column)?.parent;
-      const value = parent || column.isUnique ? writtenIn(edits, column)?.value : undefined;
+    for (const { column, parent } of definition.references) {
+      const value = writtenIn(edits, column)?.value;
       if (value === undefined) continue;
-      const last = before.findLast(({ key, op }) => op !== 'update' && key === `${parent?.name}/${value as string}`);
-      if (parent && (last ? last.op === 'delete' : isMissing(column, value as string)))
+      const last = before.findLast(({ key, op }) => op !== 'update' && key === `${parent.name}/${value as string}`);
+      if (last ? last.op === 'delete' : isMissing(column, value as string))
         issues.push({ field: column.name, message: `there is no row with the id ${value as string}` });
-      else if (kind === 'update' && parent && (await this.#closesCycle(definition, id, column, value, before)))
+      else if (kind === 'update' && (await this.#closesCycle(definition, id, column, value, before)))
         issues.push({ field: column.name, message: CYCLIC });
-      else if (column.isUnique && (await this.#isTaken(definition, id, column, value, before)))
-        issues.push({ field: column.name, message: TAKEN });
+    }
+    for (const group of definition.uniques) {
+      const written = writtenValues(definition, group, kind, edits);
+      const [field] = Object.keys(written);
+      if (field === undefined || issues.some((issue) => issue.field === field)) continue;
+      if (await this.#isTaken(definition, group, id, written, before)) issues.push(takenIssue(group, field));
     }
     if (issues.length > 0) throw invalidRow(definition, issues);
   }
@@ -158,21 +168,30 @@ export class RemoteRelations {
 
   async #isTaken(
     definition: Definition,
+    group: Group,
     id: string,
-    column: Column,
-    value: unknown,
+    written: Values,
     earlier: readonly RowOperation[],
   ): Promise<boolean> {
-    const prefix = `${definition.name}/`;
-    const stored = await ifReadable(this.holdersOf(definition, column, value, new RemoteTable(definition, 'stored')));
-    const holders = new Set(stored?.map((row) => prefix + row.id));
-    for (const { key, op, edits = [] } of earlier) {
-      const written = key.startsWith(prefix) && !key.includes('/', prefix.length) && writtenIn(edits, column);
-      if (written && isClaim(value) && isSame(written.value, value)) holders.add(key);
-      else if (written || op === 'delete') holders.delete(key);
+    const table = new RemoteTable(definition, 'stored');
+    const pending = pendingValues(definition, group, earlier);
+    const values = { ...pending.get(id), ...written };
+    const unwritten = group.filter((name) => !Object.hasOwn(values, name));
+    if (unwritten.length > 0) {
+      const target = await table.target(this.#rows, id, this.#options);
+      for (const name of unwritten) values[name] = registerOf(target, definition.columns.get(name)!).shown?.output;
     }
-    holders.delete(prefix + id);
-    return holders.size > 0;
+    if (!isClaim(group, values)) return false;
+
+    const agrees = (other: Values): boolean => Object.keys(other).every((name) => isSame(other[name], values[name]));
+    const rivals = [...pending.keys()].filter((other) => other !== id && agrees(pending.get(other)!));
+    if (rivals.some((other) => isClaim(group, pending.get(other)!))) return true;
+    // The batch gives these rows only some of the values. They may have the others already.
+    const updated = rivals.length === 0 ? [] : await ifReadable(table.several(this.#rows, rivals, this.#options));
+    const holders = await ifReadable(this.holdersOf(definition, values, table));
+    return [...(updated ?? []), ...(holders ?? [])].some(
+      (row) => row.id !== id && agrees({ ...valuesIn(group, row), ...pending.get(row.id) }),
+    );
   }
 
   /** Returns the operations that delete a row with what belongs to it. Throws `BatchTooLarge`. */
@@ -246,16 +265,25 @@ async function ifReadable<Result>(read: Promise<Result>): Promise<Result | undef
   }
 }
 
-/** Returns what a register shows after the edits, if they write it. */
-function writtenIn(edits: readonly FieldEdit[], column: Column): { readonly value: unknown } | undefined {
-  const edit = edits.find(({ field, type }) => field === column.storedName && type === 'register');
-  return edit && { value: readingOf(column, edit.value)?.output };
+/** Returns the values that the operations give to a group, by the id of the row. A delete empties all fields. */
+function pendingValues(definition: Definition, group: Group, operations: readonly RowOperation[]): Map<string, Values> {
+  const prefix = `${definition.name}/`;
+  const pending = new Map<string, Values>();
+  for (const { key, op, edits = [] } of operations) {
+    if (!key.startsWith(prefix) || key.includes('/', prefix.length)) continue;
+    const id = key.slice(prefix.length);
+    const written = op === 'delete' ? valuesIn(group, {}) : writtenValues(definition, group, op, edits);
+    if (Object.keys(written).length > 0) pending.set(id, { ...pending.get(id), ...written });
+  }
+  return pending;
 }
 
-/** Returns the groups of rows that share a value, each by id. */
-function sharing(rows: readonly AnyRow[], field: string): AnyRow[][] {
-  const groups = new Map<string, AnyRow[]>();
-  for (const row of rows.filter((each) => isClaim(each[field])).sort((a, b) => compareRaw(a.id, b.id)))
-    if (groups.get(keyOf(row[field]))?.push(row) === undefined) groups.set(keyOf(row[field]), [row]);
-  return [...groups.values()].filter(({ length }) => length > 1);
+/** Returns the lists of rows that share their values, each by id. */
+function sharing(rows: readonly AnyRow[], group: Group): AnyRow[][] {
+  const lists = new Map<string, AnyRow[]>();
+  for (const row of rows.filter((each) => isClaim(group, each)).sort((a, b) => compareRaw(a.id, b.id))) {
+    const key = keyIn(group, row);
+    if (lists.get(key)?.push(row) === undefined) lists.set(key, [row]);
+  }
+  return [...lists.values()].filter(({ length }) => length > 1);
 }

@@ -2,11 +2,68 @@
  * A unique *group* is a list of fields in which no two rows have the same values. The option `unique` declares groups,
  * and a field in `unique()` is a group of one. This file has what stores, members and clients share.
  */
-import type { Shape } from './column.ts';
+import type { FieldEdit } from '../../../crdts/row-layout.ts';
+import type { Column, Shape } from './column.ts';
+import { keyOf } from './equality.ts';
 import { invalidOption, type Sorts } from './sorting.ts';
+import { type Issue, readingOf } from './validation.ts';
 
 /** The names of the fields. */
 export type Group = readonly string[];
+
+/** Values by the names of their fields, such as a row. It may have fields beyond those of a group. */
+export type Values = { readonly [name: string]: unknown };
+
+/** False for the values that any number of rows may have. */
+export const isFilled = (value: unknown): boolean => value !== undefined && value !== null && value !== '';
+
+/** True if no other row may have these values. As with NULL in SQL, one empty field exempts the row. */
+export const isClaim = (group: Group, values: Values): boolean => group.every((name) => isFilled(values[name]));
+
+/** Returns a text that is equal for rows that have the same values in the group. */
+export const keyIn = (group: Group, values: Values): string =>
+  keyOf(group.length === 1 ? values[group[0]!] : group.map((name) => values[name]));
+
+export const valuesIn = (group: Group, row: Values): Values =>
+  Object.fromEntries(group.map((name) => [name, row[name]]));
+
+/** `field` is one that the refused write changes, so that a form can show the issue at that input. */
+export const takenIssue = (group: Group, field: string): Issue => ({
+  field,
+  message: group.length === 1 ? 'another row has this value' : `another row has the same ${group.join(' and ')}`,
+});
+
+/** Returns what a register shows after the edits, if they write it. */
+export function writtenIn(edits: readonly FieldEdit[], column: Column): { readonly value: unknown } | undefined {
+  const edit = edits.find(({ field, type }) => field === column.storedName && type === 'register');
+  return edit && { value: readingOf(column, edit.value)?.output };
+}
+
+/** Returns the values that a write gives to the group. An insert gives all of them, and an update maybe none. */
+export function writtenValues(
+  { columns }: Shape,
+  group: Group,
+  kind: 'insert' | 'update',
+  edits: readonly FieldEdit[],
+): Values {
+  const values: Record<string, unknown> = {};
+  for (const name of group) {
+    const column = columns.get(name)!;
+    const written = writtenIn(edits, column);
+    if (written !== undefined) values[name] = written.value;
+    else if (kind === 'insert') values[name] = readingOf(column, undefined)?.output;
+  }
+  return values;
+}
+
+/** Returns the group that has exactly the fields of `values`. Throws `InvalidOption`. */
+export function groupOf({ name, uniques }: Shape & { readonly uniques: readonly Group[] }, values: Values): Group {
+  const names = Object.keys(values ?? {});
+  const group = uniques.find((each) => isSameGroup(each, names));
+  if (group !== undefined) return group;
+  if (names.length === 1) throw invalidOption(`${names[0]} is not a unique field of ${name}.`);
+  throw invalidOption(`[${names.join(', ')}] is not a unique group of ${name}.`);
+}
 
 /** Returns a copy of the option `unique`. Throws `InvalidOption`. */
 export function checkedGroups({ name, columns }: Shape, option: readonly Group[]): Group[] {

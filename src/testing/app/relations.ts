@@ -13,6 +13,7 @@ import { type Collection, collection } from '../../app/collections/collection.ts
 import type { Definition, Reference } from '../../app/collections/definition.ts';
 import type { Fields } from '../../app/collections/fields.ts';
 import { type AnyRow, ORPHANED, type Problem } from '../../app/collections/rows.ts';
+import { type Values, valuesIn } from '../../app/collections/unique-groups.ts';
 import { hubOf } from '../../app/live/hub.ts';
 import { hostOf } from '../../app/live/source.ts';
 import { violation } from './laws.ts';
@@ -30,8 +31,13 @@ export interface Orphan {
 
 const isOrphan = ({ issues }: Problem): boolean => issues.some(({ message }) => message === ORPHANED);
 
-const uniqueIn = ({ columns }: Definition): string[] =>
-  [...columns.values()].filter(({ isUnique }) => isUnique).map(({ name }) => name);
+/** The rows that show the same values in a unique group, with the lowest id first. */
+interface Holders {
+  /** Such as "task and label". */
+  readonly field: string;
+  readonly values: Values;
+  readonly ids: string[];
+}
 
 export class RelationCheck {
   readonly #who: string;
@@ -44,7 +50,7 @@ export class RelationCheck {
   constructor(who: string, data: Store | Space, { collections }: Version) {
     this.#who = who;
     this.#data = data;
-    this.#definitions = Object.values(collections).filter((each) => each.references.length + uniqueIn(each).length > 0);
+    this.#definitions = Object.values(collections).filter((each) => each.references.length + each.uniques.length > 0);
   }
 
   /** The app has no reference and no unique field. */
@@ -139,36 +145,38 @@ export class RelationCheck {
   }
 
   #checkWinners(definition: Definition): void {
-    if (uniqueIn(definition).length === 0) return;
+    if (definition.uniques.length === 0) return;
     const rows = this.#collectionOf(definition);
     const expected: string[] = [];
-    for (const { field, value, ids } of this.#groupsOf(definition)) {
+    for (const { field, values, ids } of this.#groupsOf(definition)) {
       const [winner, ...others] = ids;
-      const found = rows.getBy(field as never, value as never)?.id;
+      const found = rows.getBy(values as never)?.id;
       if (found !== winner)
         throw violation(
           12,
-          `${this.#who} finds ${found} in ${definition.name} by the ${field} ${printed(value)}, not ${winner}.`,
+          `${this.#who} finds ${found} in ${definition.name} by the ${field} ${Object.values(values)
+            .map((value) => printed(value))
+            .join(' and ')}, not ${winner}.`,
         );
       expected.push(...others.map((id) => `${id} has the ${field} of ${winner}`));
     }
     const listed = this.#hold(rows.duplicates)
       .get()
-      .map(({ field, winner, row }) => `${row.id} has the ${field} of ${winner.id}`);
+      .map(({ fields, winner, row }) => `${row.id} has the ${fields.join(' and ')} of ${winner.id}`);
     const [actual, wanted] = [listed, expected].map((texts) => printed(texts.sort()));
     if (actual !== wanted)
       throw violation(12, `${this.#who} lists the duplicates ${actual} in ${definition.name}, not ${wanted}.`);
   }
 
-  /** The rows that show each value of a unique field, with the lowest id first. */
-  #groupsOf(definition: Definition): { field: string; value: unknown; ids: string[] }[] {
+  #groupsOf(definition: Definition): Holders[] {
     const rows = this.#rowsOf(definition);
-    return uniqueIn(definition).flatMap((field) => {
-      const groups = new Map<string, { field: string; value: unknown; ids: string[] }>();
-      for (const { id, [field]: value } of rows) {
-        if (value === undefined || value === null || value === '') continue;
-        if (groups.get(printed(value))?.ids.push(id) === undefined)
-          groups.set(printed(value), { field, value, ids: [id] });
+    return definition.uniques.flatMap((fields) => {
+      const groups = new Map<string, Holders>();
+      for (const row of rows) {
+        if (fields.some((name) => (row[name] ?? '') === '')) continue;
+        const key = JSON.stringify(fields.map((name) => printed(row[name])));
+        if (groups.get(key)?.ids.push(row.id) === undefined)
+          groups.set(key, { field: fields.join(' and '), values: valuesIn(fields, row), ids: [row.id] });
       }
       return [...groups.values()];
     });

@@ -25,6 +25,7 @@ import { dependsOnEmpty, type QueryPlan } from '../query-plan.ts';
 import { type ValidRow, valueIn } from '../row-list.ts';
 import type { AnyRow, StoredRow } from '../rows.ts';
 import type { Table, TableCursor } from '../table.ts';
+import { canLookUp, type Group } from '../unique-groups.ts';
 import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit } from './fit.ts';
 import { hasSameDefaults } from './keeper.ts';
@@ -58,7 +59,7 @@ export class Indexes {
   readonly #upkeep: Upkeep;
   readonly #layout: Layout | undefined;
   readonly #batches = new WeakMap<object, InBatch>();
-  readonly #lookups = new Map<Column, Lookup>();
+  readonly #lookups = new Map<Column | Group, Lookup>();
 
   constructor(table: Table) {
     this.#table = table;
@@ -74,15 +75,24 @@ export class Indexes {
     return this.#layout !== undefined && this.#withIndex(() => true) === true;
   }
 
-  /** `column` must be a reference or unique. */
+  /** `column` must be a reference. */
   lookupOf(column: Column): Lookup {
-    if (!this.#lookups.has(column)) {
-      const index = this.#layout!.indexes.find(({ fields, set }) => fields[0]![0] === column.name && set === undefined);
-      const withEntries: WithEntries = (read) =>
-        this.#withSet((observed, stored) => read(stored, () => this.#staleIds(observed, stored)));
-      this.#lookups.set(column, new Lookup(this.#table, column, index!, withEntries));
-    }
+    if (!this.#lookups.has(column)) this.#lookups.set(column, this.#newLookup([column.name]));
     return this.#lookups.get(column)!;
+  }
+
+  /** `group` must be one of the definition's `uniques`. */
+  lookupOfGroup(group: Group): Lookup {
+    if (!this.#lookups.has(group)) this.#lookups.set(group, this.#newLookup(group));
+    return this.#lookups.get(group)!;
+  }
+
+  #newLookup(group: Group): Lookup {
+    const { definition } = this.#table;
+    const number = definition.indexes.findIndex((sorts) => canLookUp(definition, sorts, group));
+    const withEntries: WithEntries = (read) =>
+      this.#withSet((observed, stored) => read(stored, () => this.#staleIds(observed, stored)));
+    return new Lookup(this.#table, group, this.#layout!.indexes[number]!, withEntries);
   }
 
   /** Returns undefined if the query names no ids, has no search, and fits no index. */

@@ -1,9 +1,9 @@
 /**
- * Finds the rows that have a value in a reference or a unique field. Unlike a query, it decodes no rows, and also
+ * Finds the rows that have a value in a reference, or values in a unique group. Unlike a query, it decodes no rows, and also
  * finds orphans.
  *
- * The index gives *candidates*, and so do the rows whose entries may be out of date (finder.ts). Each candidate's field
- * is then read. Without an index, the candidates of all values are collected once and kept up to date, so that a loop
+ * The index gives *candidates*, and so do the rows whose entries may be out of date (finder.ts). Each candidate's fields
+ * are then read. Without an index, the candidates of all values are collected once and kept up to date, so that a loop
  * of inserts does not scan again and again.
  */
 import { hasCode } from '../../../../crdts/error.ts';
@@ -13,8 +13,8 @@ import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import { Cursor } from '../../live/hub.ts';
 import type { Column } from '../column.ts';
-import { keyOf } from '../equality.ts';
 import type { Table } from '../table.ts';
+import { type Group, keyIn, type Values } from '../unique-groups.ts';
 import { readingOf } from '../validation.ts';
 import { partOf, PartReader } from './keys.ts';
 import { type Index, PARTS_BYTES_MAX } from './layout.ts';
@@ -25,13 +25,13 @@ export type WithEntries = <Result>(
   read: (stored: StoredSet, staleIds: () => readonly string[] | undefined) => Result | undefined,
 ) => Result | undefined;
 
-/** Rows that have had a value, by its key. */
-type Candidates = Map<string, { readonly value: unknown; readonly ids: Set<string> }>;
+/** Rows that have had certain values, by their key. */
+type Candidates = Map<string, { readonly values: Values; readonly ids: Set<string> }>;
 
 export class Lookup {
   readonly #table: Table;
-  readonly #column: Column;
-  readonly #suffix: Path;
+  readonly #group: Group;
+  readonly #fields: readonly { readonly column: Column; readonly suffix: Path }[];
   readonly #index: Index;
   readonly #withEntries: WithEntries;
   /** By the paths of a running batch: its candidates, and how many of the paths they reflect. */
@@ -39,30 +39,38 @@ export class Lookup {
   /** While there is no index. */
   #scanned: { readonly cursor: Cursor; readonly candidates: Candidates } | undefined;
 
-  constructor(table: Table, column: Column, index: Index, withEntries: WithEntries) {
+  /** The index begins with the fields of `group`, in any order. */
+  constructor(table: Table, group: Group, index: Index, withEntries: WithEntries) {
     this.#table = table;
-    this.#column = column;
-    this.#suffix = suffixOf(column.storedName, 'register');
+    this.#group = group;
+    this.#fields = group
+      .map((name) => table.definition.columns.get(name)!)
+      .map((column) => ({ column, suffix: suffixOf(column.storedName, 'register') }));
     this.#index = index;
     this.#withEntries = withEntries;
   }
 
-  /** Returns the ids of the stored rows that have one of the values, in any order. */
+  /** Like `idsMatching`, for a lookup of one field. */
   idsWith(values: readonly unknown[]): string[] {
-    if (values.length === 0) return [];
-    const keys = new Set(values.map((value) => keyOf(value)));
-    const candidates = this.#collect(
-      (stored) => values.flatMap((value) => this.#idsIn(stored, value)),
-      (others) => [...keys].flatMap((key) => [...(others.get(key)?.ids ?? [])]),
-    );
-    return candidates.filter((id) => keys.has(keyOf(this.#valueOf(id))) && this.#exists(id));
+    return this.idsMatching(values.map((value) => ({ [this.#group[0]!]: value })));
   }
 
-  /** Returns every value that a row has, and maybe others. It costs one read for each. */
+  /** Returns the ids of the stored rows that have all values of one item, in any order. */
+  idsMatching(wanted: readonly Values[]): string[] {
+    if (wanted.length === 0) return [];
+    const keys = new Set(wanted.map((values) => keyIn(this.#group, values)));
+    const candidates = this.#collect(
+      (stored) => wanted.flatMap((values) => this.#idsIn(stored, values)),
+      (others) => [...keys].flatMap((key) => [...(others.get(key)?.ids ?? [])]),
+    );
+    return candidates.filter((id) => keys.has(keyIn(this.#group, this.valuesOf(id))) && this.#exists(id));
+  }
+
+  /** For a lookup of one field: returns every value that a row has, and maybe others. It costs one read for each. */
   values(): unknown[] {
     return this.#collect(
       (stored) => [...this.#valuesIn(stored)],
-      (others) => Array.from(others.values(), ({ value }) => value),
+      (others) => Array.from(others.values(), ({ values }) => values[this.#group[0]!]),
     );
   }
 
@@ -102,38 +110,43 @@ export class Lookup {
 
   #idsAt(paths: Iterable<Path>): string[] {
     const table = this.#table;
+    const isOfField = (path: Path): boolean => this.#fields.some(({ suffix }) => path.endsWith(suffix));
     return [...paths]
-      .filter((path) => path.startsWith(table.prefix) && (path.endsWith(this.#suffix) || path.endsWith(ID_SUFFIX)))
+      .filter((path) => path.startsWith(table.prefix) && (isOfField(path) || path.endsWith(ID_SUFFIX)))
       .flatMap((path) => table.idOf(path) ?? []);
   }
 
   #add(candidates: Candidates, ids: readonly string[]): void {
     for (const id of new Set(ids)) {
-      const value = this.#valueOf(id);
-      const key = keyOf(value);
-      if (candidates.get(key)?.ids.add(id) === undefined) candidates.set(key, { value, ids: new Set([id]) });
+      const values = this.valuesOf(id);
+      const key = keyIn(this.#group, values);
+      if (candidates.get(key)?.ids.add(id) === undefined) candidates.set(key, { values, ids: new Set([id]) });
     }
   }
 
-  #valueOf(id: string): unknown {
-    const column = this.#column;
-    const input = unlessDamaged(() =>
-      registerValue(this.#table.hub.source.entries(this.#table.pathOf(id) + this.#suffix), Date.now()),
-    );
-    return (readingOf(column, input) ?? readingOf(column, undefined))?.output;
+  /** Returns what a row has in the fields, also if it is an orphan or invalid. */
+  valuesOf(id: string): Values {
+    const map = this.#table.pathOf(id);
+    const values: Record<string, unknown> = {};
+    for (const { column, suffix } of this.#fields) {
+      const input = unlessDamaged(() => registerValue(this.#table.hub.source.entries(map + suffix), Date.now()));
+      values[column.name] = (readingOf(column, input) ?? readingOf(column, undefined))?.output;
+    }
+    return values;
   }
 
   #exists(id: string): boolean {
     return unlessDamaged(() => this.#table.exists(id)) ?? true;
   }
 
-  #idsIn(stored: StoredSet, value: unknown): string[] {
+  #idsIn(stored: StoredSet, values: Values): string[] {
     const { number, fields } = this.#index;
-    const part = partOf(value, fields[0]![1]);
+    const parts = fields.slice(0, this.#group.length).map(([name, direction]) => partOf(values[name], direction));
+    const joined = parts.join('');
     // A row with such a value has no entries.
-    if (part === undefined || part.length > PARTS_BYTES_MAX) return [];
-    const start = stored.prefixOf(number) + part;
-    const upToId = fields.slice(1, fields.findIndex(([name]) => name === 'id') + 1);
+    if (parts.includes(undefined) || joined.length > PARTS_BYTES_MAX) return [];
+    const start = stored.prefixOf(number) + joined;
+    const upToId = fields.slice(parts.length, fields.findIndex(([name]) => name === 'id') + 1);
     return stored.entries(start, endOfKeys(start), {}).map(([key]) => {
       const reader = new PartReader(key, start.length);
       return upToId.map(([, direction]) => reader.value(direction, '')).at(-1) as string;
