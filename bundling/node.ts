@@ -25,7 +25,7 @@ const entryPoints: Record<string, string> = Object.fromEntries(
 const COMMAND = pathOf('bin/hearsay.ts');
 const CLIENT = pathOf('src/api/client/index.ts');
 /** `import 'hearsay'`, and how the Vite plugin opens a store. */
-const STORE = ['src/index.ts', 'src/api/store/open.ts'].map(pathOf);
+const STORE = ['src/index.ts', 'src/api/store/open.ts', 'src/app/vite/development-key.ts'].map(pathOf);
 const TESTING = pathOf('src/testing/index.ts');
 
 /**

@@ -1,7 +1,6 @@
 import react from '@vitejs/plugin-react';
 import { hearsay, offline } from 'hearsay/vite';
 import { defineConfig, loadEnv } from 'vite';
-import { developmentKey, localSignIn } from './server/development.ts';
 
 export default defineConfig(({ command, mode, isSsrBuild }) => {
   if (isSsrBuild)
@@ -29,12 +28,7 @@ export default defineConfig(({ command, mode, isSsrBuild }) => {
       build: { outDir: 'dist/web', chunkSizeWarningLimit: 1_200 },
     };
 
-  const key = developmentKey();
-  const node = hearsay({
-    key,
-    alone: true,
-    backend: 'server/backend.ts',
-    ...(provider && { oidc: { issuer, audience } }),
-  });
-  return { define, plugins: [react(), node, provider === null && localSignIn(key)] };
+  // Without a provider, any name signs in. Its token needs no rights, because the backend's `authorize` gives them.
+  const signIn = provider === null ? { devSignIn: {} } : { oidc: { issuer, audience } };
+  return { define, plugins: [react(), hearsay({ alone: true, backend: 'server/backend.ts', ...signIn })] };
 });

@@ -24,6 +24,7 @@ import {
   type UserConfig,
   type ViteDevServer,
 } from 'vite';
+import { HearsayError } from '../../../crdts/error.ts';
 import { isForeignPage } from '../../api/http/server/browsers.ts';
 import { withIdentify } from '../../runtime/leaves/oidc/options.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
@@ -31,8 +32,10 @@ import type { Store } from '../../api/store/store.ts';
 import { SYNC_PATH } from '../../platform/transport/contract.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
+import { type DevSignIn, tokenRoute } from './dev-sign-in.ts';
 import { forwardRequest, isForNode } from './forward-request.ts';
 import { nodeLogger } from './node-logger.ts';
+import { NodeRunner, ServerFiles } from './restarts.ts';
 import { loadAuthorize, loadBackend, loadRules } from './rules-file.ts';
 import { sourceMaps } from './source-maps.ts';
 
@@ -42,10 +45,15 @@ export interface DevNodeOptions extends Omit<OpenOptions, 'listen' | 'authorize'
   readonly port?: number | undefined;
   /** A module with write rules, as for `hearsay start --rules`, relative to Vite's root. They are added to `validate`. */
   readonly rules?: string | undefined;
-  /** The function, or a module that exports it and `identify` as for `hearsay start --authorize`. It needs `key`, and enables spaces. */
+  /** The function, or a module that exports it and `identify` as for `hearsay start --authorize`. It needs `key`, `devSignIn` or `oidc`, and enables spaces. */
   readonly authorize?: OpenOptions['authorize'] | string;
   /** A module as for `hearsay start --backend`. Its parts replace the options of the same names. */
   readonly backend?: string | undefined;
+  /**
+   * Answers `POST /dev/token?user=NAME` with a token that has these rights, without a password. Only the development server does so: not
+   * a build, the preview or production mode. The node gets a key of its own in `dir`, so this excludes `key` and `join`.
+   */
+  readonly devSignIn?: DevSignIn | false | undefined;
   /** Called with the node's store each time it has started, for a backend that runs in Vite's server. */
   readonly onOpen?: ((store: Store) => unknown) | undefined;
 }
@@ -56,8 +64,14 @@ const DIR_DEFAULT = '.hearsay-dev';
 /** These break if a page has two copies. A linked checkout of hearsay would import its own. */
 const SINGLE_COPY = ['react', 'react-dom', 'yjs', 'y-protocols'];
 
-/** Starts a node with `vite` and `vite preview`, and stops it with them. A build starts none. */
+/** Starts a node with `vite` and `vite preview`, and stops it with them. A build starts none. Throws `InvalidOption`. */
 export function hearsay(options: DevNodeOptions = {}): Plugin {
+  if (options.devSignIn && (options.key ?? options.join) !== undefined)
+    throw new HearsayError(
+      'InvalidOption',
+      'devSignIn gives anybody a token, so it needs a cluster of its own. Remove key and join.',
+    );
+  const files = new ServerFiles();
   return {
     name: 'hearsay',
     config: async (provided, { command }) => ({
@@ -67,8 +81,12 @@ export function hearsay(options: DevNodeOptions = {}): Plugin {
       ...(command === 'serve' && { server: await hideData(provided, options) }),
     }),
     load: sourceMaps.load,
-    configureServer: (server) => attach(server, options),
-    configurePreviewServer: (server) => attach(server, options),
+    configureServer: (server) => attach(server, options, files),
+    configurePreviewServer: (server) => attach(server, options, files),
+    hotUpdate({ file }) {
+      // The pages reload once the node has the new code too.
+      return this.environment.name === 'client' && files.has(file) ? [] : undefined;
+    },
   };
 }
 
@@ -91,26 +109,36 @@ type Server = ViteDevServer | PreviewServer;
 /** Resolves once the nodes of closed servers have released their directories. A restart does not wait for that. */
 let stopped: Promise<unknown> = Promise.resolve();
 
-function attach(server: Server, options: DevNodeOptions): void {
+function attach(server: Server, options: DevNodeOptions, files: ServerFiles): void {
   const { httpServer, config } = server;
   if (httpServer === null) return;
-  let node: Promise<Store | undefined> = Promise.resolve(undefined);
+  const failed = (error: Error): void => config.logger.error(`hearsay: the node failed to stop. ${error.message}`);
+  const node = new NodeRunner({
+    open: () => start(server, httpServer.address() as AddressInfo, options, files),
+    close: (store) => store.close().catch(failed),
+  });
   // When Vite restarts, it configures the new server while the old one still holds the directory.
-  httpServer.once('listening', () => void (node = start(server, httpServer.address() as AddressInfo, options)));
+  httpServer.once('listening', () => node.start());
+  if ('ws' in server) restartOnSave(server, options, files, node);
+  if (options.devSignIn && isDevelopment(server))
+    server.middlewares.use(tokenRoute(server, options.devSignIn, () => node.store()));
   server.middlewares.use((request, response, next) => {
-    if (isForNode(request)) void node.then((store) => forwardRequest(request, response, store?.port ?? undefined));
+    if (isForNode(request))
+      void node.store().then((store) => forwardRequest(request, response, store?.port ?? undefined));
     else next();
   });
   httpServer.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     if (request.url?.split('?', 1)[0] !== SYNC_PATH) return;
     socket.on('error', () => {});
-    const isHostSafe = options.key !== undefined || isAllowedHost(request, settingsOf(server).allowedHosts);
+    const isHostSafe =
+      options.key !== undefined || needsOwnKey(options) || isAllowedHost(request, settingsOf(server).allowedHosts);
     const isOwn = !isForeignPage(request, isHostSafe);
-    void node.then((store) => (store?.port ? forward(request, socket, head, store.port, isOwn) : socket.destroy()));
+    void node
+      .store()
+      .then((store) => (store?.port ? forward(request, socket, head, store.port, isOwn) : socket.destroy()));
   });
   httpServer.once('close', () => {
-    const failed = (error: Error): void => config.logger.error(`hearsay: the node failed to stop. ${error.message}`);
-    stopped = Promise.all([stopped, node.then((store) => store?.close()).catch(failed)]);
+    stopped = Promise.all([stopped, node.stop()]);
   });
   const close = server.close.bind(server);
   server.close = async () => {
@@ -119,31 +147,59 @@ function attach(server: Server, options: DevNodeOptions): void {
   };
 }
 
+function restartOnSave(server: ViteDevServer, { onOpen }: DevNodeOptions, files: ServerFiles, node: NodeRunner): void {
+  // A configuration file may keep the first store that it gets, as in a promise. Only Vite's own restart runs it again.
+  const isStoreInConfig = onOpen !== undefined && server.config.configFile !== undefined;
+  server.watcher.on('all', (_, file) => {
+    if (!files.has(file)) return;
+    if (isStoreInConfig) void server.restart();
+    else node.restart(() => server.ws.send({ type: 'full-reload' }));
+  });
+}
+
+const isDevelopment = (server: Server): server is ViteDevServer =>
+  'ws' in server && !server.config.isProduction && server.config.mode !== 'production';
+
+/** Tokens need a key. The preview has the same data, so it gets the key too. */
+const needsOwnKey = ({ key, join, devSignIn, oidc }: DevNodeOptions): boolean =>
+  (key ?? join) === undefined && Boolean(devSignIn || oidc);
+
 /** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
-async function start(server: Server, bound: AddressInfo, provided: DevNodeOptions): Promise<Store | undefined> {
+async function start(
+  server: Server,
+  bound: AddressInfo,
+  provided: DevNodeOptions,
+  files: ServerFiles,
+): Promise<Store | undefined> {
   const { logger, root } = server.config;
   const { backend, ...own } = provided;
   try {
     await stopped;
-    const { identify: identifyOfBackend, ...parts } = backend === undefined ? {} : await loadBackend(server, backend);
+    const { identify: identifyOfBackend, ...parts } =
+      backend === undefined ? {} : await loadBackend(server, files, backend);
     const {
       port,
       onOpen,
+      devSignIn,
       rules,
       authorize: given,
       oidc,
       ...options
     }: Omit<DevNodeOptions, 'backend'> = { ...own, ...parts };
     const { authorize, identify = identifyOfBackend } =
-      typeof given === 'string' ? await loadAuthorize(server, given, oidc !== undefined) : { authorize: given };
+      typeof given === 'string' ? await loadAuthorize(server, files, given, oidc !== undefined) : { authorize: given };
+    const dir = resolve(root, options.dir ?? DIR_DEFAULT);
+    const { developmentKey } = await import('./development-key.ts');
+    const key = needsOwnKey(provided) ? developmentKey(dir) : options.key;
     const store = await openListening(root, port, {
       // Pages also dial the addresses that a node advertises. Other devices cannot reach its own port.
       addresses: [originOf(server, bound)],
       ...options,
-      ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, rules)].flat() }),
+      ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, files, rules)].flat() }),
+      key,
       authorize,
       oidc: oidc && withIdentify(oidc, identify),
-      dir: options.storage === undefined ? resolve(root, options.dir ?? DIR_DEFAULT) : options.dir,
+      dir: options.storage === undefined ? dir : options.dir,
       logger: options.logger ?? nodeLogger(logger),
     });
     store.on('error', ({ message, code }) => logger.error(`hearsay: ${message} [${code}]`));
@@ -152,7 +208,10 @@ async function start(server: Server, bound: AddressInfo, provided: DevNodeOption
       await store.spaces.enable().catch(({ message }: Error) => logger.error(`hearsay: ${message}`));
     logger.info(`  ➜  hearsay: npx hearsay ls --url ${store.port}`);
     if (store.consolePort !== undefined) logger.info(`  ➜  hearsay console: http://127.0.0.1:${store.consolePort}/ui/`);
-    if (options.key === undefined && !/^(127\.|::1$)/.test(bound.address))
+    const isExposed = !/^(127\.|::1$)/.test(bound.address);
+    if (isExposed && devSignIn && isDevelopment(server))
+      logger.warn('  ➜  hearsay: every device that reaches this server can sign in as any user.');
+    if (isExposed && key === undefined)
       logger.warn('  ➜  hearsay: every device that reaches this server can read and write its data.');
     queueMicrotask(() => callListener('onOpen', () => onOpen?.(store)));
     return store;

@@ -1,4 +1,5 @@
-/** Loads the modules that the options `rules`, `authorize` and `backend` name, and restarts the development server when one or an import changes. */
+/** Loads the modules that the options `rules`, `authorize` and `backend` name, and notes their files for restarts.ts. */
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import * as vite from 'vite';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -6,6 +7,7 @@ import type { Backend } from '../../api/store/app-backend.ts';
 import { type AnyRule, isRule } from '../../core/replica/rules/rule.ts';
 import type { Identify } from '../../runtime/leaves/oidc/options.ts';
 import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
+import type { ServerFiles } from './restarts.ts';
 
 type Server = vite.ViteDevServer | vite.PreviewServer;
 type Exports = { readonly default?: unknown; readonly authorize?: unknown; readonly identify?: unknown };
@@ -15,9 +17,10 @@ type RightsFunctions = { readonly authorize?: Authorize | undefined; readonly id
 const oxc = { target: `node${process.versions.node}` };
 
 /** Throws `InvalidOption`, and whatever the module throws. */
-export async function loadRules(server: Server, file: string): Promise<AnyRule[]> {
+export async function loadRules(server: Server, files: ServerFiles, file: string): Promise<AnyRule[]> {
   const module = await load(
     server,
+    files,
     file,
     'The option rules needs Vite 6.1. Import the rules and pass them as validate.',
   );
@@ -27,9 +30,15 @@ export async function loadRules(server: Server, file: string): Promise<AnyRule[]
 }
 
 /** With a sign-in provider, `identify` alone is enough. Throws like `loadRules`. */
-export async function loadAuthorize(server: Server, file: string, hasProvider: boolean): Promise<RightsFunctions> {
+export async function loadAuthorize(
+  server: Server,
+  files: ServerFiles,
+  file: string,
+  hasProvider: boolean,
+): Promise<RightsFunctions> {
   const { authorize, identify } = await load(
     server,
+    files,
     file,
     'A file as authorize needs Vite 6.1. Import the function and pass it.',
   );
@@ -39,24 +48,21 @@ export async function loadAuthorize(server: Server, file: string, hasProvider: b
 }
 
 /** Throws like `loadRules`. */
-export async function loadBackend(server: Server, file: string): Promise<Backend> {
-  const { default: backend } = await load(server, file, 'The option backend needs Vite 6.1.');
+export async function loadBackend(server: Server, files: ServerFiles, file: string): Promise<Backend> {
+  const { default: backend } = await load(server, files, file, 'The option backend needs Vite 6.1.');
   if (typeof backend === 'object' && backend !== null && Object.keys(backend).length > 0) return backend;
   throw new HearsayError('InvalidOption', `The default export of ${file} must be an object such as { functions }.`);
 }
 
-async function load(server: Server, file: string, ifTooOld: string): Promise<Exports> {
+async function load(server: Server, files: ServerFiles, file: string, ifTooOld: string): Promise<Exports> {
   if (vite.runnerImport === undefined) throw new HearsayError('InvalidOption', ifTooOld);
   const { root } = server.config;
   const path = vite.normalizePath(resolve(root, file));
-  /** Empty until the module has loaded. Any file may be the one that repairs it. */
-  const files: string[] = [];
-  if ('watcher' in server) {
-    server.watcher.on('change', (changed) => {
-      if (files.length === 0 || files.includes(vite.normalizePath(changed))) void server.restart();
-    });
-  }
+  files.noteLoading(path);
   const { module, dependencies } = await vite.runnerImport<Exports>(path, { root, logLevel: 'silent', oxc });
-  files.push(path, ...dependencies);
+  files.noteLoaded(path, dependencies);
+  // Vite watches only its root, and what pages import.
+  if ('watcher' in server)
+    server.watcher.add([path, ...dependencies].filter((each) => existsSync(each) && !each.startsWith(`${root}/`)));
   return module;
 }

@@ -220,7 +220,7 @@ function valuesOf(store: Store, { projects, tasks, comments }: ReturnType<typeof
             ? []
             : all.tasks
                 .slice(at + 1)
-                .flatMap((row) => (row.slug === winner.slug ? { field: 'slug', winner, row } : [])),
+                .flatMap((row) => (row.slug === winner.slug ? { field: 'slug', fields: ['slug'], winner, row } : [])),
         ),
     ],
   ];

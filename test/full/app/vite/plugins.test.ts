@@ -239,3 +239,30 @@ test("an app's source map leads to hearsay's source", async () => {
   const sources = files.flatMap((file) => (file.type === 'chunk' ? (file.map?.sources ?? []) : []));
   expect(sources).toContainEqual(expect.stringMatching(/crdts\/types\/counter\.ts$/));
 });
+
+const signIn = (origin: string, user: string, headers = {}): Promise<Response> =>
+  fetch(`${origin}/dev/token?${new URLSearchParams({ user })}`, { method: 'POST', headers });
+
+test('devSignIn gives its own pages a token for any name, which outlives a restart', async () => {
+  const plugin = hearsay({ devSignIn: (user) => ({ write: [`${user}/`] }) });
+  const server = await startVite(configOf(temporaryDir(), plugin));
+  const token = await (await signIn(originOf(server), 'Zoë & co')).text();
+  await server.restart();
+  const origin = originOf(server);
+  const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [origin], token });
+  await leaf.synced();
+  expect(leaf.status().signIn).toMatchObject({ user: 'Zoë & co', write: ['Zoë & co/'] });
+  for (const user of ['', 'x'.repeat(300)]) expect((await signIn(origin, user)).status).toBe(400);
+  expect((await signIn(origin, 'ann', { 'sec-fetch-site': 'cross-site' })).status).toBe(403);
+});
+
+test('devSignIn issues nothing in the preview, in production mode or for another cluster', async () => {
+  const config = (): InlineConfig => configOf(temporaryDir(), hearsay({ devSignIn: true }));
+  const previewing = await preview({ ...config(), mode: 'development' });
+  later(() => previewing.close());
+  const servers = [await startVite(config()), await startVite({ ...config(), mode: 'production' }), previewing];
+  const answers = await Promise.all(servers.map((server) => signIn(originOf(server), 'ann')));
+  expect(answers.map(({ status }) => status)).toEqual([200, 404, 404]);
+  for (const other of [{ key: generateKey() }, { join: [originOf(previewing)] }])
+    expect(() => hearsay({ devSignIn: true, ...other })).toThrow('a cluster of its own');
+});

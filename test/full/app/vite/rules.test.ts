@@ -110,3 +110,38 @@ test("the node exchanges a provider's JWT, with the identify of a module", async
   await until(() => (leaf.status().signIn?.user ?? leaf.status().signIn?.reason) !== null);
   expect(leaf.status().signIn).toMatchObject({ user: 'ann', write: ['ann/'] });
 });
+
+test('saves restart only the node, with the last code, and a new file can repair an import', async () => {
+  const root = temporaryDir();
+  const save = (file: string, text: string): void => writeFileSync(join(root, file), text);
+  const refusing = (reason: string): string => `export default () => '${reason}';`;
+  save('rules.ts', refusing('first'));
+  const opened: Store[] = [];
+  const errors: string[] = [];
+  const server = await createServer({
+    root,
+    configFile: false,
+    customLogger: { ...createLogger('silent'), error: (text) => void errors.push(text) },
+    server: { host: '127.0.0.1', port: 0 },
+    plugins: [hearsay({ rules: 'rules.ts', onOpen: (store) => opened.push(store) })],
+  });
+  later(() => server.close());
+  const { httpServer } = await server.listen();
+  const refusesWith = async (reason: string, openCount: number): Promise<void> => {
+    await until(() => opened.length >= openCount);
+    const client = new Client(`http://127.0.0.1:${opened.at(-1)?.port}`);
+    await expect(async () => client.register('k').set(1)).rejects.toThrow(reason);
+  };
+  await refusesWith('first', 1);
+  await until(() => server.watcher.getWatched()[root]?.includes('rules.ts') === true);
+
+  server.watcher.once('change', () => save('rules.ts', refusing('third')));
+  save('rules.ts', refusing('second'));
+  await refusesWith('third', 2);
+
+  save('rules.ts', "export { default } from './moved.ts';");
+  await until(() => errors.length > 0);
+  save('moved.ts', refusing('fourth'));
+  await refusesWith('fourth', opened.length + 1);
+  expect(server.httpServer === httpServer).toBe(true);
+});
