@@ -6,7 +6,7 @@ import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { FieldDescription } from '../../../core/schema/description.ts';
 import { keyOf } from '../equality.ts';
 import { hasId } from '../remote-parents.ts';
-import { isClaim } from '../unique.ts';
+import { isFilled } from '../unique-groups.ts';
 import { type Probe, twinIn } from './differences.ts';
 
 /** Some rows of one collection, with both of its versions. */
@@ -60,7 +60,7 @@ export class Prober {
     const repeats: ListedRow[] = [];
     for (const row of rows) {
       const values = names.map((name) => shownIn(row, after, name));
-      if (!values.every(isClaim)) continue;
+      if (!values.every(isFilled)) continue;
       const claim = keyOf([after.name, names, values]);
       if (this.#claims.has(claim)) repeats.push(row);
       this.#claims.add(claim);
