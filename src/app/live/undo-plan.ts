@@ -35,7 +35,7 @@ import { type FileChange, fileIn } from './undo-files.ts';
 import type { Stacks } from './undo-stacks.ts';
 import { changesOf, isAlike, isEffective, isSame, type Step, unrefused, valueIn, visible } from './undo-step.ts';
 import { reversalOf, revertedIn, type StockChange } from './undo-stocks.ts';
-import { type Change, dated, isCounter, isReset, isSameBody, type TracedEntry } from './undo-trace.ts';
+import { type Change, dated, isCounter, isDefault, isReset, isSameBody, type TracedEntry } from './undo-trace.ts';
 import {
   exists,
   fieldsOf,
@@ -217,7 +217,7 @@ export class Plan {
       return { value, edits: isReset(change) ? restoring(change, -amount, this.#isRefused) : subtracting(change) };
     }
     // Taking back a write uncovers those that were concurrent with it.
-    const foreign = trace.foreign(entries, this.#nowMs);
+    const foreign = unlessOutranked(trace.foreign(entries, this.#nowMs), before);
     const value = foreign.length > 0 ? visible(path, foreign, this.#nowMs) : valueIn(path, before, this.#nowMs);
     const isThere =
       isSame(value, visible(path, entries, this.#nowMs)) &&
@@ -271,7 +271,10 @@ export class Plan {
     if (isCounter(path)) return counterValue(entries) === (change?.total ?? 0n);
     const stock = this.#stocks.get(path);
     if (stock !== undefined && generationAt(hostOf(this.#source.store), path).amount !== stock.left) return false;
-    return change?.trace.foreign(entries, this.#nowMs).length === 0 || isEditedFlag(this.#source, path);
+    if (isEditedFlag(this.#source, path)) return true;
+    // A backfill is nobody's change.
+    if (change !== undefined) return change.trace.foreign(entries, this.#nowMs).every(isDefault);
+    return entries.length > 0 && entries.every(isDefault);
   }
 
   /** Whether the step created the row, and others have since added something under its key. */
@@ -299,7 +302,7 @@ export class Plan {
       if (trace === undefined) continue;
       const before = change && visible(path, change.before, this.#nowMs);
       // The value of an edit that met the delete is written again, because another replica may be removing it as a leftover.
-      const foreign = trace.foreign(entries, this.#nowMs);
+      const foreign = unlessOutranked(trace.foreign(entries, this.#nowMs), change?.before ?? []);
       const edited = visible(path, foreign, this.#nowMs);
       if (change !== undefined && edited === undefined) this.#restored.push(change);
       if (!isCounter(path)) {
@@ -382,6 +385,12 @@ export class Plan {
   #entries(path: Path): readonly Entry[] {
     return hostOf(this.#source.store).entries(path);
   }
+}
+
+/** An offline user types "a", then "b", while a backfill fills the field. Undo must bring back "a", not uncover the default. */
+function unlessOutranked(foreign: readonly Entry[], returning: readonly Entry[]): readonly Entry[] {
+  const isOutranked = foreign.every(isDefault) && !ofKind(returning, 'live').every(isDefault);
+  return isOutranked ? [] : foreign;
 }
 
 const originsOf = (change: Change): readonly Dot[] =>

@@ -15,7 +15,7 @@ import type { Clock } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../crdts/record.ts';
-import { isEntered } from '../../../crdts/timestamp.ts';
+import { DEFAULT, isEntered, rankOf } from '../../../crdts/timestamp.ts';
 import {
   type Chain,
   chainOf,
@@ -66,6 +66,8 @@ export interface Change {
 
 export const isCounter = (path: Path): boolean => typeOf(path) === 'counter';
 
+export const isDefault = ({ time }: Entry): boolean => rankOf(time) === DEFAULT;
+
 export const isSameDot = (a: Dot, b: Dot): boolean => a.n === b.n && a.actor === b.actor;
 
 export const isSameBody = ({ body: a }: Entry, { body: b }: Entry): boolean =>
@@ -112,8 +114,8 @@ export abstract class Trace {
   }
 
   add(writer: Writer, found: readonly Entry[], left: readonly Entry[], nowMs: number, refused?: Clock): Change {
-    // A write that replaces a concurrent one takes somebody else's change with it.
-    if (!this.isIntact(found, nowMs) || this.foreign(found, nowMs).length > 0) this.overtake();
+    // A write that replaces a concurrent one takes somebody else's change with it. A default is nobody's change.
+    if (!this.isIntact(found, nowMs) || !this.foreign(found, nowMs).every(isDefault)) this.overtake();
     const [seen, after] = [found.map(copyOf), left.map(copyOf)];
     const made = after.filter((entry) => !isAmong(seen, entry));
     const [from, total] = isCounter(this.path) ? [counterValue(seen), counterValue(after)] : [0n, 0n];
