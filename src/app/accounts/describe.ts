@@ -5,6 +5,7 @@ import type { Value } from '../../../crdts/value.ts';
 import type { Notice } from '../../core/cluster/notices.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import { check } from '../../platform/system/checks.ts';
+import { appInputOf } from '../collections/conversion.ts';
 import type { Definition } from '../collections/definition.ts';
 import {
   type Area,
@@ -215,11 +216,11 @@ function addTo(
   if (column === undefined && field !== ID && field !== EDITED) return false;
   if (field === ID) row.kind = value === undefined && isTooLarge !== true ? 'delete' : 'insert';
   if (column === undefined || isTooLarge === true) return true;
-  if (type === 'register') row.values[column.name] = value;
+  if (type === 'register') row.values[column.name] = appInputOf(column, value);
   else if (type === 'counter') row.values[column.name] = value === undefined ? 0 : new Change({ add: value });
   else {
     const { parts } = (row.values[column.name] ??= new Change({})) as Change;
-    ((parts[value === undefined ? 'remove' : 'add'] ??= []) as unknown[]).push(element);
+    ((parts[value === undefined ? 'remove' : 'add'] ??= []) as unknown[]).push(appInputOf(column, element));
   }
   return true;
 }

@@ -10,6 +10,8 @@ export interface Column {
   readonly schema: Validator;
   readonly reference?: Pick<ReferenceField, 'parent' | 'onDelete'>;
   readonly isUnique?: true;
+  /** A stored null reads as no value, and an update that empties the field stores null. */
+  readonly isClearable?: true;
   readonly conversion?: Conversion;
 }
 
@@ -19,6 +21,9 @@ export interface Conversion {
   readonly stored: Validator;
   /** Validates the app's form. */
   readonly shown: Validator;
+  /** From an output of `stored` to an input of `shown`. */
+  readonly toShown: (stored: unknown) => unknown;
+  /** From an output of `shown` to an input of `stored`. `storedFor` also checks the round trip. */
   readonly toStored: (shown: unknown) => unknown;
 }
 

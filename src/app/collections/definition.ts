@@ -14,9 +14,19 @@ import { ID, isId } from '../../../crdts/row-layout.ts';
 import type { KeySet } from '../../core/feed/change.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Column } from './column.ts';
+import { conversionOf } from './conversion.ts';
 import { decodeRow } from './decode-row.ts';
 import { isDevelopment } from './development.ts';
-import { type Field, type Fields, type ReferenceField, type ReferenceOptions, type Row, schemaOf } from './fields.ts';
+import {
+  type ClearableField,
+  type Field,
+  type Fields,
+  ofType,
+  type ReferenceField,
+  type ReferenceOptions,
+  type Row,
+  schemaOf,
+} from './fields.ts';
 import { type OrderBy, type Sorts, sortsOf } from './sorting.ts';
 import { allGroups, canLookUp, checkedGroups, isSameGroup } from './unique-groups.ts';
 import { describe } from './validation.ts';
@@ -224,11 +234,6 @@ const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'unique', 'search', 'do
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 
-const ofType = (fallback: string | number | boolean): Validator =>
-  schemaOf((value = fallback) =>
-    typeof value === typeof fallback ? { value } : { issues: [{ message: `expected a ${typeof fallback}` }] },
-  );
-
 const INTEGER: Validator = schemaOf((value = 0) =>
   Number.isSafeInteger(value) ? { value } : { issues: [{ message: 'expected an integer' }] },
 );
@@ -239,13 +244,20 @@ const AMOUNT: Validator = schemaOf((value = 0) =>
     : { issues: [{ message: 'expected a whole number from 0' }] },
 );
 
+function validatedBy(schema: Validator): Pick<Column, 'schema' | 'conversion'> {
+  const conversion = conversionOf(schema);
+  return conversion === undefined ? { schema } : { schema, conversion };
+}
+
 function columnOf(name: string, storedName: string, field: Field): Column {
   if (typeof field === 'string' || typeof field === 'number' || typeof field === 'boolean')
     return { name, storedName, type: 'register', schema: ofType(field) };
   if (field !== null && field !== undefined) {
     if ('~standard' in field) {
+      if ('clearable' in field)
+        return { ...columnOf(name, storedName, (field as ClearableField).clearable), isClearable: true };
       const reference = field['~standard'].vendor === 'hearsay' && 'onDelete' in field && (field as ReferenceField);
-      return { name, storedName, type: 'register', schema: field, ...(reference && { reference }) };
+      return { name, storedName, type: 'register', ...validatedBy(field), ...(reference && { reference }) };
     }
     if (field.kind === 'unique') {
       const column = columnOf(name, storedName, field.field);
@@ -257,7 +269,9 @@ function columnOf(name: string, storedName: string, field: Field): Column {
     if (field.kind === 'stock') return { name, storedName, type: 'stock', schema: AMOUNT };
     if (field.kind === 'set' && 'onDelete' in Object(field.element))
       throw invalid(`The field ${name} is a set, which cannot hold references. Use a collection with two references.`);
-    if (field.kind === 'set') return { name, storedName, type: 'set', schema: field.element };
+    if (field.kind === 'set' && 'clearable' in Object(field.element))
+      throw invalid(`The field ${name} is a set, whose elements cannot be clearable.`);
+    if (field.kind === 'set') return { name, storedName, type: 'set', ...validatedBy(field.element) };
   }
   throw invalid(
     `The field ${name} must be a validator, a default string, number or boolean, field(), counter(), stock() or set().`,

@@ -16,6 +16,7 @@ import { registerValue, rivals } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Source } from '../live/source.ts';
+import { inForm } from './conversion.ts';
 import type { Column, Definition, Reference } from './definition.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { AsInput } from './fields.ts';
@@ -171,7 +172,7 @@ function registerEdits({ target, column, value, mode, issues }: Request): FieldE
   const isShown = shown !== undefined && isSame(value, shown.output);
   if (isShown && mode !== 'repair') return [];
   // An earlier output would be transformed again, unless the validator returns it unchanged.
-  const mayBeEarlier = mode === 'row' && !shows(column, value, value);
+  const mayBeEarlier = mode === 'row' && !shows(inForm('shown', column), value, value);
   const known = isShown ? shown : mayBeEarlier ? target.readings.find(target.id, column, value) : undefined;
   const input =
     known === undefined
@@ -180,6 +181,7 @@ function registerEdits({ target, column, value, mode, issues }: Request): FieldE
   if (issues.length > 0 || (mode !== 'repair' && isSame(input, stored))) return [];
   // List all fields. V8 builds `{ ...register, op }` through slow transitions that take a microsecond.
   const field = column.storedName;
+  if (input === undefined && column.isClearable) return [{ field, type: 'register', op: 'set', value: null }];
   if (input === undefined) return [{ field, type: 'register', op: 'delete' }];
   if (mode === 'insert' && unwrapped(value) === undefined)
     return [{ field, type: 'register', op: 'set', value: input as Value, isDefault: true }];
@@ -255,7 +257,9 @@ function setEdits({ target, column, value, issues }: Request): FieldEdit[] {
   };
   const removed = remove.flatMap((provided) => {
     const element = unwrapped(provided);
-    return byOutput.get(keyOf(provided)) ?? byInput.get(keyOf(element)) ?? shownAs(element) ?? [];
+    // Removing 100 euros must not remove the element that is stored as 100 cents.
+    const input = column.conversion === undefined ? element : (inputFor(column, element, undefined, []) ?? element);
+    return byOutput.get(keyOf(provided)) ?? byInput.get(keyOf(input)) ?? shownAs(input) ?? [];
   });
   const added = new Set<Path>();
   for (const provided of add) {

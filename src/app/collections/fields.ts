@@ -44,6 +44,10 @@ export interface ReferenceField<In = unknown, Out = In> extends Validator<In, Ou
   readonly onDelete: ReferenceOptions['onDelete'];
 }
 
+export interface ClearableField extends Validator {
+  readonly clearable: Validator;
+}
+
 /** A string, number or boolean is the field's default, and gives its type. */
 type PlainField = Validator | string | number | boolean | CounterField | StockField | SetField | UniqueField;
 
@@ -54,6 +58,12 @@ export type Fields = { readonly [name: string]: Field };
 export const schemaOf = <In, Out>(validate: (value: unknown) => ValidationResult<Out>): Validator<In, Out> => ({
   '~standard': { version: 1, vendor: 'hearsay', validate },
 });
+
+/** The validator of a field that is declared by its default. */
+export const ofType = (fallback: string | number | boolean): Validator =>
+  schemaOf((value = fallback) =>
+    typeof value === typeof fallback ? { value } : { issues: [{ message: `expected a ${typeof fallback}` }] },
+  );
 
 /**
  * A field of any storable type, which is not checked at run time. Without a default it is required. For an optional
@@ -127,6 +137,19 @@ export const storedAs = <Inner extends PlainField>(storedName: string, field: In
   field,
 });
 
+/**
+ * An optional field that stores null when a user clears it, so that `backfill` can tell it from one that was never set.
+ * It shows undefined in both cases. Throws `InvalidOption`.
+ */
+export function clearable<V extends Validator>(field: V): Validator<InputOf<V>, Exclude<OutputOf<V>, null>>;
+export function clearable(field: Validator): ClearableField {
+  if ('~standard' in Object(field)) return { '~standard': field['~standard'], clearable: field };
+  throw new HearsayError(
+    'InvalidOption',
+    'clearable() takes a validator or ref(). Put unique() and storedAs() around it.',
+  );
+}
+
 /** See `asInput`. */
 export class AsInput<T = unknown> {
   readonly #input: T;
@@ -152,7 +175,7 @@ type Plain<F> = Unnamed<F> extends UniqueField<infer Inner> ? Inner : Unnamed<F>
 
 type Widened<F> = F extends string ? string : F extends number ? number : boolean;
 
-type Output<F> = F extends Validator
+export type Output<F> = F extends Validator
   ? OutputOf<F>
   : F extends CounterField | StockField
     ? number
@@ -160,7 +183,7 @@ type Output<F> = F extends Validator
       ? readonly Out[]
       : Widened<F>;
 
-type Given<F> = F extends Validator
+export type Given<F> = F extends Validator
   ? InputOf<F>
   : F extends CounterField | StockField
     ? number | undefined
@@ -217,6 +240,11 @@ export type Patch<F extends Fields> = {
 /** The names of the stock fields. */
 export type StockName<F extends Fields> = {
   [Name in keyof F & string]: Plain<F[Name]> extends StockField ? Name : never;
+}[keyof F & string];
+
+/** The names of the fields that are no counter, stock or set. */
+export type RegisterName<F extends Fields> = {
+  [Name in keyof F & string]: Plain<F[Name]> extends CounterField | StockField | SetField ? never : Name;
 }[keyof F & string];
 
 /** The names of the unique fields. */

@@ -2,15 +2,18 @@
 export type { PublishedCollection } from '../../api/types/api-schema.ts';
 export type { MissingSpace } from '../live/space-state.ts';
 export { queryAcross, type RowInSpace, type RowsAcross } from './across.ts';
+export { backfill, type BackfillOptions, type BackfillProgress, type Fills } from './backfill.ts';
 export type { RowChange } from './changes.ts';
 export { type Collection, collection } from './collection.ts';
 export type { Range } from './conditions.ts';
 export type { Conflicts } from './conflicts.ts';
+export { converted, type ConvertedOptions } from './conversion.ts';
 export { type DecodedRow, decodeRow } from './decode-row.ts';
 export { defineCollection, type Definition, type DefinitionOptions, type RowOf } from './definition.ts';
 export {
   type AsInput,
   asInput,
+  clearable,
   counter,
   type Editable,
   field,

@@ -16,6 +16,7 @@
  * validator checks each. If none fits a default, nothing is stored and each reader computes the default.
  */
 import type { Column } from './column.ts';
+import { appInputOf, inForm, storedFor } from './conversion.ts';
 import { isPlain, isSame, keyOf, own, type Parts, textOf } from './equality.ts';
 import { type Issue, isValid, type Reading, readingOf, validate } from './validation.ts';
 import type { Validator } from './validator.ts';
@@ -25,6 +26,7 @@ import type { Validator } from './validator.ts';
  * replaces, if any. Adds to `issues` if `provided` is invalid.
  */
 export function inputFor(column: Column, provided: unknown, shown: Reading | undefined, issues: Issue[]): unknown {
+  if (column.conversion !== undefined) return convertedInput(column, provided, shown, issues);
   if (provided === undefined) return defaultInput(column, issues);
   if (shown === undefined || isSame(shown.input, shown.output) || !(isPlain(provided) || Array.isArray(provided)))
     return newInput(column, provided, issues);
@@ -37,8 +39,28 @@ export function inputFor(column: Column, provided: unknown, shown: Reading | und
 }
 
 /** Returns the input of a reading, or that of the default if nothing is stored. */
-export const inputOf = (column: Column, { input }: Reading): unknown =>
-  input === undefined ? defaultInput(column, []) : input;
+export function inputOf(column: Column, { input, output }: Reading): unknown {
+  if (input !== undefined) return input;
+  return column.conversion === undefined ? defaultInput(column, []) : storedFor(column, output, []);
+}
+
+/** Returns the value for an input control: the output if the app can write that unchanged, and otherwise its input. */
+export const editableOf = (column: Column, shown: Reading): unknown =>
+  shows(inForm('shown', column), shown.output, shown.output)
+    ? shown.output
+    : appInputOf(column, inputOf(column, shown));
+
+/** Finds out what the field would show without its conversion, and returns the stored form of that. */
+function convertedInput(column: Column, provided: unknown, shown: Reading | undefined, issues: Issue[]): unknown {
+  const app = inForm('shown', column);
+  const replaced = shown && { input: appInputOf(column, shown.input), output: shown.output };
+  const { length } = issues;
+  const input = provided === undefined ? undefined : inputFor(app, provided, replaced, issues);
+  if (issues.length > length) return undefined;
+  const needsStoredDefault = input === undefined && !isValid(app, undefined);
+  const output = validate(needsStoredDefault ? column : app, input, issues);
+  return issues.length > length ? undefined : storedFor(column, output, issues);
+}
 
 /** Returns true if storing `input` makes the field show `output`. */
 export function shows(column: Column, input: unknown, output: unknown): boolean {

@@ -10,10 +10,12 @@
  */
 import { removalsUnder } from '../../../crdts/host.ts';
 import type { Path } from '../../../crdts/path.ts';
+import { ID_SUFFIX } from '../../../crdts/row-layout.ts';
 import { wallMsOf } from '../../../crdts/timestamp.ts';
 import { refusalsOf } from '../../api/store/space/refusals.ts';
 import { timeOf } from '../../core/cluster/notices.ts';
 import { hasLeftovers, lostEditsAt, unclaimedIn } from '../../core/replica/outcomes/lost-rows.ts';
+import { rowAt } from '../live/row-keys.ts';
 import { hostOf, type Source } from '../live/source.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { idle, soon } from '../../platform/system/timers.ts';
@@ -24,6 +26,24 @@ const ROWS_MAX = 100;
 const KEEP_MS = 30 * 86_400_000;
 /** An older edit may have just been uploaded, and its writer needs time to get the delete. */
 const GRACE_MS = 60_000;
+
+const watched = new WeakSet<Source>();
+
+/**
+ * Examines each row that is deleted from now on. A table finds leftovers only in the rows that it reads, and a member may
+ * never again read those that it has backfilled. Calling it twice is safe.
+ */
+export function removeLeftoversOfDeletes(source: Source): void {
+  if (watched.has(source)) return;
+  watched.add(source);
+  const leftovers = new Leftovers(source);
+  source.onStep((paths) => {
+    for (const path of paths ?? []) {
+      const map = path.endsWith(ID_SUFFIX) ? rowAt(source, path) : undefined;
+      if (map !== undefined && hasLeftovers(hostOf(source.store), map)) leftovers.add(map);
+    }
+  });
+}
 
 export class Leftovers {
   readonly #source: Source;

@@ -5,6 +5,7 @@
 import { ID, isId } from '../../../crdts/row-layout.ts';
 import type { Collection } from './collection.ts';
 import type { Column } from './column.ts';
+import { appInputOf } from './conversion.ts';
 import { registerOf } from './edits.ts';
 import { isSame, keyOf, type Parts } from './equality.ts';
 import { asInput, type Fields } from './fields.ts';
@@ -64,7 +65,7 @@ export class OptimisticRows {
   /** Returns the value to pass to `insert` or `update` for an output of `rowOf`. */
   inputOf(id: string, column: Column, output: unknown): unknown {
     const reading = this.#pending(id, column, output);
-    return reading === undefined ? output : asInput(reading.input);
+    return reading === undefined ? output : asInput(appInputOf(column, reading.input));
   }
 
   #pending(id: string, { name }: Column, output: unknown): Reading | undefined {

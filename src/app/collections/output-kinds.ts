@@ -5,6 +5,7 @@
  * Queries are refused by the answer, so it may have too many kinds but never too few. Trying sample values, as the
  * mirror does, would miss the text in a union of a number and an email address.
  */
+import { conversionOf } from './conversion.ts';
 import type { Validator } from './validator.ts';
 
 const KINDS = ['string', 'number', 'bigint', 'boolean', 'date', 'array', 'object'] as const;
@@ -22,7 +23,7 @@ const known = new WeakMap<Validator, ReadonlySet<Kind>>();
 
 /** Returns all kinds if they cannot be known, as for a transform. */
 export function outputKindsOf(schema: Validator): ReadonlySet<Kind> {
-  const kinds = known.get(schema) ?? new Set(kindsIn(schema));
+  const kinds = known.get(schema) ?? new Set(kindsIn(conversionOf(schema)?.shown ?? schema));
   known.set(schema, kinds);
   return kinds;
 }

@@ -9,9 +9,9 @@ export interface Issue {
 }
 
 /** Returns the validator's output. If the value is invalid, adds to `issues` and returns undefined. Never throws. */
-export function validate({ name, schema }: Column, value: unknown, issues: Issue[]): unknown {
+export function validate({ name, schema, isClearable }: Column, value: unknown, issues: Issue[]): unknown {
   try {
-    const result = schema['~standard'].validate(value);
+    const result = schema['~standard'].validate(value === null && isClearable ? undefined : value);
     if (result instanceof Promise) {
       result.catch(() => {});
       issues.push({ field: name, message: 'the validator is asynchronous or has thrown' });

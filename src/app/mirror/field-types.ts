@@ -2,6 +2,7 @@
  * Finds the column type of a field before any row exists. Standard Schema has no way to ask for a type, so this tries in
  * turn: the validator's Standard JSON Schema, its outputs for sample values, and its default.
  */
+import { inForm } from '../collections/conversion.ts';
 import type { Column } from '../collections/definition.ts';
 import { readingOf } from '../collections/validation.ts';
 import { type ColumnType, jsonText, typeOfValue } from './cells.ts';
@@ -30,6 +31,7 @@ const SAMPLES = ['', 'a', '1', '2030-01-01T00:00:00Z', 0, 1, true, 1n, new Date(
 /** Returns undefined if only a stored value can tell. */
 export function typeOfField(column: Column): ColumnType | undefined {
   if (column.type !== 'register') return column.type === 'set' ? 'jsonb' : 'bigint';
+  if (column.conversion !== undefined) return typeOfField(inForm('shown', column));
   const declared = new Set(typesIn(jsonSchemaOf(column, 'output') ?? {}));
   if (declared.has('float8')) declared.delete('bigint');
   if (declared.size > 0 && !declared.has(undefined)) return declared.size === 1 ? [...declared][0] : 'jsonb';
@@ -48,6 +50,9 @@ export const traitsOf = (column: Column): unknown => [
   column.type,
   jsonSchemaOf(column, 'input'),
   [undefined, ...SAMPLES].map((sample) => jsonText([readingOf(column, sample)])),
+  ...(column.conversion === undefined
+    ? []
+    : [traitsOf(inForm('stored', column)), traitsOf(inForm('shown', column)), String(column.conversion.toShown)]),
 ];
 
 function jsonSchemaOf({ schema }: Column, side: keyof Converters): JsonSchema | undefined {

@@ -18,6 +18,7 @@ import { type RefusedWrite, refusedWrites, withheldWrites } from '../accounts/in
 import type { Column } from '../collections/definition.ts';
 import { isSame, keyOf } from '../collections/equality.ts';
 import { asInput, type Collection, type Fields, type Issue } from '../collections/index.ts';
+import { inputFor } from '../collections/inputs.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { sourceOf } from '../live/source.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
@@ -160,11 +161,12 @@ export class Draft {
   /** Returns the reason why the draft was refused or withheld, if it was. */
   #refusalOf({ value, refusedBefore }: Entry): string | undefined {
     const isDraft = (write: Refusal): boolean =>
-      !refusedBefore.has(keyOf(write)) && (!this.#isExact(value) || isSame(write.value, value));
+      !refusedBefore.has(keyOf(write)) &&
+      (!this.#isExact(value) || isSame(write.value, inputFor(this.#column, value, undefined, [])));
     return this.#refusals().findLast(isDraft)?.reason;
   }
 
-  /** Returns true if the value is stored as it is. An object is merged with the keys of other versions. */
+  /** Returns true if the value alone decides what is stored. An object is merged with the keys of other versions. */
   #isExact(value: unknown): boolean {
     return this.#column.type === 'register' && typeof value !== 'object' && value !== undefined;
   }

@@ -1,5 +1,6 @@
 /** Binds an input to one field of a row. draft.ts decides what the input shows. */
 import { useMemo } from 'react';
+import { inForm } from '../collections/conversion.ts';
 import type { Column } from '../collections/definition.ts';
 import { type Collection, collection, type Definition, type Editable, type Fields } from '../collections/index.ts';
 import { isValid, readingOf } from '../collections/validation.ts';
@@ -71,7 +72,7 @@ export function useField<F extends Fields, Name extends keyof F & string>(
       const isNumber =
         target.type === 'number' ||
         typeof rows.editable(id, name).get() === 'number' ||
-        wantsNumber(column, target.value);
+        wantsNumber(inForm('shown', column), target.value);
       if (!isNumber) return draft.set(target.value, target.value);
       const number = target.value.trim() === '' ? undefined : Number(target.value);
       // Writing undefined would store the default, which an empty input does not show.

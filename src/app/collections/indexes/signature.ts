@@ -8,6 +8,7 @@
  * Standard Schema does not describe a validator, so the signature takes what it can see: the validator's properties,
  * and the source text of its functions. It cannot see what a function refers to. That is what `indexVersion` is for.
  */
+import { inForm } from '../conversion.ts';
 import type { Column, Definition } from '../definition.ts';
 import { isValid } from '../validation.ts';
 
@@ -50,6 +51,12 @@ export function hashOf(text: string, seed = 0): number {
 }
 
 function describeValidator(column: Column): string {
+  const { isClearable, ...plain } = column;
+  if (isClearable) return `clearable ${describeValidator(plain)}`;
+  if (column.conversion !== undefined) {
+    const forms = [inForm('stored', column), inForm('shown', column)].map(describeValidator);
+    return JSON.stringify([...forms, String(column.conversion.toShown)]);
+  }
   const { vendor, validate } = column.schema['~standard'];
   // The built-in validators check only the type, and their source text differs from build to build.
   if (vendor === 'hearsay') return [undefined, '', 0, false].map((value) => isValid(column, value)).join();
