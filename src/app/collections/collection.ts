@@ -37,7 +37,7 @@ import type { Editable, Fields, Input, NumberName, Patch, Row, StockName, Unique
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from './include.ts';
 import { Includes } from './includes.ts';
 import type { Indexes } from './indexes/finder.ts';
-import { inputOf, shows } from './inputs.ts';
+import { editableOf } from './inputs.ts';
 import { liveLoadedRows, type LoadedRows } from './loaded-rows.ts';
 import { type ManualOrder, type Placement, unordered } from './order.ts';
 import type { Page } from './page-cursor.ts';
@@ -217,8 +217,7 @@ export class Collection<F extends Fields> {
       if (column.type !== 'register') return row?.[name];
       if (!this.#table.exists(id)) return undefined;
       const { stored, shown } = registerOf(this.targetOf(id), column);
-      if (shown === undefined) return stored;
-      return shows(column, shown.output, shown.output) ? shown.output : inputOf(column, shown);
+      return shown === undefined ? stored : editableOf(column, shown);
     };
     return this.#values.get(`field ${keyOfQuery([id, name])}`, () => {
       const cursor = this.#table.cursor(String(id));

@@ -24,7 +24,8 @@ export class DescribedField {
   toShown(stored: Value | undefined): Reading {
     if (this.#code !== undefined) return this.#code.toShown(stored);
     const { accepts, isRequired, defaultValue, reference } = this.description;
-    if (stored === undefined) return isRequired ? { issue: 'a value is required' } : { value: defaultValue };
+    const isEmpty = stored === undefined || (stored === null && this.description.isClearable);
+    if (isEmpty) return isRequired ? { issue: 'a value is required' } : { value: defaultValue };
     const misfit = misfitOf(accepts, stored);
     if (reference === undefined) return misfit === undefined ? { value: stored } : { issue: misfit };
     return misfit === undefined ? { value: stored || undefined } : { issue: 'expected the id of a row' };

@@ -59,6 +59,8 @@ export type FieldDescription = {
   readonly shows?: ValueType;
   /** The app also writes what it shows, and converts that back. */
   readonly isConverted?: true;
+  /** A stored null reads as no value, and keeps a backfill from filling the field. */
+  readonly isClearable?: true;
   /** The app hides a row without a valid value. */
   readonly isRequired?: true;
   /** What the app shows for a register without a value. */

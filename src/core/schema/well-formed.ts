@@ -68,6 +68,7 @@ const isField: Check = objectOf({
   isPartial: isMark,
   shows: optional(isValueType),
   isConverted: isMark,
+  isClearable: isMark,
   isRequired: isMark,
   hasVaryingDefault: isMark,
   reference: optional(objectOf({ collection: isText, onDelete: oneOf(['cascade', 'clear']) })),

@@ -58,6 +58,7 @@ function describeField({ references }: Definition, column: Column): FieldDescrip
     storedName,
     type,
     ...describeValues(column),
+    ...(column.isClearable && { isClearable: true }),
     ...(type === 'register' && describeDefault(column)),
     ...(reference && { reference: { collection: reference.parent.name, onDelete: reference.onDelete } }),
   };
