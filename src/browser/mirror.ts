@@ -51,7 +51,8 @@ export class Mirror {
   #bases: ClockBases | undefined;
   #notes: PendingRemovals | undefined;
   #reading: Promise<void> | undefined;
-  #isBehind = false;
+  /** The read that follows `#reading`, if one has been requested. */
+  #nextRead: Promise<void> | undefined;
   #isFolding = false;
 
   /** `changed` is called after each update with the changed paths, or with null if there are too many to list. */
@@ -142,17 +143,21 @@ export class Mirror {
 
   /** Reads the missing frames from the database. Throws `StorageFailed`, `StorageCleared` or `FormatTooNew`. */
   catchUp(): Promise<void> {
-    // A read that is already in progress may show an older state, so request another.
-    this.#isBehind = true;
-    this.#reading ??= this.#readAll().finally(() => (this.#reading = undefined));
-    return this.#reading;
+    if (this.#reading === undefined) return this.#beginRead();
+    // The read in progress may show an older state. Wait for one more, and no longer: while another tab writes without a
+    // pause, each read is followed by another.
+    this.#nextRead ??= this.#reading
+      .catch(() => {})
+      .then(() => {
+        this.#nextRead = undefined;
+        return this.#reading ?? this.#beginRead();
+      });
+    return this.#nextRead;
   }
 
-  async #readAll(): Promise<void> {
-    while (this.#isBehind) {
-      this.#isBehind = false;
-      await this.#read();
-    }
+  #beginRead(): Promise<void> {
+    this.#reading = this.#read().finally(() => (this.#reading = undefined));
+    return this.#reading;
   }
 
   async #read(): Promise<void> {
