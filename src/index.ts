@@ -123,6 +123,8 @@ export type {
   SwarmOptions,
   TokenFunction,
 } from './runtime/options/options.ts';
+export type { UpdateRequired } from './runtime/leaves/app-update.ts';
+export type { OutdatedLeaf } from './runtime/leaves/version-gate.ts';
 export type { SignInStatus } from './runtime/leaves/sign-in.ts';
 export type { DestroyOptions } from './api/store/destroying.ts';
 export type { DiscoveryStatus, Sighting } from './platform/discovery/contract.ts';

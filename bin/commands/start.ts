@@ -72,6 +72,8 @@ export interface StartOptions extends OidcFlags {
   readonly rules?: string;
   readonly authorize?: string;
   readonly backend?: string;
+  readonly appVersion?: number;
+  readonly minAppVersion?: number;
   readonly logLevel: LogLevel;
   readonly json?: boolean;
   /** The same options as they were typed. definitions/service.ts adds them. */
@@ -114,7 +116,8 @@ export async function start(flags: StartOptions, version: string): Promise<void>
     ...options,
     keyNeeded: keyNeed(options) ?? (oidc && (Array.isArray(oidc) ? '--oidc-provider' : '--oidc-audience')),
   });
-  const store = await open({ ...storeOptions(options, credentials, logger), ...parts, oidc }).catch(
+  const minAppVersion = options.minAppVersion ?? parts.minAppVersion;
+  const store = await open({ ...storeOptions(options, credentials, logger), ...parts, oidc, minAppVersion }).catch(
     (error: unknown) => {
       credentials.giveUp();
       throw error;
@@ -165,6 +168,10 @@ export function settingsOf(flags: StartOptions): Settings {
   }
   if (flags.space !== undefined && flags.role !== 'leaf')
     throw usageFailure('--space requires --role leaf.', 'A member holds its share of all spaces.');
+  if (flags.appVersion !== undefined && flags.role !== 'leaf')
+    throw usageFailure('--app-version requires --role leaf.', 'A member takes --min-app-version.');
+  if (flags.minAppVersion !== undefined && flags.role === 'leaf')
+    throw usageFailure('--min-app-version is for members.', 'A leaf takes --app-version.');
   if (flags.qr === true && flags.serve === undefined) throw usageFailure('--qr requires --serve.');
   if (flags.mdnsName !== undefined && flags.serve === undefined) throw usageFailure('--mdns-name requires --serve.');
   if (flags.mdnsName !== undefined && (flags.role === 'leaf' || isLoopbackHost(flags.host ?? '0.0.0.0')))
@@ -213,6 +220,7 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
     dir,
     name,
     role,
+    appVersion: options.appVersion,
     durability,
     journal: journal === undefined ? undefined : { entries: journal },
     backups:

@@ -16,6 +16,9 @@ import type { SimulateOptions } from '../commands/simulate.ts';
 import type { StartOptions } from '../commands/start.ts';
 import { examples } from './common.ts';
 
+/** As for the options of `open`. */
+const parseAppVersion = parseCount(0, 10 ** 15 - 1);
+
 export function defineNode(program: Command): void {
   program
     .command('start')
@@ -124,6 +127,12 @@ export function defineNode(program: Command): void {
         "members: a module with the app's rules, authorize, server functions and jobs",
       ).conflicts(['rules', 'authorize']),
     )
+    .option(
+      '--min-app-version <n>',
+      'members: tell leaves with an older app to update; overrides --backend',
+      parseAppVersion,
+    )
+    .option('--app-version <n>', 'leaves: the app version to state to members', parseAppVersion)
     .addOption(
       new Option(
         '--oidc-issuer <url>',

@@ -17,7 +17,8 @@ export interface SharedSetup {
 }
 
 /** The options that members should agree on. The others describe one machine. */
-const SHARED = /^(serve|mdns-name|cors|rules|authorize|backend|pace|swarm|lan-port|backups|(backup|tls|oidc)-.*)$/;
+const SHARED =
+  /^(serve|mdns-name|cors|rules|authorize|backend|min-app-version|pace|swarm|lan-port|backups|(backup|tls|oidc)-.*)$/;
 
 /** `status` is null for a stopped node. */
 export function sharedSetupOf(dir: string, status: Status | null): SharedSetup {

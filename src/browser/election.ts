@@ -3,7 +3,7 @@
  * on when a tab closes or crashes. Pages served over plain HTTP from another machine have no Web Locks. There, a tab
  * becomes leader if no other tab answers as leader.
  *
- *     follower ──lock is free, or leader is silent──▶ leader ──yields, or lock is stolen──▶ follower
+ *     follower ──lock is free, or leader is silent or older──▶ leader ──yields, or lock is stolen──▶ follower
  *
  * A frozen tab would keep its lock and its place in the lock queue. So a tab gives up both before it freezes, and
  * queues again when it resumes.
@@ -49,6 +49,7 @@ export class Election {
   /** True if this tab has finished becoming a follower and is only waiting for its turn. */
   #isWaiting = false;
   #isOver = false;
+  #isFrozen = false;
   #answeredMs = 0;
   #checkedMs = 0;
   #checkTimer: ReturnType<typeof setInterval> | undefined;
@@ -103,8 +104,8 @@ export class Election {
     let isGranted = false;
     try {
       await this.#locks?.request(this.#lock, options, (lock) => {
-        // The grant was already in flight when this tab resigned.
-        if (this.#isOver) return undefined;
+        // The grant was already in flight when this tab resigned or left the queue.
+        if (this.#isOver || options.signal?.aborted) return undefined;
         isGranted = lock !== null;
         return granted(lock);
       });
@@ -176,9 +177,30 @@ export class Election {
     if (this.#locks === undefined) return this.#lead();
     if (performance.now() - this.#answeredMs <= SILENCE_MS.locks) return;
     noteHungLeader();
-    void this.#request({ steal: true }, () => {
-      if (!this.#isLeading) this.#lead();
-      return this.#held();
+    void this.#steal();
+  }
+
+  /**
+   * Takes the lead from an older tab. That tab finds out as if it had hung, so tabs of every release hand over their writes.
+   * Resolves once `lead` has been called, or at once if this tab cannot lead now.
+   */
+  async supersede(): Promise<void> {
+    // Chromium delivers messages to a frozen tab.
+    if (!this.#isWaiting || this.#isFrozen || this.#isOver) return;
+    if (this.#locks === undefined) return this.#lead();
+    await this.#steal();
+  }
+
+  #steal(): Promise<void> {
+    this.#isWaiting = false;
+    // If the leader resigns just now, this tab would get the lock from the queue, and then steal it from itself.
+    this.#queue.abort();
+    return new Promise((resolve) => {
+      void this.#request({ steal: true }, () => {
+        if (!this.#isLeading) this.#lead();
+        resolve();
+        return this.#held();
+      }).then(resolve);
     });
   }
 
@@ -189,6 +211,7 @@ export class Election {
 
   /** Called just before this tab freezes, possibly mid-operation. Lets a waiting tab take the store immediately. */
   freeze(): void {
+    this.#isFrozen = true;
     this.#release?.();
     this.#queue.abort();
     this.yield();
@@ -196,6 +219,7 @@ export class Election {
 
   /** Called when this tab resumes. A former leader queues again only after it has left the store. */
   resume(): void {
+    this.#isFrozen = false;
     if (this.#isWaiting) this.#waitForLock();
   }
 

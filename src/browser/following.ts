@@ -41,7 +41,15 @@ import { dotsOfRuns, earlierOf, OrderResults } from './order-results.ts';
 import { LISTED_REMOVALS_MAX, shownAt, shownUnder, ShownValues } from './shown.ts';
 import type { Successor, Kept } from './own-writes.ts';
 import type { Marks } from '../platform/storage/indexeddb/rolling-log.ts';
-import { type Done, type Earlier, errorOf, type FromLeader, type Order, type ToLeader } from './tabs.ts';
+import {
+  type Done,
+  type Earlier,
+  errorOf,
+  type FromLeader,
+  type Order,
+  questionTypeOf,
+  type ToLeader,
+} from './tabs.ts';
 import { positions } from '../api/store/space/positions.ts';
 
 const WITHOUT_LIMITS = { operations: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
@@ -369,7 +377,7 @@ export class Following implements WritingHost, Successor {
     if (this.#isHeld) return;
     const orders = this.#outbox;
     this.#outbox = [];
-    if (orders.length > 0) this.#send({ tab: this.#tab, type: 'write', orders });
+    if (orders.length > 0) this.#send({ tab: this.#tab, type: 'orders', orders });
   }
 
   /** The unanswered writes, oldest first. */
@@ -449,7 +457,7 @@ export class Following implements WritingHost, Successor {
     return w === undefined ? write : write.waitingFor(replicate(dots ?? [], { copies: w, timeoutMs, signal }));
   }
 
-  /** `earlier` are the events that the write relies on. A leader of an earlier release ignores them. */
+  /** `earlier` are the events that the write relies on. */
   #replicateWith(earlier: Earlier | undefined): Replicate {
     return (dots, { signal, ...options }) =>
       until(signal, this.ask('replicate', dots, options, earlier) as ReturnType<Replicate>);
@@ -464,7 +472,7 @@ export class Following implements WritingHost, Successor {
     if (this.#end !== undefined) return Promise.reject(this.#end);
     const id = ++this.#lastId;
     try {
-      this.#send({ tab: this.#tab, type: 'ask', question: { id, method, values } });
+      this.#send({ tab: this.#tab, type: questionTypeOf(method), question: { id, method, values } });
     } catch (error) {
       const text = `Cannot copy the arguments of ${method}() to the leader tab: ${(error as Error).message}`;
       return Promise.reject(new HearsayError('InvalidOption', text, {}, error));
@@ -504,9 +512,9 @@ export class Following implements WritingHost, Successor {
     if (this.#isHeld) return;
     this.#outbox = [];
     const { orders } = this;
-    if (orders.length > 0) this.#send({ tab: this.#tab, type: 'write', orders });
+    if (orders.length > 0) this.#send({ tab: this.#tab, type: 'orders', orders });
     for (const [id, { method, values }] of this.#asked)
-      this.#send({ tab: this.#tab, type: 'ask', question: { id, method, values } });
+      this.#send({ tab: this.#tab, type: questionTypeOf(method), question: { id, method, values } });
   }
 
   /** Fails all pending writes and calls, because no answer will arrive. */

@@ -27,7 +27,7 @@ import { rescued } from './rescue.ts';
 import type * as Seal from './seal.ts';
 import { type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from './spaces-of-tab.ts';
 import type { TabSignIn } from './tab-sign-in.ts';
-import { isTaken, leaderChannel } from './tabs.ts';
+import { isTaken, leaderChannel, tabVersionOf } from './tabs.ts';
 import { storeClosed } from '../platform/storage/refusals.ts';
 import { unlessStalled } from '../platform/storage/stall.ts';
 
@@ -46,7 +46,7 @@ export interface Opened {
 /** Opens the underlying store, which takes ownership of `storage`. */
 export type OpenStore = (
   storage: Storage,
-  parts: Pick<StoreParts, 'memory' | 'signInChanged'> &
+  parts: Pick<StoreParts, 'memory' | 'signInChanged' | 'updateChanged'> &
     Partial<Pick<Platform, 'warn'>> & {
       /** True if this page has already opened the store, here or through another tab. */
       readonly isOpen?: boolean;
@@ -78,6 +78,8 @@ export interface TermParts {
   readonly listen: (store: LedStore) => void;
   /** Another tab has passed new connection options, so the store must be reopened. */
   readonly optionsChanged: () => void;
+  /** See `StoreParts`. */
+  readonly updateChanged: () => void;
   /** The store has failed, or another tab has taken it. */
   readonly failed: (error: HearsayError) => void;
   /** Makes all tabs close and forget the store. */
@@ -154,6 +156,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
         }
         signIn.report();
       },
+      updateChanged: parts.updateChanged,
       memory: memoryIn(storage, name),
       warn: (error) => {
         if (isTaken(error)) {
@@ -176,6 +179,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     name,
     tab,
     leader,
+    version: tabVersionOf(config.appVersion),
     own,
     store,
     host,

@@ -27,6 +27,7 @@ import {
   type Order,
   type Question,
   serializeError,
+  type TabVersion,
   type ToLeader,
 } from './tabs.ts';
 import { leavePartingTime, takePartingTime } from './parting-time.ts';
@@ -56,6 +57,7 @@ export interface LeadingParts {
   readonly tab: string;
   /** See `FromLeader`. */
   readonly leader: string;
+  readonly version: TabVersion;
   /** This tab's own writes. */
   readonly own: OwnWrites;
   readonly store: LedStore;
@@ -161,6 +163,7 @@ export class Leading {
     this.#isStatusStale = false;
     this.#send({
       type: 'leads',
+      version: this.#parts.version,
       last: this.#last,
       statusFrame,
       memberCount,
@@ -204,11 +207,13 @@ export class Leading {
     switch (message.type) {
       case 'who':
         return this.#broadcastStatus();
+      case 'orders':
       case 'write':
         this.#isStatusStale = true;
         for (const order of message.orders) void this.#carryOut(tab, order);
         return;
       case 'ask':
+      case 'call':
         return void this.#answer(tab, message.question);
       case 'bye':
         this.#forget(tab);

@@ -30,6 +30,7 @@ import { type LoadedSpaces, type SpacesHome, spacesOnDemand } from './spaces-of-
 import { pageAgreement } from './stand-ins.ts';
 import { TabCoordinator } from './tab-coordinator.ts';
 import { TabStore } from './tab-store.ts';
+import { statingVersion } from '../platform/transport/app-version.ts';
 
 /**
  * Opens this browser's store `name`, creating it if needed, and starts to connect to the nodes in `join`. Resolves as
@@ -65,11 +66,12 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
     return configured({ ...options, ...shared, interests: isOpen ? undefined : interests }, renews);
   };
   const dialOf =
-    (latest: () => Promise<Configured>, signIn?: SignIn): LeafDial =>
+    (latest: () => Promise<Configured>, appVersion: () => number | undefined, signIn?: SignIn): LeafDial =>
     async (self) => {
       const { config, seal } = await latest();
       const token = signIn?.token ?? config.token;
-      return seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
+      const dial = seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
+      return statingVersion(dial, appVersion());
     };
   const storedName = spaces?.nameInSpace(name, space) ?? name;
   const onDemand = (load: () => Promise<LoadedSpaces>): SpacesFeature => (spaces ? LEAF_SPACES : spacesOnDemand(load));
@@ -93,7 +95,11 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
       SignIn: seal?.SignIn,
       primitives: seal?.browserPrimitives,
       equip: (local, signIn) => {
-        const dial = dialOf(() => current(own, true), signIn);
+        const dial = dialOf(
+          () => current(own, true),
+          () => config.appVersion,
+          signIn,
+        );
         // The app reaches these only if the browser does not keep the store.
         let inMemory: LeafSpaces | undefined;
         const load = async (): Promise<LoadedSpaces> => {
@@ -125,7 +131,10 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
   const shared = { ...config, name: storedName };
   const tabs = new TabCoordinator(shared, openHere, own);
   const { context } = tabs.host;
-  const dial = dialOf(() => current(tabs.connectionOptions, true));
+  const dial = dialOf(
+    () => current(tabs.connectionOptions, true),
+    () => tabs.versions.statedAppVersion,
+  );
   tabs.importSpaces = async () => {
     const { PageSpaces } = await import('./spaces/spaces.ts');
     return () => new PageSpaces({ config, tabs, dial, featuresOf });

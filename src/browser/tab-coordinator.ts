@@ -2,6 +2,7 @@
  * One tab's share in a store. This file connects the parts, and opens and closes them:
  *
  *     election.ts          decides which tab leads
+ *     tab-versions.ts      tells whether the leader is older or newer than this tab
  *     store-location.ts    moves the store into this tab and out of it
  *     leader-listener.ts   handles the leader's messages
  *     leader-calls.ts      routes calls to the leader
@@ -42,6 +43,9 @@ import type { TabWork } from './tab-work.ts';
 import { closedInStall, StallLimit } from './stall-limit.ts';
 import { isRetrying } from '../platform/system/stalled-waits.ts';
 import { TabStocks } from './tab-stocks.ts';
+import { TabVersions } from './tab-versions.ts';
+import { updateReporter } from '../api/store/update-event.ts';
+import { soon } from '../platform/system/timers.ts';
 
 export class TabCoordinator {
   readonly #stallLimit: StallLimit = new StallLimit({
@@ -79,6 +83,12 @@ export class TabCoordinator {
   work: TabWork | undefined;
   /** Adds what the leader's status lacks. */
   completeStatus = (status: StoreStatus): StoreStatus => this.spaces?.statusWith(status) ?? status;
+  readonly versions: TabVersions;
+  readonly #reportUpdate = updateReporter(this.emitter, () =>
+    this.hasStatus && !this.host.isClosed ? this.status().updateRequired : undefined,
+  );
+  /** False until `begin` has checked this tab's options. A tab whose `open` fails must not displace the leader. */
+  #maySupersede = false;
   readonly #config: TabConfig;
   readonly #openStore: OpenStore;
   readonly #tab = Array.from(crypto.getRandomValues(new Uint8Array(6)), (byte) => (byte % 36).toString(36)).join('');
@@ -108,6 +118,7 @@ export class TabCoordinator {
   ) {
     this.#options = new ConnectionOptions(connectionOptions);
     this.#config = config;
+    this.versions = new TabVersions(config.appVersion);
     this.#openStore = openStore;
     const { name } = config;
     try {
@@ -228,13 +239,27 @@ export class TabCoordinator {
     seal?.userOf((this.host.context.observed as Observed).engine.store, this.#options.user, user, token?.claims.user);
     // This also works if this tab has become the leader.
     await this.#following.ask('give', ownOptions);
+    this.#maySupersede = true;
+    if (this.#shouldSupersede) await this.#supersede();
     // The user may have come back from a sign-in page.
     if (fetchToken && this.#location.here === null && this.#status.reported?.signIn?.isNeeded) await this.renewToken();
+  }
+
+  /** While the storage stalls, this tab could not open it. The leader reports when that is over. */
+  get #shouldSupersede(): boolean {
+    return this.#maySupersede && this.versions.isLeaderOlder && !this.#status.reported?.failure;
+  }
+
+  async #supersede(): Promise<void> {
+    await this.#election.supersede();
+    await this.#location.moving;
+    if (this.failure !== undefined) throw this.failure;
   }
 
   /** Call when `open` is about to resolve. */
   opened(): void {
     this.#signIn.opened();
+    soon(this.#reportUpdate);
   }
 
   renewToken(): Promise<void> {
@@ -332,6 +357,7 @@ export class TabCoordinator {
       isOver: () => this.#isOver,
       listen: (store) => this.#forwardEvents(store),
       optionsChanged: () => this.#election.yield(),
+      updateChanged: this.#reportUpdate,
       failed: (error) => this.fail(error),
       abandon: () => this.abandon(),
       spaces: () => this.spaces,
@@ -357,8 +383,10 @@ export class TabCoordinator {
   #received(message: FromLeader): void {
     this.#termination.received(message);
     if (message.type === 'destroy' || this.failure !== undefined) return;
+    if (message.type === 'leads') this.versions.heard(message.version);
     if (message.type === 'spaceLost') this.emitter.emitSafely('spaceLost', message.space);
     else this.#listener.received(message);
+    if (message.type === 'leads' && this.#shouldSupersede) void this.#election.supersede();
   }
 
   /** In the leader: applies the writes that closed tabs have left. Never rejects. */
@@ -410,7 +438,7 @@ export class TabCoordinator {
   // ---------------------------------------------------------------- status and closing
 
   status(): StoreStatus {
-    return this.completeStatus(this.#status.read());
+    return this.completeStatus(this.versions.statusWith(this.#status.read()));
   }
 
   /** Listens to the store's status only while the app does, because that checks all links in every turn. */
@@ -423,6 +451,7 @@ export class TabCoordinator {
     this.#wakeBegin?.();
     if (this.emitter.count('status') > 0) this.emitter.emitSafely('status', this.status());
     this.#signIn.report();
+    this.#reportUpdate();
   };
 
   get isReady(): boolean {

@@ -34,7 +34,8 @@ export class TabStore implements StoreBackend {
     try {
       await this.#tabs.begin(seal);
       // All tabs share one set of interests, and the last tab to open sets it.
-      if (this.#tabs.store === null && interests !== undefined) await this.hold(interests);
+      const hasFollowed = this.#tabs.reported !== undefined;
+      if (hasFollowed && interests !== undefined) await this.hold(interests);
       this.#tabs.opened();
       // This tab may have to lead the named spaces later, when it is offline.
       if (this.#tabs.status().device) this.#tabs.loadSpaces().catch(() => {});

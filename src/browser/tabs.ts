@@ -19,6 +19,17 @@ import type { StoreStatus } from '../api/types/status.ts';
 import type { Runs, UndoLineage } from '../api/store/space/undo-lineage.ts';
 import type { Intent } from './intent.ts';
 
+/** Raise it when followers begin to rely on something new in their leader. They then take the lead from older tabs. */
+const TAB_PROTOCOL = 1;
+
+/** See tab-versions.ts. */
+export interface TabVersion {
+  readonly app: number;
+  readonly protocol: number;
+}
+
+export const tabVersionOf = (appVersion = 0): TabVersion => ({ app: appVersion, protocol: TAB_PROTOCOL });
+
 /**
  * An order is one write that a tab sends to the leader. Orders are numbered, so that none is applied twice when the
  * leader changes.
@@ -78,16 +89,24 @@ export interface Earlier {
 
 export type Question = { readonly id: number; readonly method: string; readonly values: readonly unknown[] };
 
+/** Leaders without a `TabVersion` may answer these two methods wrongly. They ignore `call`, as they do `orders`. */
+export const questionTypeOf = (method: string): 'ask' | 'call' =>
+  method === 'replicate' || method === 'spaces' ? 'call' : 'ask';
+
 export type ToLeader = {
   readonly tab: string;
-  /** In `write` and `ask`: the store that the message is for. Earlier versions omit it. */
+  /** With orders and questions: the store that the message is for. Earlier versions omit it. */
   readonly birth?: StoreId | undefined;
   /** 0.3.0 and earlier omit it. */
   readonly readsBlocks?: true;
 } & (
   | { readonly type: 'who' }
-  | { readonly type: 'write'; readonly orders: readonly Order[] }
-  | { readonly type: 'ask'; readonly question: Question }
+  /**
+   * Tabs without a `TabVersion` send `write`. As leaders, they would miss parts of a newer order. They ignore `orders`,
+   * which therefore wait until their tab has taken the lead.
+   */
+  | { readonly type: 'orders' | 'write'; readonly orders: readonly Order[] }
+  | { readonly type: 'ask' | 'call'; readonly question: Question }
   /**
    * `keepsMark` is true if a copy of the tab's writes may still be found (rescue.ts), so its progress mark must stay.
    */
@@ -101,6 +120,8 @@ export type FromLeader = {
   | { readonly type: 'comes'; readonly stall?: StoreStatus['failure'] }
   | {
       readonly type: 'leads';
+      /** Earlier releases omit it. */
+      readonly version?: TabVersion;
       readonly last: number;
       /**
        * The frame that has all the data that `status` describes. It may not be durable yet. It is infinite while that

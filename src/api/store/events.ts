@@ -5,6 +5,7 @@ import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
 import type { LostSpace } from '../types/device.ts';
 import type { StoreStatus } from '../types/status.ts';
+import type { UpdateRequired } from '../../runtime/leaves/app-update.ts';
 
 /** A listener that throws or rejects is logged with `console.error`, and affects neither the store nor other listeners. */
 export interface StoreEvents {
@@ -23,6 +24,8 @@ export interface StoreEvents {
   closing: [];
   /** `status().signIn.isNeeded` has become true. Emitted in every tab. */
   signInNeeded: [status: SignInStatus];
+  /** `status().updateRequired` has appeared or changed. Emitted in every tab that it concerns. */
+  updateRequired: [update: UpdateRequired];
   /** Leaves only: a space's data has been removed, because the user may no longer read it or it was deleted. */
   spaceLost: [space: LostSpace];
   /** `destroy()` has removed the data. Emitted in every tab. The store is closed and reads as empty. */

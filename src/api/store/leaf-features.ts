@@ -14,6 +14,7 @@ import { LEAF_SPACES } from './features/refusing.ts';
 import type { Platform } from './platform.ts';
 import type { LocalSpace } from './space/local-space.ts';
 import type { StoreFeatures } from './store.ts';
+import { statingVersion } from '../../platform/transport/app-version.ts';
 
 export { leafSpaceOf } from './features/in-space.ts';
 
@@ -33,7 +34,7 @@ export function equipLeaf(
 ): [features: StoreFeatures, spaces: LeafSpaces | undefined] {
   const { config } = space;
   const dial: LeafDial = async (self) => {
-    const dialSocket = peers().certificateHosts.wrap(dialPlain);
+    const dialSocket = statingVersion(peers().certificateHosts.wrap(dialPlain), config.appVersion);
     const token = signIn?.token ?? null;
     return token === null ? dialSocket : sealedDial(dialSocket, { credentials: { kind: 'leaf', token }, self });
   };

@@ -19,6 +19,8 @@ import type { SyncedOptions } from './space/calls.ts';
 import { LocalSpace, type SpaceOwner, type SpaceParts } from './space/local-space.ts';
 import { checkWait } from '../../platform/system/checks.ts';
 import { Store, type StoreBackend, type StoreFeatures, type TokenOptions } from './store.ts';
+import { AppUpdate } from '../../runtime/leaves/app-update.ts';
+import { updateReporter } from './update-event.ts';
 
 export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readiness'> {
   /** Set for a leaf that is opened with the option `space`. */
@@ -29,6 +31,8 @@ export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readin
   readonly primitives?: Primitives | undefined;
   /** Called when `status().signIn` may have changed. `renewed` is set once the token is not the one of the options. */
   readonly signInChanged?: ((renewed: Token | null) => void) | undefined;
+  /** Called when `status().updateRequired` may have changed. */
+  readonly updateChanged?: (() => void) | undefined;
   /** Creates the features and services for the new default space. */
   readonly equip: (
     space: LocalSpace,
@@ -69,6 +73,8 @@ class LocalStore implements StoreBackend {
   readonly #services: StoreServices;
   readonly #signIn: SignIn | undefined;
   readonly #network: Network;
+  /** Undefined on a member. */
+  readonly #update: AppUpdate | undefined;
 
   constructor(parts: StoreParts) {
     const { config, storage, leafSpace } = parts;
@@ -93,17 +99,31 @@ class LocalStore implements StoreBackend {
         space.emitStatus();
       },
     };
-    this.#network = leafSpace?.network(options, services.network) ?? services.network(options);
+    this.#update = config.role === 'leaf' ? this.#followUpdates(parts) : undefined;
+    const createNetwork = ({ wrapDial = (dial) => dial, ...rest }: NetworkOptions): Network =>
+      services.network({ ...rest, wrapDial: (dial) => wrapDial(this.#update?.dialling(dial) ?? dial) });
+    this.#network = leafSpace?.network(options, createNetwork) ?? createNetwork(options);
     const stall = storage.room?.stall;
     // The node has refused its links, so the pauses between dials have grown.
     stall?.follow(() => stall.error === undefined && space.node.state === 'open' && this.#network.redial());
     this.metrics = services.exporter(() => this.#observe());
   }
 
+  #followUpdates({ config, updateChanged }: StoreParts): AppUpdate {
+    const report = updateReporter(this.space.emitter, () => this.#update?.required);
+    return new AppUpdate(config.appVersion, () => {
+      if (this.space.isOver) return;
+      this.space.emitStatus();
+      updateChanged?.();
+      report();
+    });
+  }
+
   #asOwner(): SpaceOwner {
     return {
       status: () => ({
         ...(this.#signIn && { signIn: this.#signIn.status }),
+        ...(this.#update?.required && { updateRequired: this.#update.required }),
         listening: this.served && { host: this.served.host, port: this.served.port },
         peers: this.#network.status(),
         refused: this.served?.sync.refused ?? {},

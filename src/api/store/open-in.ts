@@ -30,7 +30,7 @@ import { Peers } from '../../runtime/mesh/peers.ts';
 import { splitBackups } from '../../runtime/options/backups.ts';
 import { checkOptions } from '../../runtime/options/config.ts';
 import type { Config, OpenOptions } from '../../runtime/options/options.ts';
-import { CONNECTIONS_DEFAULT } from '../../runtime/spaces/leaves/server.ts';
+import { asksForSpace, CONNECTIONS_DEFAULT } from '../../runtime/spaces/leaves/server.ts';
 import { setRunningNode } from '../types/running-node.ts';
 import { destroyStore } from './destroying.ts';
 import type { LeafSpaces, SpaceStorages } from './device/leaf-spaces.ts';
@@ -324,6 +324,7 @@ function listen(
     arrivalOf: (link) => peers.arrivals.of(link),
     isRevoked: (_, token) => config.keyring?.hasEnded(token) === true || isRevoked(replica.engine, token),
     keys: peers.keys,
+    versionGate: peers.versionGate,
     warnings: warnings && (() => warnings.list()),
   });
   const carriers = channels && new CarrierServer(node, channels, config.keyring, config.logger);
@@ -334,7 +335,11 @@ function listen(
     hasRules,
     oidc,
     functions,
-    accept: (connection, url) => ((asksForCarrier(url) ? carriers : serverFor(space, url)) ?? peers).accept(connection),
+    accept: (connection, url) => {
+      const server = asksForCarrier(url) ? carriers : serverFor(space, url);
+      const kind = server === undefined ? 'sync' : asksForSpace(url) ? 'space' : 'feature';
+      if (peers.versionGate.arrived(connection, url, kind)) (server ?? peers).accept(connection);
+    },
   });
 }
 

@@ -22,6 +22,7 @@ import type { AppServer } from './app-servers.ts';
 import type { Copies as StoreCopies } from './data.ts';
 import type { LeafStatus, StoreStatus } from './status.ts';
 import type { Warning } from './warnings.ts';
+import type { OutdatedLeaf } from '../../runtime/leaves/version-gate.ts';
 
 export type TypeName = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins' | 'map';
 
@@ -221,6 +222,8 @@ export interface ConnectedLeaf {
   readonly state: LinkState;
   /** The remote address of the connection. */
   readonly address: string;
+  /** Absent if the leaf states none. */
+  readonly appVersion?: number;
   /** The space of `link` and of the rights in `token`. Absent for the default space. */
   readonly space?: string;
   /** The named spaces that it syncs with or through the node, and its rights in each. Absent if there are none. */
@@ -246,6 +249,10 @@ export interface ConnectedLeaf {
 }
 
 export interface LeafPage extends Page<ConnectedLeaf> {
+  /** Absent if the node demands none. */
+  readonly minAppVersion?: number;
+  /** With `minAppVersion`: the leaves that were turned away, latest attempt first. Search and paging do not apply. */
+  readonly outdated?: readonly (OutdatedLeaf & { readonly tokenName: string | null })[];
   /** The number of leaves that match the search, on all pages. */
   readonly total: number;
 }

@@ -14,11 +14,13 @@ import type { ApiBackups } from './api-backups.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
 import type { Warning } from './warnings.ts';
+import type { VersionGate } from '../../runtime/leaves/version-gate.ts';
 
 export interface RunningNode {
   /** The open links, oldest first. */
   readonly links: () => readonly LinkStatus[];
   readonly arrivalOf: (link: LinkId) => Arrival | undefined;
+  readonly versionGate?: Pick<VersionGate, 'minimum' | 'outdated'> | undefined;
   readonly isRevoked: TokenCheck['isRevoked'];
   /** Reaches the agreement table. It checks no permissions. */
   readonly gateway?: (() => Promise<Gateway>) | undefined;

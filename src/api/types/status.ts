@@ -7,6 +7,7 @@ import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/node.ts';
 import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
 import type { DeviceStatus, StoreFailure, Tally, UnsavedCounts } from './device.ts';
+import type { UpdateRequired } from '../../runtime/leaves/app-update.ts';
 
 export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, SpacesStatus {
   /**
@@ -28,6 +29,8 @@ export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, Spac
   readonly leaf?: LeafStatus;
   /** Only with the option `token` or `user`: the current token, and whether the user must sign in. */
   readonly signIn?: SignInStatus;
+  /** Only for a leaf's store: present if members demand a newer `appVersion`, or another tab has one. */
+  readonly updateRequired?: UpdateRequired;
   /** The number of connections refused at the port, by reason. */
   readonly refused: Readonly<Partial<Record<PortRefusal, number>>>;
 }

@@ -19,6 +19,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { useData, useStore } from './provider.ts';
 import { useLive } from './use-live.ts';
+import type { UpdateRequired } from '../../runtime/leaves/app-update.ts';
 
 /** Returns the value of a handle, or the keys that start with `prefix`, as `live` does. The handle may be created inline. */
 export function useValue<T extends Storable<T>>(register: RegisterHandle<Write, T>): T | undefined;
@@ -77,6 +78,11 @@ export function useStatus(): LiveStatus;
 export function useStatus<Part>(select: (status: LiveStatus) => Part): Part;
 export function useStatus(select?: (status: LiveStatus) => unknown): unknown {
   return useLive(liveStatus(useData()), select as (status: LiveStatus) => unknown);
+}
+
+/** Returns why the app must be updated, or undefined. It is the same below a `SpaceProvider`. Offer `reloadApp` then. */
+export function useUpdateRequired(): UpdateRequired | undefined {
+  return useLive(liveStatus(useStore()), ({ updateRequired }) => updateRequired);
 }
 
 /** A member has no `device`, nor has a store that was opened with `space`. A page has none until it has begun to count. */

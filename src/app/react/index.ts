@@ -18,6 +18,7 @@ export {
   useRow,
   useStatus,
   useUnsavedSpaces,
+  useUpdateRequired,
   useValue,
 } from './hooks.ts';
 export { usePresence } from './presence.ts';

@@ -7,7 +7,7 @@
  * A tab asks the store's leader to load a space, and then follows it like a store. When the leader changes, the tab asks
  * the next one. Its reads and writes go on meanwhile.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/error.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
 import type { LeafDial } from '../../api/store/features/feature.ts';
 import { SpaceHandle } from '../../api/store/features/space-handle.ts';
@@ -142,8 +142,6 @@ export class PageSpaces implements SpacesOfTab {
     },
     saved: async (options = {}) => {
       checkWait(options);
-      // A leader of 0.2.0 does not ask for this.
-      for (const [, { unwritten }] of [['', this.#parts.tabs] as const, ...this.work()]) unwritten.write();
       await this.#flushAll();
       await this.#stallLimit.limit(this.#call('saved', [], options));
     },
@@ -169,14 +167,9 @@ export class PageSpaces implements SpacesOfTab {
     options: WaitOptions = {},
   ): Promise<Awaited<ReturnType<SpacesLeader[Name]>>> {
     const { tabs } = this.#parts;
-    const here = (_: unknown, remaining: WaitOptions): Promise<Answer | undefined> =>
+    const here = (_: unknown, remaining: WaitOptions): Promise<Answer> =>
       this.answer(tabs.home as SpacesHome, method, values, remaining);
     const answer = await tabs.onLeader(here, 'spaces', options, method, values);
-    if (answer === undefined)
-      throw new HearsayError(
-        'VersionMismatch',
-        'A tab with an earlier version of this app leads the store. Reload it.',
-      );
     if ('error' in answer) throw errorOf(answer.error);
     return answer.value as Awaited<ReturnType<SpacesLeader[Name]>>;
   }

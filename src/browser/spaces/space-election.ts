@@ -69,6 +69,10 @@ export class SpaceElection implements Electing {
     this.#election?.free();
   }
 
+  async supersede(): Promise<void> {
+    await this.#election?.supersede();
+  }
+
   yield(): void {
     this.#election?.yield();
   }

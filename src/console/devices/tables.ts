@@ -1,7 +1,7 @@
 /** The tables of connected leaves and listed tokens. Each shows one page, so thousands of rows cost no more than a few. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ConnectedLeaf, ListedToken } from '../../api/client/index.ts';
+import type { ConnectedLeaf, LeafPage, ListedToken } from '../../api/client/index.ts';
 import { formatAgo, formatCount, formatTime, plural } from '../format.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
@@ -37,7 +37,7 @@ export function Leaves({ version, onRevoke }: TableProps): VNode {
       token && (token.user === null ? { id: token.id, name: token.name ?? token.id } : { user: token.user });
     const lag = eventsToSend + eventsToReceive;
     return html`<tr key=${link}>
-      <th scope="row"><bdi>${name}</bdi><div class="muted small">${address}</div></th>
+      <th scope="row"><bdi>${name}</bdi><div class="muted small">${address}</div>${leaf.appVersion !== undefined && html`<div class="muted small">App version ${leaf.appVersion}</div>`}</th>
       <td data-label="Signed in">
         ${target ? html`<span class="muted">${'user' in target ? 'User ' : 'Token '}</span><bdi>${labelOf(target)}</bdi>` : 'No token'}
       </td>
@@ -66,6 +66,45 @@ export function Leaves({ version, onRevoke }: TableProps): VNode {
     page=${cursors.length}
     onPrevious=${() => setCursors(cursors.slice(0, -1))}
     onNext=${next && (() => setCursors([...cursors, next]))}
+  />
+  ${data?.outdated && html`<${Outdated} outdated=${data.outdated} minAppVersion=${data.minAppVersion} />`}`;
+}
+
+function Outdated({ outdated = [], minAppVersion }: Pick<LeafPage, 'outdated' | 'minAppVersion'>): VNode {
+  const [search, setSearch] = useState('');
+  const [page, setPage] = useState(0);
+  // The node lists them by their latest attempt, which would shuffle the rows at every poll.
+  const matching = outdated
+    .map((leaf) => ({
+      ...leaf,
+      label: leaf.user ?? leaf.tokenName ?? leaf.tokenId ?? 'No token',
+      key: leaf.node ?? leaf.address,
+    }))
+    .filter(({ label, address }) => `${label} ${address}`.toLowerCase().includes(search.toLowerCase()))
+    .toSorted((a, b) => a.label.localeCompare(b.label) || a.key.localeCompare(b.key));
+  const end = (page + 1) * PAGE_ROWS;
+  const rows = matching.slice(end - PAGE_ROWS, end).map(
+    ({ key, label, address, appVersion, lastMs }) => html`<tr key=${key}>
+      <th scope="row"><bdi>${label}</bdi><div class="muted small">${address}</div></th>
+      <td data-label="Version">${appVersion || 'None'}, needs ${minAppVersion}</td>
+      <td data-label="Last try" title=${formatTime(lastMs)}>${formatAgo(lastMs)}</td>
+      <td></td>
+    </tr>`,
+  );
+  return html`<${Listing}
+    title="Outdated leaves"
+    columns=${['Signed in as', 'App version', 'Last try']}
+    empty="Leaves appear here when this node turns them away because their app is older than version ${minAppVersion}."
+    rows=${rows}
+    total=${matching.length}
+    search=${search}
+    onSearch=${(text: string) => {
+      setSearch(text);
+      setPage(0);
+    }}
+    page=${page}
+    onPrevious=${() => setPage(page - 1)}
+    onNext=${end < matching.length && (() => setPage(page + 1))}
   />`;
 }
 

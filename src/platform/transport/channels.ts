@@ -129,6 +129,7 @@ export class Channels {
       end: {
         ...(proven && { proven: { ...proven, node: node ?? proven.node }, storeNode: proven.node }),
         remote: connection.remote,
+        appVersion: connection.appVersion,
         get bufferedBytes() {
           return channel.queuedBytes;
         },

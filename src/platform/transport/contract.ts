@@ -70,6 +70,10 @@ export interface Connection {
    * authenticated, with null for a member. If it returns false, or later calls `revoke`, close the connection.
    */
   admit?(user: string | null, revoke: () => void): boolean;
+  /** On an accepted connection: the version of the app that the peer has stated (app-version.ts). */
+  appVersion?: number | undefined;
+  /** If present, call it once the peer has proven a token. If it returns false, it has closed `sealed`. */
+  admitLeaf?: (sealed: Connection) => boolean;
 }
 
 /** A connection attempt. */

@@ -172,6 +172,7 @@ export class SealListener {
       this.#forget(handshake);
       const hasNotices = (open[KIND_AT - 1] as number) >= VERSION_NOTICES;
       const sealed = new Sealed(connection, answer.keys, proven, { keyTag: key.discoveryTag, hasNotices });
+      if (proven.kind === 'leaf' && connection.admitLeaf?.(sealed) === false) return;
       const refuse = (): void => sealed.close(...TOO_MANY);
       if (connection.admit?.(proven.kind === 'leaf' ? userOf(proven.claims) : null, refuse) === false) return refuse();
       this.#openedCount++;

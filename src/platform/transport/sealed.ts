@@ -64,6 +64,7 @@ const TRANSPORTS: ReadonlySet<string> = new Set(['Lost', 'BadMessage', 'TooSlow'
 
 export class Sealed implements SealedConnection {
   readonly remote: string;
+  readonly appVersion: number | undefined;
   readonly proven: Proven;
   readonly session: Session;
   readonly #inner: Connection;
@@ -83,6 +84,7 @@ export class Sealed implements SealedConnection {
   constructor(inner: Connection, { sealer, opener, hash }: Keys, proven: Proven, terms: Omit<Session, 'hash'>) {
     this.session = { ...terms, hash };
     this.remote = inner.remote;
+    this.appVersion = inner.appVersion;
     this.proven = proven;
     this.#inner = inner;
     this.#sealer = sealer;

@@ -13,6 +13,7 @@ export function unsealed(connection: Connection): Connection {
 
 class Unsealed implements Connection {
   readonly remote: string;
+  readonly appVersion: number | undefined;
   readonly #inner: Connection;
   #isFirst = true;
   #isRefused = false;
@@ -23,6 +24,7 @@ class Unsealed implements Connection {
   constructor(inner: Connection) {
     this.#inner = inner;
     this.remote = inner.remote;
+    this.appVersion = inner.appVersion;
     inner.onMessage = (bytes) => this.#received(bytes);
     inner.onProgress = () => this.onProgress?.();
     inner.onClose = (code, reason) => {

@@ -12,6 +12,7 @@ export interface Arrival {
   /** Wall-clock time at which the connection was opened. */
   readonly sinceMs: number;
   readonly address: string;
+  readonly appVersion?: number | undefined;
   /** Null for a member, and in a cluster without a key. */
   readonly grant: Grant | null;
   /** The id in the peer's handshake. Absent in a cluster without a key. */
@@ -35,7 +36,8 @@ export class Arrivals {
   /** Call after the node has set the connection's handlers. */
   add(link: LinkId, connection: Connection, proven: Proven | undefined): void {
     const { node, grant = null } = proven ?? {};
-    this.#byLink.set(link, { sinceMs: Date.now(), address: connection.remote, grant, node });
+    const { remote: address, appVersion } = connection;
+    this.#byLink.set(link, { sinceMs: Date.now(), address, appVersion, grant, node });
     const { onClose } = connection;
     connection.onClose = (code, reason) => {
       this.#byLink.delete(link);

@@ -37,6 +37,7 @@ import type { Node } from '../node/node.ts';
 import type { ChannelServer } from '../leaves/channel-server.ts';
 import { provenOf } from '../leaves/proven.ts';
 import { isCurrent } from '../../core/cluster/membership.ts';
+import { VersionGate } from '../leaves/version-gate.ts';
 
 /** The time allowed to establish one connection. */
 const DIAL_TIMEOUT_MS = { lan: 3_000, wan: 10_000 } as const;
@@ -53,6 +54,7 @@ export interface LinkUsers {
 
 export class Peers implements Network {
   readonly arrivals = new Arrivals();
+  readonly versionGate: VersionGate;
   /** Undefined without a cluster key. */
   readonly keys: { readonly keyring: Keyring; readonly rotation: KeyRotation } | undefined;
   readonly #config: Config;
@@ -76,6 +78,7 @@ export class Peers implements Network {
     const { keyring, role, isWan, logger } = config;
     this.#options = options;
     this.#users = users;
+    this.versionGate = new VersionGate(config);
     this.#config = config;
     this.#node = node;
     this.#logger = logger;
@@ -189,6 +192,8 @@ export class Peers implements Network {
       proven,
       expected: link?.expected,
       identified: (node, greeting) => {
+        // Without a key, only the hello tells a leaf that states no version from a member.
+        if (greeting.role === 'leaf' && !this.versionGate.admitLeaf(connection, 'sync')) return;
         meshLink?.identified(node, greeting.relays);
         for (const lanes of this.#users.lanes()) lanes.identified(greeting.link, greeting);
       },

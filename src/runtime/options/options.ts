@@ -30,6 +30,7 @@ import {
   unknownOption,
 } from '../../platform/system/checks.ts';
 import { guarded, type Logger, silent } from '../node/logger.ts';
+import { APP_VERSION_MAX } from '../../platform/transport/app-version.ts';
 
 export interface OpenOptions {
   /** The data directory. It is created if missing. Exactly one of `dir` and `storage` is required. */
@@ -98,6 +99,16 @@ export interface OpenOptions {
    * token to check then.
    */
   readonly user?: string | undefined;
+  /**
+   * Leaves only: the version of your app, a whole number of up to 15 digits. Members compare it with their
+   * `minAppVersion`, and the tab with the highest one leads (docs/apps/VERSIONS.md). Default: 0.
+   */
+  readonly appVersion?: number | undefined;
+  /**
+   * Members only: a leaf with a lower `appVersion` cannot connect. It gets `updateRequired`, and keeps its unsent writes
+   * for the newer version. Give every member the same number. Default: 0.
+   */
+  readonly minAppVersion?: number | undefined;
   /**
    * Peer discovery on the local network, by multicast DNS. Requires `key` and `listen`.
    * - `none` (default): no discovery.
@@ -260,6 +271,8 @@ export interface Config {
   readonly token: Token | null;
   readonly fetchToken: TokenFunction | undefined;
   readonly user: string | undefined;
+  readonly appVersion?: number | undefined;
+  readonly minAppVersion?: number | undefined;
   /** Null if discovery is off. `port` defaults to the multicast DNS port. */
   readonly discovery: { readonly port?: number | undefined } | null;
   readonly swarm: SwarmOptions | null;
@@ -301,6 +314,8 @@ const OPTION_NAMES: readonly string[] = [
   'key',
   'token',
   'user',
+  'appVersion',
+  'minAppVersion',
   'discovery',
   'swarm',
   'addresses',
@@ -317,6 +332,8 @@ const OPTION_NAMES: readonly string[] = [
 type Shared =
   | 'fetchToken'
   | 'user'
+  | 'appVersion'
+  | 'minAppVersion'
   | 'interests'
   | 'space'
   | 'cluster'
@@ -357,6 +374,8 @@ export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shar
   return {
     fetchToken: typeof token === 'function' ? token : undefined,
     user,
+    appVersion: checkAppVersion('appVersion', options.appVersion, role, 'leaf'),
+    minAppVersion: checkAppVersion('minAppVersion', options.minAppVersion, role, 'member'),
     interests,
     space: options.space,
     cluster,
@@ -370,6 +389,13 @@ export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shar
     journal: journal === undefined ? null : checkJournal(journal),
     isWan: options.pace === 'wan',
   };
+}
+
+function checkAppVersion(name: string, version: number | undefined, role: Role, forRole: Role): number | undefined {
+  if (version === undefined) return undefined;
+  check(name, version, isCount(version, 0, APP_VERSION_MAX), 'a whole number of up to 15 digits, such as 2');
+  check(name, version, role === forRole, `omitted unless role is '${forRole}'`);
+  return version;
 }
 
 /** Validates the key prefixes that a leaf should hold. */

@@ -1,7 +1,7 @@
 /** The route that lists connected leaves. A member may have thousands, so the node does the searching and paging. */
 import { type Grant, writableOf } from '../../../core/cluster/grants.ts';
-import type { ConnectedLeaf } from '../../types/responses.ts';
-import { runningNodeOf } from '../../types/running-node.ts';
+import type { ConnectedLeaf, LeafPage } from '../../types/responses.ts';
+import { type RunningNode, runningNodeOf } from '../../types/running-node.ts';
 import { connectedLeaves, type LeafLinks } from '../data/connected-leaves.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
@@ -16,6 +16,7 @@ const LEAF = object(
     name: TEXT,
     state: oneOf('hello', 'comparing', 'syncing', 'equal'),
     address: TEXT,
+    'appVersion?': COUNT,
     'space?': {
       ...TEXT,
       description: 'The space of `link` and of the rights in `token`. Absent for the default space.',
@@ -41,6 +42,19 @@ const LEAF = object(
   { title: 'ConnectedLeaf' },
 );
 
+const OUTDATED_LEAF = object(
+  {
+    node: orNull(ID),
+    address: TEXT,
+    appVersion: COUNT,
+    tokenId: orNull(TEXT),
+    tokenName: orNull(TEXT),
+    user: orNull(TEXT),
+    lastMs: NUMBER,
+  },
+  { title: 'OutdatedLeaf' },
+);
+
 export const LEAF_ROUTES: readonly Route[] = [
   {
     method: 'GET',
@@ -50,7 +64,8 @@ export const LEAF_ROUTES: readonly Route[] = [
      * each named space that it syncs with or through this node, and its lag is the sum over those that sync here.
      * Leaves without a link to the default space come last, and `token` has their rights in `space`. A leaf that is
      * only relayed is listed by its holder. `leafCount` in `GET /v1/status` is their number. `total` counts the matches
-     * on all pages.
+     * on all pages. A node with `minAppVersion` lists the last 1,000 leaves that it has turned away in `outdated`,
+     * whatever the search and the page.
      */
     summary: 'List the leaves that are connected to this node, oldest connection first',
     needs: 'admin',
@@ -68,6 +83,8 @@ export const LEAF_ROUTES: readonly Route[] = [
         items: list(LEAF),
         next: orNull(TEXT),
         total: { ...COUNT, description: 'The number of leaves that match, on all pages.' },
+        'minAppVersion?': COUNT,
+        'outdated?': list(OUTDATED_LEAF),
       }),
     ),
     handle: listLeaves,
@@ -89,7 +106,17 @@ function listLeaves({ store, query }: Call): Answer {
   const rest = matching.filter(({ link }) => link > after);
   const items = rest.slice(0, query.number('limit') ?? LIMIT_DEFAULT);
   const next = rest.length > items.length ? String(items.at(-1)?.link) : null;
-  return { json: { items, next, total: matching.length } };
+  return { json: { items, next, total: matching.length, ...outdatedOf(runningNodeOf(store), tokenNames) } };
+}
+
+function outdatedOf(
+  running: RunningNode | undefined,
+  tokenNames: ReadonlyMap<string, string>,
+): Pick<LeafPage, 'minAppVersion' | 'outdated'> {
+  const gate = running?.versionGate;
+  if (gate === undefined || gate.minimum === 0) return {};
+  const outdated = gate.outdated().map((leaf) => ({ ...leaf, tokenName: tokenNames.get(leaf.tokenId ?? '') ?? null }));
+  return { minAppVersion: gate.minimum, outdated };
 }
 
 /** Returns undefined before the leaf's hello. */
@@ -97,7 +124,7 @@ function leafOf(links: LeafLinks, tokenNames: ReadonlyMap<string, string>): Conn
   const [{ link, space, arrival, status }] = links;
   const { node, name } = status?.() ?? {};
   if (typeof node !== 'string' || typeof name !== 'string') return undefined;
-  const { address, sinceMs, grant } = arrival;
+  const { address, appVersion, sinceMs, grant } = arrival;
   const statuses = links.flatMap((each) => each.status?.() ?? []);
   const spaces = new Map(links.map((each) => [each.space, each.arrival.grant]));
   const named = [...spaces].flatMap(([each, inside]) =>
@@ -119,6 +146,7 @@ function leafOf(links: LeafLinks, tokenNames: ReadonlyMap<string, string>): Conn
       mode: grant.mode,
       ...rightsOf(grant),
     },
+    ...(appVersion !== undefined && { appVersion }),
     ...(space !== undefined && { space }),
     ...(named.length > 0 && { spaces: named.toSorted((a, b) => (a.name < b.name ? -1 : 1)) }),
   };

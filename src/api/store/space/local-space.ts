@@ -55,7 +55,7 @@ export interface SpaceParts extends Pick<ReplicaOptions, 'founding' | 'space' | 
 
 /** The store that connects a space. */
 export interface SpaceOwner {
-  status(): Pick<StoreStatus, 'listening' | 'peers' | 'refused' | 'signIn'>;
+  status(): Pick<StoreStatus, 'listening' | 'peers' | 'refused' | 'signIn' | 'updateRequired'>;
   membersChanged?(): void;
   suspected?(peer: string, isSuspected: boolean): void;
   /** The space has begun to close, or has failed. */

@@ -18,6 +18,8 @@ const RELAYED_BYTES_MAX = FRAME_BYTES_MAX + 512;
 export interface Visitor {
   readonly space: string;
   readonly address: string;
+  /** It serves only to list the device. The member that the leaf has dialled checks it. */
+  readonly appVersion?: number | undefined;
   /** The node id of the device's store, if the leaf is one of its spaces. It serves only to list the device once. */
   readonly store?: string | undefined;
   /** The node id that it proved, and its rights inside the space. Absent in a cluster without a key. */
@@ -30,9 +32,11 @@ export const encodeVisitor = (visitor: Visitor): Uint8Array => encodeUtf8(JSON.s
 export function decodeVisitor(header: Uint8Array): Visitor | null {
   try {
     const visitor = JSON.parse(decodeUtf8(header)) as Visitor;
-    const { space, address, store = '', proof } = visitor;
+    const { space, address, appVersion = 0, store = '', proof } = visitor;
     const isProven = proof === undefined || (typeof proof.node === 'string' && isGrant(proof.grant));
-    return isSpaceName(space) && isTexts([address, store]) && isProven ? visitor : null;
+    return isSpaceName(space) && isTexts([address, store]) && Number.isSafeInteger(appVersion) && isProven
+      ? visitor
+      : null;
   } catch {
     return null;
   }

@@ -146,9 +146,9 @@ export class SpaceLeafServer {
     // A leaf that met a member before it had a cluster has that member's id instead.
     if (cluster !== null && own !== null && cluster !== own && !this.#node.memberIds().has(cluster))
       throw new HearsayError('ClusterMismatch', `This node is in cluster ${own}, yours in ${cluster}.`);
-    const address = connection.remote;
+    const { remote: address, appVersion } = connection;
     const proven = provenOf(connection);
-    if (proven === undefined) return { space, address };
+    if (proven === undefined) return { space, address, appVersion };
     const token = proven.grant;
     if (token === undefined) throw spaceNotCovered(space);
     const refusal = this.#admission.refusalOf(token);
@@ -159,7 +159,7 @@ export class SpaceLeafServer {
     // A leaf of an earlier release goes by its token, and would sync nothing.
     if (!readsAccess && access.isFromApp) throw spaceNotCovered(space);
     const { spaces: _, ...grant } = grantFrom(token, space, access);
-    return { space, address, store: storeNodeOf(connection), proof: { node: proven.node, grant } };
+    return { space, address, appVersion, store: storeNodeOf(connection), proof: { node: proven.node, grant } };
   }
 
   /** `read` returns the leaf and the members that it is linked to, or null if it may not be relayed. Never rejects. */
@@ -282,12 +282,14 @@ export class SpaceLeafServer {
       return status?.role === 'leaf' ? status : undefined;
     };
     const loaded = [...this.#visits].filter(({ attached }) => attached !== undefined);
-    return [...loaded, ...this.#relayed].map(({ space, address, store, proof, number, sinceMs, attached }) => ({
-      link: number,
-      arrival: { address, sinceMs, grant: proof?.grant ?? null, node: store ?? proof?.node },
-      space,
-      status: attached && (() => statusOf(attached)),
-    }));
+    return [...loaded, ...this.#relayed].map(
+      ({ space, address, appVersion, store, proof, number, sinceMs, attached }) => ({
+        link: number,
+        arrival: { address, appVersion, sinceMs, grant: proof?.grant ?? null, node: store ?? proof?.node },
+        space,
+        status: attached && (() => statusOf(attached)),
+      }),
+    );
   }
 
   /** Closes the connections that no space owns. */

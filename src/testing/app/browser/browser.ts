@@ -140,7 +140,7 @@ export class Browser {
 
   #post(from: Channel, message: ToLeader): void {
     const watcher = this.#watchers.get(from.name);
-    if (watcher !== undefined && message.type === 'write')
+    if (watcher !== undefined && message.type === 'orders')
       for (const order of message.orders) watcher.sent(message.tab + order.number, order, from.process);
     for (const to of this.#channels) {
       if (to === from || to.name !== from.name || to.onmessage === undefined) continue;
@@ -153,7 +153,7 @@ export class Browser {
     this.onMessage?.(from.process, to.process);
     if (from.process.isDead || !this.#channels.has(to)) return;
     const watcher = this.#watchers.get(to.name);
-    if (watcher === undefined || data.type !== 'write') return to.onmessage?.({ data });
+    if (watcher === undefined || data.type !== 'orders') return to.onmessage?.({ data });
     // One by one, so that the watcher sees the effect of each.
     for (const order of data.orders)
       watcher.arrives(data.tab + order.number, to.process, this.#tabs.get(to.process)?.engines ?? [], () =>

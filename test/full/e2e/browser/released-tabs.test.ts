@@ -203,6 +203,30 @@ async function convertUnlessOlder(leader: RawTab, otherRelease: 'older' | 'curre
   expect(await layoutIn(leader)).toMatchObject({ hasBlocks: false });
 }
 
+for (const [version, commit] of Object.entries({ ...RELEASES, 'the last release without tab versions': '6db202ae' }))
+  test.skipIf(wholeCommand === undefined || !hasCommit(commit))(
+    `a tab takes the lead from a busy one of ${version}, also after a freeze, and each write counts once`,
+    async () => {
+      const tabs = await startTabs(commit);
+      const old = await tabs.visit('older');
+      const writing = old.evaluate(async () => {
+        let count = 0;
+        for (; !store.register('stop').get(); count++) await store.counter('n').add(1);
+        return count;
+      });
+      const current = await tabs.visit('current');
+      expect(await incrementIn(current)).toBeUndefined();
+      await setState(current, 'frozen');
+      expect(await incrementIn(old)).toBeUndefined();
+      await setState(current, 'active');
+      // An older leader would ignore this write.
+      await current.evaluate(async () => void (await store.register('stop').set(true)));
+      const count = (await writing) + 2;
+      await eventually(async () => expect([await countIn(old), await countIn(current)]).toEqual([count, count]));
+    },
+    60_000,
+  );
+
 for (const version of ['0.1.0b', '0.1.0c', '0.2.0'] as const)
   test.skipIf(wholeCommand === undefined || !hasCommit(RELEASES[version]))(
     `a tab of ${version} that was frozen during the conversion fails, and only its acknowledged writes count`,
@@ -249,10 +273,11 @@ describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
 
     test('an unnoticed tab that hangs delays neither the conversion, nor a write, nor a new tab', async () => {
       const tabs = await startTabs(RELEASES['0.3.0']);
-      const [hung, other] = [await tabs.visit('older'), await tabs.visit('current')];
+      const hung = await tabs.visit('older');
       await incrementIn(hung);
       await layoutIn(hung);
       const endHang = await tabs.hang(hung);
+      const other = await tabs.visit('current');
       await incrementIn(other);
       // This removes the record of the hung leader.
       await other.evaluate(() => localStorage.clear());
@@ -271,13 +296,13 @@ describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
       ['current', 'follower'],
     ] as const)('a hung %s %s keeps working, and delays no write', async (release, role) => {
       const tabs = await startTabs(RELEASES['0.3.0']);
-      const first = await tabs.visit(role === 'leader' ? release : 'current');
-      const second = await tabs.visit(role === 'leader' ? 'current' : release);
-      const [hung, other] = role === 'leader' ? [first, second] : [second, first];
+      const leader = role === 'follower' ? await tabs.visit('current') : undefined;
+      const hung = await tabs.visit(release);
       // A tab that hangs inside a transaction blocks all others, in any release.
       await incrementIn(hung);
       await layoutIn(hung);
       const endHang = await tabs.hang(hung);
+      const other = leader ?? (await tabs.visit('current'));
       await convertUnlessOlder(other, release);
       await endHang();
       await write(hung, 'b');

@@ -43,11 +43,30 @@ for (const [version, commit] of Object.entries({ '0.1.0c': '40cd10a', '0.2.0': '
       const listen = { port: 0, host: '127.0.0.1' };
       const member = await released.open({ storage: 'memory', listen, discovery: 'none', validate });
       later(() => member.close());
-      const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string] });
+      const leaf = await openStore({
+        storage: 'memory',
+        role: 'leaf',
+        appVersion: 2,
+        join: [member.address as string],
+      });
       await leaf.register('value').set(0);
       await leaf.synced();
       return { member, leaf };
     }
+
+    test('its leaf counts as the oldest app, and keeps its work for the newer one', async () => {
+      const member = await openStore({ storage: 'memory', key: generateKey(), listen: { port: 0 }, minAppVersion: 1 });
+      const token = await member.createToken({ name: 'till', mode: 'write' });
+      const options = { dir: temporaryDir(), role: 'leaf', token, join: [member.address as string] } as const;
+      const old = await released.open(options);
+      later(() => old.close());
+      await old.counter('n').add(1);
+      await until(() => old.status().peers.targets.some(({ refusal }) => refusal?.includes('Update the app')));
+      await old.close();
+      expect(member.counter('n').get()).toBe(0);
+      await (await openStore({ ...options, appVersion: 1 })).synced();
+      expect(member.counter('n').get()).toBe(1);
+    });
 
     test.each([true, false])('accepts an insert with defaults (with the history: %s)', async (hasHistory) => {
       const tasks = tasksOf(released);

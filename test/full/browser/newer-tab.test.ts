@@ -1,0 +1,88 @@
+/** A tab with a newer app takes the lead. For tabs of earlier releases, see test/full/e2e/browser/released-tabs.test.ts. */
+import 'fake-indexeddb/auto';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { filesOf } from '../../../src/app/files/index.ts';
+import { open } from '../../../src/browser/open.ts';
+import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
+import { eventually } from '../../support/eventually.ts';
+import { fakeLocalStorage } from '../../support/local-storage.ts';
+import { FakeLocks } from '../../support/locks.ts';
+import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+afterEachTidy();
+
+const key = generateKey();
+const newToken = (): string => issueToken(key, { user: 'ann', write: [''], spaces: [{ prefix: '', mode: 'write' }] });
+let pageCount = 0;
+
+async function setUp(minAppVersion: number) {
+  const member = await openStore({ storage: 'memory', key, listen: { port: 0 }, minAppVersion });
+  await member.spaces.enable({ copies: 1 });
+  const shared = { name: `newer ${++pageCount}`, token: newToken(), join: [member.address as string] };
+  async function newTab(options: OpenOptions): Promise<Store> {
+    const tab = await open({ ...shared, ...options });
+    later(() => tab.close());
+    return tab;
+  }
+  return { member, newTab };
+}
+
+describe.each([true, false])('with Web Locks: %s', { timeout: 30_000 }, (hasLocks) => {
+  beforeEach(() => void vi.stubGlobal('navigator', hasLocks ? { locks: new FakeLocks() } : {}));
+
+  test('the newer tab sends the work of outdated tabs, which keep writing, exactly once', async () => {
+    const { member, newTab } = await setUp(2);
+    const olds = [await newTab({ appVersion: 1 }), await newTab({ appVersion: 1 })] as const;
+    const told = olds.map((tab) => {
+      const reasons: string[] = [];
+      tab.on('updateRequired', ({ reason }) => reasons.push(reason));
+      return reasons;
+    });
+    await eventually(() => expect(told).toEqual([['member'], ['member']]));
+    await filesOf(await olds[0].space('team')).put('photo', Uint8Array.of(1, 2, 3));
+    let count = 0;
+    let isWriting = true;
+    const writers = olds.map(async (tab) => {
+      const team = await tab.space('team');
+      for (; isWriting; count++) await Promise.all([tab.counter('n').add(1), team.counter('n').add(1)]);
+    });
+    await until(() => count > 4);
+
+    const news = await Promise.all([newTab({ appVersion: 2 }), newTab({ appVersion: 2 })]);
+    const copy = await member.space('team');
+    await until(() => copy.counter('n').get() > 0);
+    isWriting = false;
+    await Promise.all(writers);
+    await news[0].device.saved();
+    expect([member.counter('n').get(), copy.counter('n').get()]).toEqual([count, count]);
+    expect((await filesOf(copy).get('photo'))?.size).toBe(3);
+    expect(told.map((reasons) => reasons.at(-1))).toEqual(['tab', 'tab']);
+    expect(news.map((tab) => tab.status().updateRequired)).toEqual([undefined, undefined]);
+
+    await Promise.all(news.map((tab) => tab.close()));
+    await eventually(() => expect(olds[0].status().updateRequired).toEqual({ reason: 'member', appVersion: 2 }));
+  });
+
+  test('the newer tab sets its prefixes, and leads again after an older one has brought a new token', async () => {
+    const { member, newTab } = await setUp(2);
+    await newTab({ appVersion: 1, interests: ['a/'] });
+    const newer = await newTab({ appVersion: 2, interests: ['a/', 'b/'], token: newToken() });
+    await newer.counter('b/n').add(1);
+    const older = await newTab({ appVersion: 1, token: newToken() });
+    await older.counter('b/n').add(1);
+    await eventually(() => expect(member.counter('b/n').get()).toBe(2));
+    await eventually(() => expect(older.status().updateRequired).toEqual({ reason: 'tab', appVersion: 2 }));
+  });
+
+  test('a write that waits for a member is confirmed under the newer tab', async () => {
+    const { member, newTab } = await setUp(2);
+    const old = await newTab({ appVersion: 1, w: 1 });
+    const write = old.counter('n').add(1);
+    await old.flush();
+    await newTab({ appVersion: 2 });
+    await write;
+    expect(member.counter('n').get()).toBe(1);
+  });
+});
