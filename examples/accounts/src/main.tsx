@@ -4,6 +4,7 @@ import { StrictMode, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
 import { App, Form } from './App.tsx';
 import { call } from './api.ts';
+import { Update } from './Update.tsx';
 
 function Root() {
   // The name is kept on the device, so that the app opens offline.
@@ -22,7 +23,13 @@ function Root() {
   if (user === null) return <Form label="Your name" button="Sign in" submit={signIn} />;
 
   const openStore = async () => {
-    const store = await open({ name: 'lists', user, join: [location.origin], token: () => call('token') });
+    const store = await open({
+      name: 'lists',
+      appVersion: 1,
+      user,
+      join: [location.origin],
+      token: () => call('token'),
+    });
     return store.on('destroyed', () => {
       localStorage.removeItem('user');
       setUser(null);
@@ -31,6 +38,7 @@ function Root() {
   return (
     <StoreProvider key={user} store={openStore}>
       <App user={user} />
+      <Update />
     </StoreProvider>
   );
 }

@@ -3,7 +3,7 @@ import './hearsay/offline.js';
 import { describeWithheld, refusedActions, withheldWrites } from './hearsay/accounts.js';
 import { collection } from './hearsay/collections.js';
 import { open } from './hearsay/index.js';
-import { liveStatus } from './hearsay/live.js';
+import { liveStatus, reloadApp } from './hearsay/live.js';
 import { counted, problemOf, shortageOf, standingOf, unsavedOf } from './messages.js';
 import { centsOf, dayOf, money, nameOf, ORDERS, PRODUCTS, sell, totalOf } from './shop.js';
 
@@ -16,7 +16,7 @@ function show(id, tone, text) {
 }
 
 // If the page was opened through an invitation link, `open` redeems it.
-const store = await open({ name: 'shop', join: [new URL('.', location.href).href] }).catch((error) => {
+const store = await open({ name: 'shop', appVersion: 1, join: [new URL('.', location.href).href] }).catch((error) => {
   show('notice', 'bad', error.message);
   throw error;
 });
@@ -106,6 +106,7 @@ function editStock(product) {
   element('stock').showModal();
 }
 
+element('update').onclick = () => act(() => reloadApp(store), 'Reloading…');
 element('cancel').onclick = () => element('stock').close();
 
 // ---------------------------------------------------------------- rendering
@@ -171,6 +172,9 @@ function draw() {
   drawList('basket', lines, ({ product }) => product, describeLine);
   drawList('unsaved', unsavedWork(), ({ id }) => id, describeUnsaved);
   element('empty').hidden = catalogue.get().length > 0 || status.get().isLoading;
+  element('update').hidden = status.get().updateRequired === undefined;
+  // A reload would empty the basket.
+  element('update').disabled = lines.length > 0;
   element('total').textContent = money(totalOf(lines));
   element('sell').disabled = lines.length === 0;
   element('takings').textContent = money(totalOf(orders.flatMap((order) => order.lines)));

@@ -6,10 +6,11 @@ export const counted = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's
 const timeOf = (ms) => new Date(ms).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' });
 
 /** Returns `[tone, text]` for the store's live status. */
-export function standingOf({ failure, peers, leaf, sync }, hasUnsaved) {
+export function standingOf({ failure, peers, leaf, sync, updateRequired }, hasUnsaved) {
   if (failure !== null) return ['bad', `Cannot save: ${failure.message}`];
   const isOffline = sync === 'cut off';
   const unsent = `${counted(leaf.onlyHere, 'change')} only on this till`;
+  if (updateRequired?.reason === 'member') return ['warning', `Update needed · ${unsent}`];
   if (isOffline && peers.targets.some(({ refusal }) => refusal !== null))
     return ['bad', `No access · ${unsent} · scan a new invitation`];
   if (isOffline) return ['warning', `Offline · ${leaf.onlyHere > 0 ? unsent : 'nothing to send'}`];

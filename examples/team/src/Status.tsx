@@ -33,6 +33,7 @@ function describe(status: StoreStatus) {
   const failure = status.failure ?? device?.failure;
   if (failure) return ['bad', `Not saved: ${failure.message}`];
   if (device && device.refused + device.withheld > 0) return ['bad', 'Needs attention'];
+  if (status.updateRequired?.reason === 'member') return ['waiting', 'Update needed to sync'];
   if (isConnected(status)) return device?.isSaved ? ['good', 'Saved'] : ['waiting', 'Saving…'];
   return ['waiting', device?.isSaved === false ? 'Offline, changes on this device' : 'Offline'];
 }

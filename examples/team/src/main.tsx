@@ -10,8 +10,9 @@ import { ErrorBoundary } from './ErrorBoundary.tsx';
 import { userSpace } from './schema.ts';
 import { SignIn } from './SignIn.tsx';
 import { SessionContext } from './ui.tsx';
+import { Update } from './Update.tsx';
 
-const STORE = { name: 'team' };
+const STORE = { name: 'team', appVersion: 1 };
 const root = createRoot(document.getElementById('root')!);
 const showSignIn = (problem?: string) => root.render(<SignIn problem={problem} />);
 
@@ -40,6 +41,7 @@ function showApp(session: Session) {
             <SpaceProvider name={userSpace(session.user)}>
               <App />
             </SpaceProvider>
+            <Update />
           </StoreProvider>
         </SessionContext>
       </ErrorBoundary>

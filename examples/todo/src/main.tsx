@@ -4,12 +4,14 @@ import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { App } from './App.tsx';
 import { ErrorBoundary } from './ErrorBoundary.tsx';
+import { Update } from './Update.tsx';
 
 createRoot(document.getElementById('root')!).render(
   <StrictMode>
     <ErrorBoundary>
-      <StoreProvider store={() => open({ name: 'todo', join: [location.origin] })}>
+      <StoreProvider store={() => open({ name: 'todo', appVersion: 1, join: [location.origin] })}>
         <App />
+        <Update />
       </StoreProvider>
     </ErrorBoundary>
   </StrictMode>,
