@@ -30,7 +30,7 @@ describe.each([
       url,
       leaves: () => new Client(url, { token: admin }).leaves(),
       openLeaf: (options: OpenOptions) => openStore({ dir, role: 'leaf', token, join: [url], ...options }),
-      async restart(options: OpenOptions): Promise<Store> {
+      restart: async (options: OpenOptions): Promise<Store> => {
         await member.close();
         return openStore({ dir: memberDir, key, listen: { port }, ...options });
       },
