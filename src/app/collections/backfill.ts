@@ -249,7 +249,7 @@ class Backfill {
       }
     }
     if (issues.length > 0) throw invalidRow(table.definition, issues);
-    checkEdits(this.#parts, id, fields);
+    checkEdits(this.#parts, 'update', id, fields);
     return edits;
   }
 }
