@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { csvLine, KEY_HEADER } from '../../src/api/text/cells.ts';
 import { Sheet, type SheetItem } from '../../src/api/text/sheet.ts';
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
+import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { exactCountText } from '../format.ts';
 import { count, quoted } from '../import/table.ts';
 import { isTerminal, note, printJson } from '../output.ts';
@@ -21,7 +21,8 @@ import { warnOfWildcards } from '../wildcards.ts';
 export interface ExportOptions extends NodeOptions {
   readonly dir?: string;
   readonly out?: string;
-  readonly format?: 'jsonl' | 'csv';
+  readonly format?: 'jsonl' | 'csv' | 'json';
+  readonly collection?: string;
   readonly files?: boolean;
   readonly allowEmpty?: boolean;
 }
@@ -30,6 +31,7 @@ export async function exportValues(
   prefix: string,
   { out, json, format, files, allowEmpty, ...options }: ExportOptions,
 ): Promise<void> {
+  if (format === 'json') throw usageFailure('--format json needs --collection.', 'For stored keys, use jsonl or csv.');
   const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
   await using source = await sourceOf(options);
   await noteLeafSpaces(source, options);
@@ -151,7 +153,7 @@ interface EndLine {
 
 const endOf = (tail: string): EndLine => JSON.parse(tail.slice(tail.lastIndexOf('\n', tail.length - 2) + 1)) as EndLine;
 
-function reportMissing(last: EndLine): void {
+export function reportMissing(last: EndLine): void {
   if (last.missing === undefined) return;
   const { damaged, keys } = last.missing;
   const more = keys.length < damaged ? ', …' : '';

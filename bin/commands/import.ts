@@ -14,8 +14,9 @@ import { type ImportResult, parseJson } from '../../src/api/client/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
 import { bytesText } from '../format.ts';
+import { type CollectionOptions, importCollection } from '../import/collection/load.ts';
 import { linesOf, openInput, readAll } from '../import/input.ts';
-import { importTable, type LoadOptions, ROWS_SHOWN, SHOWN_COLUMNS } from '../import/load.ts';
+import { importTable, ROWS_SHOWN, SHOWN_COLUMNS } from '../import/load.ts';
 import { CHARS_A_REQUEST, ITEMS_A_REQUEST } from '../import/requests.ts';
 import { type Item, Ledgers, mayBeOfStock } from '../import/ledgers.ts';
 import { Skipped } from '../import/skipped.ts';
@@ -25,8 +26,8 @@ import { Progress } from '../progress.ts';
 import { sourceOf } from '../source.ts';
 import { unreadable } from '../text-file.ts';
 
-export interface ImportOptions extends LoadOptions {
-  readonly skip?: number;
+export interface ImportOptions extends CollectionOptions {
+  readonly collection?: string;
 }
 
 /** HTTP statuses for a request that is invalid or too large. */
@@ -63,7 +64,10 @@ const GUESSED =
   'Read as an export, because the first line looks like a line of one. To import each line as a row instead, add --format jsonl.';
 
 export async function importValues(file: string, options: ImportOptions): Promise<void> {
-  const { format, skip } = options;
+  const { format, skip, collection, ignore, empty, date, dateOrder, timeZone } = options;
+  if (collection !== undefined) return await importCollection(file, collection, options);
+  if ((ignore ?? empty ?? date ?? dateOrder ?? timeZone) !== undefined)
+    throw usageFailure('--ignore, --empty, --date, --date-order and --time-zone need --collection.');
   const isTable = (format ?? 'export') !== 'export' || TABLE_OPTIONS.some((name) => options[name] !== undefined);
   const isExport = format === 'export' || skip !== undefined;
   if (isTable && isExport)

@@ -142,7 +142,14 @@ See docs/lan/BACKUP.md.`,
   withSpace(readOnlyCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.'))
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
     .option('-o, --out <file>', 'write to this file')
-    .addOption(new Option('--format <format>', 'default: jsonl').choices(['jsonl', 'csv']))
+    .option('--collection <name>', 'export the rows of this collection as the app shows them')
+    .addOption(
+      new Option('--format <format>', 'default: jsonl, or for a collection the ending of --out').choices([
+        'jsonl',
+        'csv',
+        'json',
+      ]),
+    )
     .addOption(atOption())
     .option('--allow-empty', 'replace the --out file even if there is nothing to export')
     .option('--no-files', 'leave out the contents of files')
@@ -155,20 +162,27 @@ records, except counters.`,
     )
     .addHelpText(
       'after',
-      examples('hearsay export > all.jsonl', 'hearsay export people/ --format csv --out people.csv'),
+      examples(
+        'hearsay export > all.jsonl',
+        'hearsay export people/ --format csv --out people.csv',
+        'hearsay export --collection tasks --out tasks.csv',
+      ),
     )
     .action(async (prefix: string, options: ExportOptions) =>
-      (await import('../commands/export.ts')).exportValues(prefix, options),
+      options.collection === undefined
+        ? (await import('../commands/export.ts')).exportValues(prefix, options)
+        : (await import('../commands/export-collection.ts')).exportCollection(options.collection, prefix, options),
     );
 
   withSpace(
     nodeCommand(program, 'import', 'Write values from CSV, JSON or an export, skipping those that are up to date.'),
   )
     .argument('<file>', 'CSV, TSV, JSON, JSON Lines or an export; - is standard input')
+    .option('--collection <name>', 'convert and check the rows by the schema of this collection')
     .option('--key <column>', 'the column that identifies a row; repeatable; default: id or key', collect)
     .option('--replace-slash <text>', 'put this in place of each slash in an id')
     .option('--prefix <prefix>', 'put this before each key, such as people/')
-    .option('--dry-run', 'check the file and show its first rows; needs no node')
+    .option('--dry-run', 'check the file and show its first rows; needs a node only with --collection')
     .addOption(new Option('--format <format>', 'default: detected').choices(['csv', 'json', 'jsonl', 'export']))
     .option('--encoding <name>', 'such as windows-1250; default: detected')
     .option('--delimiter <character>', 'CSV: one character, or "tab"; default: detected')
@@ -191,6 +205,16 @@ records, except counters.`,
     )
     .option('--stock <column>', 'load this column as stocks; one that exists keeps its amount; repeatable', collect)
     .option('--counter <column>', 'load this column as counters; repeatable', collect)
+    .option('--ignore <column>', 'collection: leave out this column; repeatable', collect)
+    .addOption(
+      new Option('--empty <action>', 'collection: what an empty cell does to a stored value; default: keep').choices([
+        'keep',
+        'clear',
+      ]),
+    )
+    .option('--date <column>', 'collection: read this column of an untyped field as dates; repeatable', collect)
+    .addOption(new Option('--date-order <order>', 'collection: how to read 01/02/2027').choices(['dmy', 'mdy']))
+    .option('--time-zone <name>', 'collection: the zone of dates that have none, such as Europe/Berlin')
     .option('--skip <lines>', 'export: skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))
     .addHelpText(
       'after',
@@ -208,6 +232,7 @@ import, which then prints the --skip value to resume with.`,
     .addHelpText(
       'after',
       examples(
+        'hearsay import tasks.csv --collection tasks',
         'hearsay import people.csv --key email --prefix people/ --dry-run',
         'hearsay import products.csv --key sku --prefix products/ --stock left',
         'hearsay import all.jsonl',

@@ -12,7 +12,7 @@ export type ColumnType = 'text' | 'number' | 'boolean';
 
 /** Spreadsheets keep 15 digits. A longer integer is an identifier. */
 const LONG_INTEGER = /^-?\d{16,}$/;
-const THOUSANDS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
+export const THOUSANDS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
 
 /** A number with a decimal comma or two thousands points, and perhaps a unit: `9,50 €`, `1.234,567`, `1.234.567`. */
 const COMMA_STYLE =
@@ -88,11 +88,11 @@ export function typeOf(records: readonly CsvRecord[], at: number, mayGroup: bool
 const ROUNDED = /^\d(?:[.,]\d+)?E\+\d{2,3}$/i;
 const IS_ROUNDED = 'looks like a long number that a spreadsheet has rounded';
 
-/** For a cell that identifies something. Throws `CellError`. */
-export function checkNotRounded(cell: string, column: string): void {
+/** Throws `CellError`. */
+export function checkNotRounded(cell: string, column: string, isQuantity = false): void {
   if (!ROUNDED.test(cell)) return;
   throw new CellError(
     IS_ROUNDED,
-    `Its last digits are lost. Format the column as text in the spreadsheet, and enter them again. If the cell is right, use --text ${shellQuote(column)}`,
+    `Its last digits are lost. Format the column as text in the spreadsheet, and enter them again. If the cell is right, use ${isQuantity ? '--number' : '--text'} ${shellQuote(column)}`,
   );
 }

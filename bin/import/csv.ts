@@ -62,8 +62,8 @@ export function gridOf(whole: Layout, options: TableOptions): Grid {
 /** Returns the record's cells in the key columns. Throws if a spreadsheet has rounded one. */
 export function keyCellsOf({ names, keyColumns }: Grid, { line, cells }: CsvRecord, { text }: TableOptions): string[] {
   return keyColumns.map((column) => {
-    const cell = cells[names.indexOf(column)]?.trim() ?? '';
-    if (!text?.includes(column)) readCell(line, column, cell, () => checkNotRounded(cell, column));
+    const cell = cells[names.indexOf(column)] ?? '';
+    if (!text?.includes(column)) readCell(line, column, cell, () => checkNotRounded(cell.trim(), column));
     return cell;
   });
 }
@@ -115,7 +115,12 @@ function typedTable(grid: Grid, options: TableOptions): Table {
     *rows() {
       for (const record of records) {
         const { line, cells } = record;
-        const key = idOf(keyCellsOf(grid, record, options), keyColumns, line, options);
+        const key = idOf(
+          keyCellsOf(grid, record, options).map((cell) => cell.trim()),
+          keyColumns,
+          line,
+          options,
+        );
         const fields: [string, Value][] = [];
         for (const [at, typed] of cells.entries()) {
           const name = names[at] as string;

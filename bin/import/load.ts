@@ -6,10 +6,11 @@ import { usageFailure } from '../failure.ts';
 import { cutLine, note, oneLine, print, printJson } from '../output.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
 import { withAmounts } from './amounts.ts';
+import { unshownWarnings } from './collection/unshown.ts';
 import { csvTable } from './csv.ts';
 import { decodeFile } from './decode.ts';
 import { jsonTable } from './json.ts';
-import { checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
+import { type Checked, checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
 import { Upload } from './upload.ts';
 
 export interface LoadOptions extends NodeOptions, TableOptions {
@@ -19,11 +20,7 @@ export interface LoadOptions extends NodeOptions, TableOptions {
 export const ROWS_SHOWN = 5;
 export const SHOWN_COLUMNS = 200;
 
-export interface CheckedTable extends Table {
-  readonly encoding: string;
-  readonly warnings: readonly string[];
-  readonly rowCount: number;
-}
+export type CheckedTable = Table & Checked & { readonly encoding: string };
 
 /** Decodes, parses and checks a whole file. Throws `InvalidText` or `InvalidItem`. */
 export function readTable(file: string, bytes: Buffer, options: TableOptions): CheckedTable {
@@ -42,10 +39,10 @@ export function readTable(file: string, bytes: Buffer, options: TableOptions): C
   const table = withAmounts(read, options);
   const checked = checkRows(table, options.prefix ?? '');
   const warnings = [...(warning === undefined ? [] : [warning]), ...(table.warnings ?? []), ...checked.warnings];
-  return { ...table, encoding, warnings, rowCount: checked.rowCount };
+  return { ...table, ...checked, encoding, warnings };
 }
 
-function formatOf(file: string, text: string): 'csv' | 'json' | 'jsonl' {
+export function formatOf(file: string, text: string): 'csv' | 'json' | 'jsonl' {
   if (/\.(?:jsonl|ndjson)$/i.test(file)) return 'jsonl';
   if (/\.[ct]sv$/i.test(file)) return 'csv';
   return /\.json$/i.test(file) || /^\s*[[{]/.test(text) ? 'json' : 'csv';
@@ -57,25 +54,32 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
   const { detected, encoding, warnings, rowCount } = table;
   if (!json) for (const warning of warnings) note(warning);
   const summary = { file, ...detected, encoding, rows: rowCount, warnings };
-  if (options.dryRun) {
-    const first: { key: string; value: Json }[] = [];
-    for (const row of table.rows()) if (first.push({ key: prefix + row.key, value: shown(row) }) === ROWS_SHOWN) break;
-    return json ? await printJson({ ...summary, first }) : await printPreview(table, first);
-  }
+  if (options.dryRun) return await preview(table, summary, options);
   await using source = await sourceOf(options);
   const upload = new Upload(source, table, prefix);
   await upload.run(rowCount);
   const { written, unchanged, skipped } = upload;
   skipped.report();
-  if (json) return await printJson({ ...summary, written, unchanged, ...skipped.json() });
+  const unshown =
+    detected.format === 'csv export' ? [] : await unshownWarnings(source, table, prefix, table.collections);
+  if (json)
+    return await printJson({ ...summary, warnings: [...warnings, ...unshown], written, unchanged, ...skipped.json() });
+  for (const warning of unshown) note(warning);
   const rows = `${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`;
   note(`${rows}: ${count(written)} values written, ${count(unchanged)} unchanged`);
 }
 
+/** Prints the result of `--dry-run`. */
+export async function preview(table: CheckedTable, summary: object, { json, prefix = '' }: LoadOptions): Promise<void> {
+  const first: { key: string; value: Json }[] = [];
+  for (const row of table.rows()) if (first.push({ key: prefix + row.key, value: shown(row) }) === ROWS_SHOWN) break;
+  await (json ? printJson({ ...summary, first }) : printPreview(table, first));
+}
+
 /** Returns a row as one value. */
 function shown({ cells }: Row): Json {
-  const values = new Map<string | undefined, Value>();
-  for (const { fields: [name] = [], element, value = true } of cells) {
+  const values = new Map<string | undefined, Value | undefined>();
+  for (const { fields: [name] = [], type, element, value = type === 'register' ? undefined : true } of cells) {
     const elements = values.get(name);
     if (element === undefined) values.set(name, value);
     else if (Array.isArray(elements)) elements.push(element);

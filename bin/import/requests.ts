@@ -4,7 +4,7 @@ import type { Value } from '../../src/index.ts';
 import type { Cell, Row } from './table.ts';
 
 /** The node's limit. Each request waits for an fsync. */
-const CELLS_A_REQUEST = 1_000;
+export const CELLS_A_REQUEST = 1_000;
 /** For the lines of an export, and the parts of a large row. One item may take many of a batch's 10,000 operations. */
 export const ITEMS_A_REQUEST = 500;
 export const CHARS_A_REQUEST = 512 * 1024;

@@ -6,6 +6,13 @@ import { counted } from '../spaces-text.ts';
 
 const KEYS_NAMED = 20;
 
+export function noteKeptStocks(count: number): void {
+  if (count === 0) return;
+  note(
+    `Left alone: ${counted(count, 'stock')} with another amount than in the file. An import only creates stocks. To change one, add to it or take from it.`,
+  );
+}
+
 export class Skipped {
   readonly #keys: string[] = [];
   #count = 0;
@@ -26,10 +33,7 @@ export class Skipped {
 
   /** Only a warning, because the exports of earlier releases never have contents. */
   report(): void {
-    if (this.#keptStocks > 0)
-      note(
-        `Left alone: ${counted(this.#keptStocks, 'stock')} with another amount than in the file. An import only creates stocks. To change one, add to it or take from it.`,
-      );
+    noteKeptStocks(this.#keptStocks);
     if (this.#count === 0) return;
     const more = this.#keys.length < this.#count ? ', …' : '';
     note(

@@ -11,7 +11,6 @@
  * The header `~key` marks a file that follows these rules.
  */
 import type { TypeName } from '../../../crdts/path.ts';
-import type { Json } from '../http/json.ts';
 import { escaped, isSteering, jsonText } from './controls.ts';
 
 export const KEY_HEADER = '~key';
@@ -33,7 +32,8 @@ export const TYPE_SUFFIX = / \((register|counter|~stock|flag|flag-disable-wins|s
  */
 const BEFORE_FORMULA = /[;|\t\n](?=(?:[^\S\t\n]|")*[=+\-@＝＋－＠])/g;
 
-export function cellOf(json: Json): string {
+/** Takes tagged JSON. */
+export function cellOf(json: unknown): string {
   if (typeof json !== 'string' || isSteering(json) || json.search(BEFORE_FORMULA) >= 0)
     return jsonText(json).replace(BEFORE_FORMULA, escaped);
   return NEEDS_MARK.test(json) ? `'${json}` : json;

@@ -21,8 +21,9 @@ import type { Value } from '../../../../crdts/value.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import type { ExportedItem } from '../../../core/replica/data/exported-item.ts';
 import { type ImportResult, registerMatches } from '../../../core/replica/data/import-items.ts';
-import type { ApiStore, BatchingHost } from '../../types/api-store.ts';
+import type { ApiStore } from '../../types/api-store.ts';
 import { ColumnTypes } from './column-types.ts';
+import { batchingHostOf } from './store-host.ts';
 
 export interface RowItem {
   readonly key: string;
@@ -51,7 +52,7 @@ export async function importPlainRows(
 ): Promise<ImportResult | undefined> {
   // A repeated key must see the earlier item's writes.
   if (!items.every(isRow) || new Set(items.map(({ key }) => key)).size < items.length) return undefined;
-  const host = store.with({}).key('')['host'] as BatchingHost;
+  const host = batchingHostOf(store);
   const columns = new ColumnTypes(host);
   const nowMs = host.nowMs();
   const edits: Edit[] = [];

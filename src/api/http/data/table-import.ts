@@ -19,10 +19,11 @@ import { fromJson, parseJson } from '../json.ts';
 import { Assignment, holds, isList, thingsAt, typeAt } from './assignment.ts';
 import { ColumnTypes, idIn } from './column-types.ts';
 import { hasStock } from './stocks.ts';
+import { batchingHostOf, readingHostOf } from './store-host.ts';
 import { hasOwnId, isTypedRow } from './whole-map.ts';
 
 export function importKeepingExpiry(store: ApiStore, items: readonly ExportedItem[]): Promise<object> {
-  const host = store.key('')['host'];
+  const host = readingHostOf(store);
   return store.import(
     items.map((item) =>
       isContents(item) || item.type === 'stock' ? item : { expiresMs: expiryFor(host, item), ...item },
@@ -40,7 +41,7 @@ function expiryFor(host: Host<unknown>, { key, fields = [], type, element, value
 
 /** Gives the type `stock` to the plain values whose place, or whose column in other rows, is a stock. */
 export function withStockTypes(store: ApiStore, items: readonly ExportedItem[]): ExportedItem[] {
-  const host = store.key('')['host'];
+  const host = readingHostOf(store);
   const columns = new ColumnTypes(host);
   const keys = new Set([...new Set(items.map(({ key }) => key))].filter((key) => hasOtherTypes(host, key)));
   const isStock = (item: ExportedItem): boolean => {
@@ -69,7 +70,7 @@ export async function creatingStocksOnce(
   signal: AbortSignal,
   write: () => Promise<object>,
 ): Promise<object> {
-  const host = store.key('')['host'];
+  const host = readingHostOf(store);
   const stocks = items.filter(({ type }) => type === 'stock');
   if (stocks.length === 0) return write();
   const keys = new Set(stocks.filter((item) => !hasStockAt(host, item)).map(({ key }) => key));
@@ -82,7 +83,7 @@ export async function creatingStocksOnce(
 
 /** Throws as `Assignment` and `importItems`. Nothing is written then. */
 export async function importKeepingTypes(store: ApiStore, given: readonly ExportedItem[]): Promise<object> {
-  const host = store.with({}).key('')['host'] as BatchingHost;
+  const host = batchingHostOf(store);
   const keys = new Set([...new Set(given.map(({ key }) => key))].filter((key) => hasOtherTypes(host, key)));
   const newTypes = typesOfNewFields(host, given);
   if (keys.size === 0 && newTypes.size === 0) return store.import(given);

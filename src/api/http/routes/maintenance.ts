@@ -3,6 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { endsLoser, type ExportedItem } from '../../../core/replica/data/exported-item.ts';
+import { FILE_FORMATS } from '../../text/collection-file.ts';
 import { decodeItems, IMPORT_ITEMS } from '../data/import-body.ts';
 import { cellsOf, importPlainRows } from '../data/row-import.ts';
 import { creatingStocksOnce, importKeepingExpiry, importKeepingTypes, withStockTypes } from '../data/table-import.ts';
@@ -87,19 +88,24 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
     /**
      * [FORMATS.md](docs/reference/FORMATS.md) describes the format. In a space, the export has the keys that the caller
      * may read.
+     *
+     * With `collection`, it has the [rows that the app shows](docs/inspect/IMPORT.md#export-a-collection). Without `format`,
+     * they are between a line with the `columns` and an end line, which counts the `orphans` and `hidden` rows left out.
      */
     summary: 'Export the data under a key prefix as JSON Lines, one item per line',
     needs: 'admin',
     query: {
       prefix: { schema: TEXT, description: 'Only keys that begin with this prefix. Default: all keys.' },
       files: { schema: { ...BOOLEAN, default: true }, description: 'Include the contents of files.' },
+      collection: { schema: TEXT, description: 'A collection of the published schema, in place of `prefix`.' },
+      format: { schema: oneOf(...FILE_FORMATS), description: 'With `collection`: a plain file, without an end line.' },
     },
     answer: {
       type: 'bytes',
       media: 'application/jsonl',
       description: 'JSON Lines; see docs/inspect/IMPORT.md. The export is complete only if its last line says so.',
     },
-    codes: ['InvalidValue', 'PathTooLong', 'RecordDamaged'],
+    codes: ['InvalidValue', 'NotFound', 'PathTooLong', 'RecordDamaged'],
     handle: exportItems,
   },
   {
@@ -139,6 +145,59 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
       'ValueTooLarge',
     ],
     handle: importItems,
+  },
+  {
+    method: 'POST',
+    path: '/v1/collection/import',
+    /**
+     * This is the request of [`import --collection`](docs/inspect/IMPORT.md#import-into-a-collection). `values` has the app's
+     * names and values. One invalid row refuses the whole request. A dry run instead lists the `issues` of each row in
+     * `reports`, and the `columns` that a row may have.
+     */
+    summary: 'Create or update rows of a collection in one batch, checked by its schema',
+    needs: 'admin',
+    body: object({
+      collection: TEXT,
+      rows: list(object({ id: TEXT, values: table(VALUE), 'emptyCells?': list(TEXT) }), { maxItems: 1_000 }),
+      'isDryRun?': BOOLEAN,
+      'empty?': {
+        ...oneOf('keep', 'clear'),
+        description: 'What happens to the fields in `emptyCells`. Default: keep.',
+      },
+      'otherIds?': {
+        ...list(TEXT, { maxItems: 1_000 }),
+        description: 'Rows that other requests bring. These rows may refer to them.',
+      },
+      'lastPosition?': {
+        ...TEXT,
+        description: 'From the previous response. It saves a scan of an ordered collection.',
+      },
+    }),
+    answer: json(
+      object({
+        created: COUNT,
+        updated: COUNT,
+        unchanged: COUNT,
+        keptStocks: COUNT,
+        keptValues: COUNT,
+        'lastPosition?': TEXT,
+        'columns?': list({ type: 'object' }),
+        'reports?': list({ type: 'object' }),
+      }),
+    ),
+    codes: [
+      'BatchTooLarge',
+      'InvalidRow',
+      'InvalidValue',
+      'NotFound',
+      'PathTooLong',
+      'QuorumNotReached',
+      'RecordDamaged',
+      'StorageReadOnly',
+      'ValueTooDeep',
+      'ValueTooLarge',
+    ],
+    handle: async (call) => (await import('../data/collection-files/import.ts')).importRows(call),
   },
 ];
 
@@ -267,7 +326,12 @@ async function* held(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Arr
 export const forUsers = (route: Route): Route =>
   route.handle === exportItems ? { ...route, needs: 'read', isUserExport: true } : route;
 
-async function exportItems({ store, query, caller, signal }: Call): Promise<Answer> {
+async function exportItems(call: Call): Promise<Answer> {
+  const { store, query, caller, signal } = call;
+  const collection = query.text('collection');
+  if (collection !== undefined)
+    return (await import('../data/collection-files/export.ts')).exportRows(call, collection);
+  if (query.has('format')) throw invalidRequest("'format' needs 'collection'.");
   const prefix = query.text('prefix') ?? '';
   const within = caller.prefixes ?? undefined;
   // A wider prefix selects all that the caller may read under it.

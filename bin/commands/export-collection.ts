@@ -1,0 +1,98 @@
+/** `hearsay export --collection`: writes the rows that the app shows, as they arrive from the node. */
+import { createWriteStream } from 'node:fs';
+import { pipeline } from 'node:stream/promises';
+import {
+  type ExportEnd,
+  FILE_FORMATS,
+  type FileColumn,
+  type FileFormat,
+  type FileWriter,
+  fileWriter,
+  type JsonRow,
+  STORED_SUFFIX,
+} from '../../src/api/text/collection-file.ts';
+import { asciiJson } from '../controls.ts';
+import { usageFailure } from '../failure.ts';
+import { listOf, quoted } from '../import/table.ts';
+import { isTerminal, note, printJson } from '../output.ts';
+import { notReplaced, replaceFile, sizeOf, targetOf } from '../output-file.ts';
+import { isRecoded } from '../platform.ts';
+import { Progress } from '../progress.ts';
+import { sourceOf } from '../source.ts';
+import { counted } from '../spaces-text.ts';
+import { textLines } from '../text.ts';
+import { type ExportOptions, reportMissing } from './export.ts';
+
+/** What the first and last lines of the node's response have said. */
+interface Frame {
+  columns: readonly FileColumn[];
+  counts: ExportEnd;
+}
+
+export async function exportCollection(name: string, prefix: string, options: ExportOptions): Promise<void> {
+  const { out, json, allowEmpty } = options;
+  if (prefix !== '')
+    throw usageFailure('--collection takes no prefix.', 'Make it part of the name, as in --collection user:7/tasks');
+  const format = options.format ?? FILE_FORMATS.find((each) => out?.toLowerCase().endsWith(`.${each}`)) ?? 'jsonl';
+  const target = out === undefined ? out : await targetOf(out, 'use "hearsay export" without --out');
+  await using source = await sourceOf(options);
+  const chunks = await source.data.bytes('GET', '/v1/export', { query: { collection: name } });
+  const frame: Frame = { columns: [], counts: { end: 0, orphans: 0, hidden: 0 } };
+  const text = fileText(chunks, format, frame, target === undefined);
+  if (target === undefined) await pipeline(text, process.stdout, { end: false });
+  else
+    await replaceFile(target, async (part) => {
+      await pipeline(text, createWriteStream(part));
+      if (frame.counts.end === 0 && !allowEmpty && (await sizeOf(target)) > (await sizeOf(part)))
+        throw notReplaced(target, `The app shows no rows of ${quoted(name)}`);
+    });
+  report(frame);
+  const { end: rows, orphans, hidden } = frame.counts;
+  if (target === undefined) return;
+  if (json) await printJson({ file: out, collection: name, rows, orphans, hidden });
+  else note(`${out}: ${counted(rows, 'row')}`);
+}
+
+async function* fileText(
+  chunks: AsyncIterable<Uint8Array>,
+  format: FileFormat,
+  frame: Frame,
+  isPrinted: boolean,
+): AsyncGenerator<string> {
+  using progress = new Progress('export', 'rows');
+  const isAscii = isPrinted && format !== 'csv' && isRecoded(isTerminal);
+  let writer: FileWriter | undefined;
+  let rowCount = 0;
+  for await (const lines of textLines(chunks, true)) {
+    let text = '';
+    for (const line of lines) {
+      const json = JSON.parse(line) as JsonRow;
+      if (writer === undefined) {
+        frame.columns = json['columns'] as readonly FileColumn[];
+        writer = fileWriter(format, frame.columns);
+        text += writer.start;
+      } else if ('id' in json) {
+        text += writer.row(json, rowCount === 0);
+        rowCount++;
+      } else {
+        frame.counts = json as unknown as ExportEnd;
+        text += writer.end;
+      }
+    }
+    // A progress bar would mix with rows that are printed to the terminal.
+    if (!isPrinted || !isTerminal) progress.show(rowCount);
+    yield isAscii ? asciiJson(text) : text;
+  }
+}
+
+function report({ columns, counts }: Frame): void {
+  const stored = columns.map(({ name }) => name).filter((name) => name.endsWith(STORED_SUFFIX));
+  const unchecked = columns.filter(({ lacks }) => lacks !== undefined).map(({ name }) => name);
+  if (stored.length > 0) note(`These columns have the values from before the app transforms them: ${listOf(stored)}.`);
+  if (unchecked.length > 0)
+    note(`The app's validators did not run. It may hide or replace some values of ${listOf(unchecked)}.`);
+  if (counts.orphans > 0) note(`Left out, as in the app: ${counted(counts.orphans, 'row')} whose parent is missing.`);
+  if (counts.hidden > 0)
+    note(`Left out, as in the app: ${counted(counts.hidden, 'row')} without a valid value in a required field.`);
+  reportMissing(counts);
+}

@@ -1,0 +1,80 @@
+/**
+ * Reads the cells of a date column: ISO dates, and the numeric forms in which spreadsheets save them again.
+ *
+ * `01.02.2027` has the day first wherever it is used. `01/02/2027` needs `--date-order`, or another cell that allows only
+ * one order. A time of day needs a zone. A day alone is its midnight in UTC, as for `new Date('2027-02-01')`.
+ */
+import { usageFailure } from '../../failure.ts';
+import { CellError, quoted } from '../table.ts';
+
+export interface DateOptions {
+  readonly dateOrder?: 'dmy' | 'mdy';
+  readonly timeZone?: string;
+}
+
+const DAY = /^(\d{1,4})([-/.]) ?(\d\d?)\2 ?(\d{1,4})\.?(?:(?:T|,?\s)(.+))?$/;
+const TIME = /^(\d\d?):(\d\d)(?::(\d\d)(\.\d{1,9})?)?\s?([AP]M)?\s?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/i;
+const DAY_MS = 86_400_000;
+
+const invalid = (): CellError =>
+  new CellError('is not a date', 'Write it as 2027-02-01 or 2027-02-01T09:30:00Z, with all four digits of the year.');
+
+const padded = (number: string | number): string => String(number).padStart(2, '0');
+
+/** Returns the function that reads a cell, or throws `CellError`. `cells` returns the whole column. */
+export function dateReader(cells: () => readonly string[], options: DateOptions): (cell: string) => Date {
+  const offsetAt = options.timeZone === undefined ? undefined : offsetsIn(options.timeZone);
+  let order = options.dateOrder;
+  return (cell) => {
+    const [, first = '', separator, second = '', third = '', time] = DAY.exec(cell) ?? [];
+    if (first.length !== 4 && third.length !== 4) throw invalid();
+    if (first.length !== 4 && separator !== '.' && first !== second) order ??= orderOf(cells());
+    const isMonthFirst = (separator === '.' ? options.dateOrder : order) === 'mdy';
+    const yearLast = isMonthFirst ? [third, first, second] : [third, second, first];
+    const day = (first.length === 4 ? [first, second, third] : yearLast).map(padded).join('-');
+    const { clock, zone } = timeOf(time ?? '0:00');
+    const wall = new Date(`${day}T${clock}Z`);
+    // `Date` would take 30 February for 2 March.
+    if (!wall.toJSON()?.startsWith(day)) throw invalid();
+    if (zone !== undefined) return new Date(wall.getTime() - offsetOf(zone));
+    if (offsetAt !== undefined) return instantOf(wall.getTime(), offsetAt);
+    if (wall.getTime() % DAY_MS === 0) return wall;
+    throw new CellError('has no time zone', 'Name it, such as --time-zone Europe/Berlin or --time-zone UTC');
+  };
+}
+
+function orderOf(cells: readonly string[]): 'dmy' | 'mdy' {
+  const days = cells.map((cell) => /^(\d\d?)[-/](\d\d?)[-/]\d{4}/.exec(cell));
+  const [isDayFirst, isDaySecond] = [1, 2].map((at) => days.some((parts) => Number(parts?.[at]) > 12));
+  if (isDayFirst !== isDaySecond) return isDayFirst ? 'dmy' : 'mdy';
+  throw new CellError('may have the day or the month first', 'Use --date-order dmy, or --date-order mdy.');
+}
+
+function timeOf(time: string): { clock: string; zone: string | undefined } {
+  const [, hours, minutes, seconds = '00', fraction = '', half, zone] = TIME.exec(time) ?? [];
+  if (hours === undefined || (half !== undefined && Number(hours) > 12)) throw invalid();
+  const hour = half === undefined ? hours : (Number(hours) % 12) + (/^p/i.test(half) ? 12 : 0);
+  return { clock: `${padded(hour)}:${minutes}:${seconds}${fraction}`, zone };
+}
+
+/** Returns the milliseconds of an offset at the end of `text`, such as `+05:30`, or 0. */
+function offsetOf(text: string): number {
+  const [, sign, hours = 0, minutes = 0, seconds = 0] = /([+−-])(\d\d):?(\d\d)?(?::(\d\d))?$/.exec(text) ?? [];
+  return ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * (sign === '+' ? 1_000 : -1_000);
+}
+
+function offsetsIn(timeZone: string): (ms: number) => number {
+  try {
+    const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
+    return (ms) => offsetOf(format.format(ms));
+  } catch {
+    throw usageFailure(`${quoted(timeZone)} is not a time zone.`, 'Use a name such as Europe/Berlin or UTC.');
+  }
+}
+
+function instantOf(wallMs: number, offsetAt: (ms: number) => number): Date {
+  const offsets = new Set([offsetAt(wallMs - DAY_MS), offsetAt(wallMs + DAY_MS)]);
+  const [offset, rival] = [...offsets].filter((each) => offsetAt(wallMs - each) === each);
+  if (offset !== undefined && rival === undefined) return new Date(wallMs - offset);
+  throw new CellError('is skipped or repeated when the clocks change', 'Add its offset, as in 2027-10-31T02:30+02:00');
+}

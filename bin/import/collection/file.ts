@@ -1,0 +1,195 @@
+/** Reads a CSV or JSON file as the rows of a collection: it matches the headers with the fields, and converts the cells. */
+import { KEY_HEADER } from '../../../src/api/text/cells.ts';
+import { type FileColumn, markedText } from '../../../src/api/text/collection-file.ts';
+import type { Value } from '../../../src/index.ts';
+import { jsonText } from '../../controls.ts';
+import { shellQuote } from '../../format.ts';
+import { groupingIn } from '../column-types.ts';
+import { gridOf, keyCellsOf } from '../csv.ts';
+import { jsonTable } from '../json.ts';
+import { detectedKey, idOf, withoutSlashes } from '../keys.ts';
+import { layoutOf } from '../layout.ts';
+import { type Cell, CellError, listOf, quoted, refusal, type Row, SLASH_HINT, type Table } from '../table.ts';
+import { type Cells, isListed, type ValueOptions, ValueReader } from './values.ts';
+
+export interface FileOptions extends ValueOptions {
+  readonly ignore?: readonly string[];
+}
+
+/** A file whose cells have no types yet. */
+interface RawTable extends Omit<Table, 'rows'> {
+  readonly sources: readonly Cells[];
+  rows(): Iterable<{
+    readonly line: number;
+    readonly key: string;
+    readonly cells: readonly (readonly [string, Value])[];
+  }>;
+}
+
+/** Each cell of the result has the name of a `FileColumn` as its field. An empty one has no value. */
+export function collectionTable(
+  text: string,
+  format: string,
+  columns: readonly FileColumn[],
+  given: FileOptions,
+): Table {
+  // A collection may have a field called `key`.
+  const options = { key: 'id', ...given };
+  const raw = format === 'csv' ? rawCsv(text, options) : rawJson(text, options, format === 'jsonl');
+  const matches = matchHeaders(raw, columns, options);
+  const cellOf = ({ line, key }: Pick<Row, 'line' | 'key'>, header: string, cell: Value): Cell[] => {
+    const { column, reader } = matches.get(header) ?? {};
+    if (column === undefined || reader === undefined) return [];
+    try {
+      const read = format === 'csv' ? reader.fromCsv(cell as string) : reader.fromJson(cell);
+      const value = column.reference && typeof read === 'string' ? withoutSlashes(read, options) : read;
+      return [{ fields: [column.name], type: 'register', value }];
+    } catch (error) {
+      if (!(error instanceof CellError)) throw error;
+      const shown = quoted(typeof cell === 'string' ? cell : jsonText(cell));
+      throw refusal(
+        `Line ${line}, row ${quoted(key)}: ${shown} in column ${quoted(header)} ${error.message}.`,
+        error.hint,
+      );
+    }
+  };
+  const types = Array.from(matches.values(), ({ column }) => ({ name: column.name, type: typeNameOf(column) }));
+  return {
+    detected: { ...raw.detected, columns: types },
+    warnings: raw.warnings ?? [],
+    *rows() {
+      for (const row of raw.rows()) {
+        const { line, key } = row;
+        if (key.includes('/'))
+          throw refusal(
+            `Line ${line}: the id ${quoted(key)} has a slash, which the id of a row cannot have.`,
+            SLASH_HINT,
+          );
+        yield { line, key, cells: row.cells.flatMap(([header, cell]) => cellOf(row, header, cell)) };
+      }
+    },
+  };
+}
+
+function typeNameOf({ type, kinds, reference }: FileColumn): string {
+  if (reference !== undefined) return 'reference';
+  return type === 'register' ? kinds.join(' or ').replace('string', 'text') || 'any' : type;
+}
+
+const unmarked = (cell: string): string => markedText(cell) ?? cell.trim();
+
+export const rawExport = (): Error =>
+  refusal('The file is an export of stored keys, not of a collection.', 'Import it without --collection.');
+
+function rawCsv(text: string, options: FileOptions): RawTable {
+  const layout = layoutOf(text, options);
+  if (layout.header.cells.includes(KEY_HEADER)) throw rawExport();
+  const grid = gridOf(layout, options);
+  const { delimiter, names, records, keyColumns, warnings } = grid;
+  const grouping = groupingIn(records, delimiter);
+  const sources = names.map((header, at) => ({
+    header,
+    cells: () => records.map(({ cells }) => cells[at] ?? ''),
+    mayGroup: grouping(at) !== 'no',
+  }));
+  return {
+    detected: { format: 'csv', delimiter, headerLine: grid.header.line, ...detectedKey(keyColumns) },
+    warnings,
+    sources: sources.filter(({ header }) => header !== ''),
+    *rows() {
+      for (const record of records) {
+        const { line, cells } = record;
+        const key = idOf(keyCellsOf(grid, record, options).map(unmarked), keyColumns, line, options);
+        yield { line, key, cells: names.map((header, at) => [header, cells[at] ?? ''] as const) };
+      }
+    },
+  };
+}
+
+function rawJson(text: string, options: FileOptions, isLines: boolean): RawTable {
+  const table = jsonTable(text, options, isLines);
+  const rows: RawTable['rows'] = function* () {
+    for (const { line, key, cells } of table.rows()) {
+      // A cell has no field if the objects have only `key` and `value`.
+      const named = cells.map(
+        ({ fields: [name = 'value'] = [], value }) => [name.replace(/^\$\$/, '$'), value as Value] as const,
+      );
+      yield { line, key, cells: named.filter(([name, value]) => name !== 'id' || value !== key) };
+    }
+  };
+  const texts = new Map<string, string[]>();
+  for (const { cells } of rows()) {
+    for (const [header, value] of cells) {
+      if (!texts.has(header)) texts.set(header, []);
+      if (typeof value === 'string') texts.get(header)?.push(value);
+    }
+  }
+  const sources = Array.from(texts, ([header, cells]) => ({ header, cells: () => cells, mayGroup: false }));
+  return { detected: table.detected, sources, rows };
+}
+
+interface Match {
+  readonly column: FileColumn;
+  readonly reader: ValueReader;
+}
+
+/** By header. Throws for a column that the collection lacks, unless it is ignored or is part of the key. */
+function matchHeaders(
+  { sources, detected }: RawTable,
+  columns: readonly FileColumn[],
+  options: FileOptions,
+): Map<string, Match> {
+  const { keyColumn, keyColumns = [keyColumn], headerLine } = detected;
+  const place = headerLine === undefined ? 'The file' : `Line ${headerLine}`;
+  const matches = new Map<string, Match>();
+  const unknown: string[] = [];
+  const headers = sources.map(({ header }) => header);
+  // Of `Title` and `title`, --ignore must be able to name one.
+  const loosely = options.ignore?.filter((name) => !headers.includes(name));
+  for (const source of sources) {
+    const { header } = source;
+    if (options.ignore?.includes(header) || isListed(loosely, header) || (header === 'id' && keyColumn === 'id'))
+      continue;
+    const [column, rival] = columnsFor(unmarked(header), columns);
+    if (column === undefined) {
+      if (!keyColumns.includes(header)) unknown.push(header);
+      continue;
+    }
+    if (rival !== undefined)
+      throw refusal(
+        `${place} has the column ${quoted(header)}, which could be the field ${quoted(column.name)} or ${quoted(rival.name)}.`,
+        'Spell it as the app does.',
+      );
+    const [twin] = [...matches].find(([, match]) => match.column === column) ?? [];
+    if (twin !== undefined)
+      throw refusal(
+        `${place} has both ${quoted(twin)} and ${quoted(header)} for the field ${quoted(column.name)}.`,
+        `Leave one out, such as with --ignore ${shellQuote(header)}`,
+      );
+    matches.set(header, { column, reader: new ValueReader(column, source, options) });
+  }
+  if (unknown.length === 0) return matches;
+  const flags = unknown.slice(0, 50).map((header) => `--ignore ${shellQuote(header.slice(0, 200))}`);
+  throw refusal(
+    `${place} has columns that the collection lacks: ${listOf(unknown)}. Its fields are ${listOf(columns.map(({ name }) => name))}.`,
+    `Rename them, or leave them out with ${flags.join(' ')}`,
+  );
+}
+
+/** `Due date` and `due_date` both mean `dueDate`. */
+const folded = (name: string): string =>
+  name
+    .normalize()
+    .toLowerCase()
+    .replace(/[\s_-]/g, '');
+
+/** Returns the closest matches. A name in the app comes before a stored name. */
+export function columnsFor(header: string, columns: readonly FileColumn[]): FileColumn[] {
+  const tests: ((column: FileColumn) => boolean)[] = [
+    ({ name }) => name === header,
+    ({ name }) => folded(name) === folded(header),
+    ({ storedName }) => storedName === header,
+    ({ storedName }) => storedName !== undefined && folded(storedName) === folded(header),
+  ];
+  return tests.map((test) => columns.filter(test)).find((found) => found.length > 0) ?? [];
+}

@@ -1,0 +1,200 @@
+/**
+ * `hearsay import --collection`. The member first checks all rows in dry runs, so a refused file writes nothing. It
+ * checks each batch again as it writes it, because the data may have changed meanwhile.
+ */
+import {
+  type FileColumn,
+  type ImportAnswer,
+  type ImportCounts,
+  noCounts,
+} from '../../../src/api/text/collection-file.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../../failure.ts';
+import { note, oneLine, printJson } from '../../output.ts';
+import { Progress } from '../../progress.ts';
+import { type Source, sourceOf } from '../../source.ts';
+import { counted } from '../../spaces-text.ts';
+import { decodeFile } from '../decode.ts';
+import { openInput, readAll } from '../input.ts';
+import { type CheckedTable, formatOf, type LoadOptions, preview } from '../load.ts';
+import { noteKeptStocks } from '../skipped.ts';
+import { checkRows, count, listOf, quoted, type Row } from '../table.ts';
+import { collectionTable, type FileOptions, rawExport } from './file.ts';
+import { Parents } from './parents.ts';
+import { batchesOf, postRows } from './requests.ts';
+
+export interface CollectionOptions extends LoadOptions, FileOptions {
+  readonly skip?: number;
+  readonly empty?: 'keep' | 'clear';
+}
+
+/** The check stops once it has found this many. */
+const PROBLEMS_MAX = 20;
+
+export async function importCollection(file: string, name: string, options: CollectionOptions): Promise<void> {
+  const { prefix, stock, counter, skip, format, json } = options;
+  if ((prefix ?? stock ?? counter ?? skip) !== undefined || format === 'export')
+    throw usageFailure(
+      '--collection cannot be combined with --prefix, --stock, --counter, --skip or --format export.',
+      'The schema has the types. A prefix is part of the name, as in --collection user:7/tasks',
+    );
+  const bytes = await readAll(await openInput(file));
+  await using source = await sourceOf(options);
+  const columns = await columnsOf(source, name);
+  const table = readRows(file, bytes, name, columns, options);
+  const { detected, encoding, warnings, rowCount } = table;
+  if (!json) for (const warning of warnings) note(warning);
+  const upload = new RowUpload(source, name, table, new Parents(table, columns), options.empty);
+  const expected = await upload.check();
+  const counts = options.dryRun ? expected : await upload.write();
+  const summary = { file, collection: name, ...detected, encoding, rows: rowCount, warnings, ...counts };
+  if (!json) noteCounts(rowCount, counts);
+  if (options.dryRun) await preview(table, summary, { ...options, prefix: `${name}/` });
+  else if (json) await printJson(summary);
+}
+
+async function columnsOf(source: Source, name: string): Promise<readonly FileColumn[]> {
+  try {
+    return (await postRows(source, name, [], { isDryRun: true })).columns ?? [];
+  } catch (cause) {
+    if (failureOf(cause).code !== 'RouteUnknown') throw cause;
+    const hint = 'Upgrade it, or import with --prefix.';
+    throw new Failure(EXIT.failed, 'RouteUnknown', 'The node is of an earlier release, and knows no schema.', {
+      cause,
+      hint,
+    });
+  }
+}
+
+/** Decodes, parses and converts a whole file. Throws `InvalidText` or `InvalidItem`. */
+function readRows(
+  file: string,
+  bytes: Buffer,
+  name: string,
+  columns: readonly FileColumn[],
+  options: FileOptions,
+): CheckedTable {
+  const { text, encoding, warning } = decodeFile(bytes, options.encoding);
+  if (/^\{"export":\d+,"createdMs"/.test(text)) throw rawExport();
+  const table = collectionTable(
+    text,
+    options.format ?? (text === '' ? 'jsonl' : formatOf(file, text)),
+    columns,
+    options,
+  );
+  const given = new Set(table.detected.columns?.map((column) => column.name));
+  const warnings = [
+    ...(warning === undefined ? [] : [warning]),
+    ...(table.warnings ?? []),
+    ...codeWarnings(columns, given),
+  ];
+  return { ...table, ...checkRows(table, `${name}/`), encoding, warnings };
+}
+
+const WITHOUT_CODE = {
+  transform: 'The app may transform the values of',
+  check: 'The app may refuse some values of',
+  default: 'New rows store no default for',
+} as const;
+
+const codeWarnings = (columns: readonly FileColumn[], given: ReadonlySet<string>): string[] =>
+  (['transform', 'check', 'default'] as const).flatMap((lack) => {
+    const affected = columns.filter(
+      ({ name, lacks }) => lacks?.includes(lack) && given.has(name) === (lack !== 'default'),
+    );
+    const names = listOf(affected.map(({ name }) => name));
+    return affected.length === 0
+      ? []
+      : [`This member does not run the app's validators. ${WITHOUT_CODE[lack]} ${names}.`];
+  });
+
+function noteCounts(rowCount: number, { created, updated, unchanged, keptStocks, keptValues }: ImportCounts): void {
+  noteKeptStocks(keptStocks);
+  if (keptValues > 0)
+    note(
+      `Left alone: ${counted(keptValues, 'stored value')} with an empty cell in the file. --empty clear removes such values.`,
+    );
+  note(`${counted(rowCount, 'row')}: ${count(created)} new, ${count(updated)} changed, ${count(unchanged)} unchanged`);
+}
+
+class RowUpload {
+  readonly #table: CheckedTable;
+  readonly #name: string;
+  readonly #post: (rows: readonly Row[], isDryRun: boolean) => Promise<ImportAnswer>;
+  #lastPosition: string | undefined;
+
+  constructor(source: Source, name: string, table: CheckedTable, parents: Parents, empty: string | undefined) {
+    this.#table = table;
+    this.#name = name;
+    this.#post = (rows, isDryRun) =>
+      postRows(source, name, rows, { isDryRun, empty, otherIds: parents.of(rows), lastPosition: this.#lastPosition });
+  }
+
+  /** Throws `InvalidRow`, with a line for each problem. */
+  async check(): Promise<ImportCounts> {
+    const counts = noCounts();
+    const problems: string[] = [];
+    const claimLines = new Map<string, number>();
+    for await (const { rows, reports = [] } of this.#answers(true, counts)) {
+      const lines = new Map(rows.map(({ key, line }) => [key, line]));
+      for (const { id, issues, claims } of reports) {
+        const line = lines.get(id) as number;
+        const repeated = claims
+          .filter(({ hash }) => claimLines.has(hash))
+          .map(({ field, hash }) => ({ field, message: `line ${claimLines.get(hash)} has this value too` }));
+        for (const { hash } of claims) claimLines.set(hash, line);
+        for (const { field, message } of [...issues, ...repeated])
+          problems.push(`Line ${line}, row ${quoted(id)}, field ${quoted(field)}: ${oneLine(message)}.`);
+      }
+      if (problems.length > PROBLEMS_MAX) break;
+    }
+    if (problems.length === 0) return counts;
+    const more = problems.length > PROBLEMS_MAX ? `These are the first ${PROBLEMS_MAX} problems. ` : '';
+    throw new Failure(EXIT.failed, 'InvalidRow', problems.slice(0, PROBLEMS_MAX).join('\n'), {
+      hint: `${more}Nothing was written. Correct the file, and import it again.`,
+    });
+  }
+
+  async write(): Promise<ImportCounts> {
+    const counts = noCounts();
+    try {
+      for await (const { lastPosition } of this.#answers(false, counts)) this.#lastPosition = lastPosition;
+      return counts;
+    } catch (error) {
+      if (rowsIn(counts) > 0)
+        note(`The first ${count(rowsIn(counts))} rows were imported. It is safe to repeat the import.`);
+      throw error;
+    }
+  }
+
+  /** Sends the whole file, and adds each answer to `counts`. */
+  async *#answers(isDryRun: boolean, counts: ImportCounts): AsyncGenerator<Answered, void> {
+    using progress = new Progress(isDryRun ? 'check' : 'import', 'rows');
+    for (const batch of batchesOf(this.#table.rows())) {
+      for await (const answer of this.#send(batch, isDryRun)) {
+        for (const name of Object.keys(counts) as (keyof ImportCounts)[]) counts[name] += answer[name];
+        progress.show(rowsIn(counts), this.#table.rowCount);
+        yield answer;
+      }
+    }
+  }
+
+  async *#send(rows: readonly Row[], isDryRun: boolean): AsyncGenerator<Answered, void> {
+    try {
+      yield { ...(await this.#post(rows, isDryRun)), rows };
+    } catch (cause) {
+      const { code, message, exitCode } = failureOf(cause);
+      // Only the member knows how many elements a set loses.
+      if (code === 'BatchTooLarge' && rows.length > 1) {
+        yield* this.#send(rows.slice(0, rows.length >> 1), isDryRun);
+        return yield* this.#send(rows.slice(rows.length >> 1), isDryRun);
+      }
+      const { facts } = cause as { facts?: { key?: unknown } };
+      const row = rows.find(({ key }) => code.endsWith('TooLarge') || `${this.#name}/${key}` === facts?.key);
+      throw row === undefined ? cause : new Failure(exitCode, code, `Line ${row.line}: ${message}`, { cause });
+    }
+  }
+}
+
+type Answered = ImportAnswer & { readonly rows: readonly Row[] };
+
+const rowsIn = ({ created, updated, unchanged }: ImportCounts): number => created + updated + unchanged;

@@ -1,0 +1,190 @@
+/**
+ * `GET /v1/export?collection=`: streams the rows of a collection as the app shows them.
+ *
+ * Each row is read in one step, but the export is no snapshot. A first pass is needed only to sort a manual order, and
+ * to learn which transformed fields need a column with their stored form (shown-values.ts).
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { hasCode, HearsayError } from '../../../../../crdts/error.ts';
+import type { Host } from '../../../../../crdts/host.ts';
+import { ID, isId } from '../../../../../crdts/row-layout.ts';
+import type { Value } from '../../../../../crdts/value.ts';
+import type { Catalog, DescribedCollection } from '../../../../core/schema/catalog.ts';
+import type { DescribedField } from '../../../../core/schema/described-field.ts';
+import { lackingFields } from '../../../../core/schema/row-input.ts';
+import {
+  type ExportEnd,
+  type FileColumn,
+  type FileFormat,
+  fileWriter,
+  type JsonRow,
+  STORED_SUFFIX,
+} from '../../../text/collection-file.ts';
+import { toJson } from '../../json.ts';
+import { invalidRequest } from '../../request.ts';
+import type { Answer, Call } from '../../route.ts';
+import { checkKey } from '../../server/callers.ts';
+import { catalogOf } from '../catalog.ts';
+import { RowRelations } from '../row-relations.ts';
+import { readingHostOf } from '../store-host.ts';
+import { collectionNamed, hasTwoForms, shownColumn, storedColumn } from './columns.ts';
+import { isRestorable, shownValue } from './shown-values.ts';
+import { idPages, PAGE_ROWS, StoredRow } from './stored-row.ts';
+
+const MEDIA = { csv: 'text/csv; charset=utf-8', json: 'application/json', jsonl: 'application/jsonl' } as const;
+
+const CHUNK_CHARS = 32 * 1024;
+const KEYS_NAMED = 20;
+/** The memory for sorting a manual order, and what a row takes besides its id and position. */
+const ORDER_BYTES_MAX = 32 * 2 ** 20;
+const PLACE_BYTES = 64;
+
+export async function exportRows(call: Call, name: string): Promise<Answer> {
+  if (call.query.has('prefix')) throw invalidRequest("Give either 'collection' or 'prefix'.");
+  checkKey(call.caller, `${name}/`, false, true);
+  const format = call.query.text('format') as FileFormat | undefined;
+  const rows = new RowExport(call, name);
+  await rows.survey();
+  return { bytes: rows.chunks(format), headers: { 'content-type': MEDIA[format ?? 'jsonl'] } };
+}
+
+class RowExport {
+  readonly #call: Call;
+  readonly #host: Host<unknown>;
+  readonly #catalog: Catalog;
+  readonly #collection: DescribedCollection;
+  readonly #withStoredForm: Set<DescribedField>;
+  /** Each is a position, a zero and an id, so they sort as the app's rows do. */
+  readonly #places: string[] = [];
+  readonly #counts: ExportEnd = { end: 0, orphans: 0, hidden: 0 };
+
+  constructor(call: Call, name: string) {
+    this.#call = call;
+    this.#host = readingHostOf(call.store);
+    this.#catalog = catalogOf(call);
+    this.#collection = collectionNamed(this.#catalog, name);
+    this.#withStoredForm = new Set(this.#collection.fields.filter((field) => !canShow(field)));
+  }
+
+  async survey(): Promise<void> {
+    const { isOrdered } = this.#collection.description;
+    const transformed = this.#collection.fields.filter((field) => field.hasCode && hasTwoForms(field));
+    if (!isOrdered && transformed.length === 0) return;
+    let bytes = 0;
+    for await (const ids of idPages(this.#call.store, this.#collection, this.#call.signal())) {
+      const places = ids.map((id) => `${this.#surveyRow(id, transformed)}\0${id}`);
+      if (!isOrdered) continue;
+      this.#places.push(...places);
+      for (const { length } of places) bytes += length + PLACE_BYTES;
+      if (bytes > ORDER_BYTES_MAX)
+        throw invalidRequest('The collection has too many rows to sort them in their manual order. Export its prefix.');
+    }
+    this.#places.sort();
+  }
+
+  /** Returns the row's position. */
+  #surveyRow(id: string, transformed: readonly DescribedField[]): string {
+    try {
+      const row = new StoredRow(this.#host, this.#collection, id);
+      for (const field of transformed)
+        if (!isRestorable(field, validValue(row, field))) this.#withStoredForm.add(field);
+      return row.position;
+    } catch (error) {
+      // The second pass reports it.
+      if (isDamage(error)) return '';
+      throw error;
+    }
+  }
+
+  /** Without a format, the rows are between a line with the columns and one with the counts. */
+  async *chunks(format: FileFormat | undefined): AsyncGenerator<Uint8Array> {
+    const columns = this.#columns();
+    const writer = fileWriter(format ?? 'jsonl', columns);
+    const counts = this.#counts;
+    let text =
+      format === undefined ? `${JSON.stringify({ collection: this.#collection.name, columns })}\n` : writer.start;
+    for await (const ids of this.#pages()) {
+      let relations = this.#relations();
+      for (const id of ids) {
+        const row = this.#readOrCount(id, relations);
+        if (row === undefined) continue;
+        text += writer.row(row, counts.end === 0);
+        counts.end++;
+        if (text.length < CHUNK_CHARS) continue;
+        yield Buffer.from(text);
+        text = '';
+        relations = this.#relations();
+      }
+    }
+    // A plain file has no place to say that it is incomplete.
+    if (format !== undefined && counts.missing !== undefined)
+      throw new HearsayError('RecordDamaged', 'Some rows are corrupt. Run "hearsay verify --repair".', counts.missing);
+    yield Buffer.from(text + (format === undefined ? `${JSON.stringify(counts)}\n` : writer.end));
+  }
+
+  #columns(): FileColumn[] {
+    return this.#collection.fields.flatMap((field) => [
+      ...(canShow(field) ? [shownColumn(this.#collection, field)] : []),
+      ...(this.#withStoredForm.has(field) ? [storedColumn(field)] : []),
+    ]);
+  }
+
+  async *#pages(): AsyncGenerator<string[], void> {
+    const signal = this.#call.signal();
+    if (!this.#collection.description.isOrdered) return yield* idPages(this.#call.store, this.#collection, signal);
+    for (let at = 0; at < this.#places.length; at += PAGE_ROWS) {
+      yield this.#places.slice(at, at + PAGE_ROWS).map((place) => place.slice(place.indexOf('\0') + 1));
+      await nextTurn();
+      signal.throwIfAborted();
+    }
+  }
+
+  #relations(): RowRelations {
+    const { prefixes } = this.#call.caller;
+    return new RowRelations(this.#host, this.#catalog, (key) => prefixes?.some((each) => key.startsWith(each)) ?? true);
+  }
+
+  #readOrCount(id: string, relations: RowRelations): JsonRow | undefined {
+    try {
+      const row = this.#read(id, relations);
+      if (typeof row === 'object') return row;
+      if (row !== 'deleted') this.#counts[row]++;
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      const missing = (this.#counts.missing ??= { damaged: 0, keys: [] });
+      missing.damaged++;
+      if (missing.keys.length < KEYS_NAMED) missing.keys.push(`${this.#collection.name}/${id}`);
+    }
+    return undefined;
+  }
+
+  /** Returns the row, or the count to which it belongs. */
+  #read(id: string, relations: RowRelations): JsonRow | 'deleted' | 'hidden' | 'orphans' {
+    const collection = this.#collection;
+    const row = new StoredRow(this.#host, collection, id);
+    if (row.state !== 'present') return row.state === 'leftovers' ? 'deleted' : 'hidden';
+    if (relations.isOrphan(collection, id)) return 'orphans';
+    if (lackingFields(collection, (field) => row.value(field)).length > 0) return 'hidden';
+    const values: Record<string, Value | undefined> = { [ID]: id };
+    for (const field of collection.fields) {
+      const { name, reference } = field.description;
+      const shown = canShow(field) ? shownValue(field, row.value(field)) : undefined;
+      const isCleared = reference !== undefined && isId(shown) && relations.isParentMissing(collection, field, shown);
+      if (!isCleared) values[name] = shown;
+      if (this.#withStoredForm.has(field)) values[name + STORED_SUFFIX] = validValue(row, field);
+    }
+    return toJson(values as Value) as JsonRow;
+  }
+}
+
+const canShow = (field: DescribedField): boolean => field.hasCode || !hasTwoForms(field);
+
+const isDamage = (error: unknown): boolean => hasCode(error, ['RecordDamaged', 'PageDamaged']);
+
+/** Returns the stored value of a register or set, without what the app ignores. */
+function validValue(row: StoredRow, field: DescribedField): Value | undefined {
+  const stored = row.value(field);
+  const isValid = (value: Value | undefined): boolean => field.toShown(value).issue === undefined;
+  if (field.description.type === 'set') return ((stored ?? []) as readonly Value[]).filter(isValid);
+  return isValid(stored) ? stored : undefined;
+}

@@ -1,0 +1,180 @@
+/**
+ * Decides what one row of an imported file changes, and writes that.
+ *
+ * Invariant: a value that the app shows already gets no edit. So an import can be repeated, and importing an export
+ * does not overwrite the values that only a newer version of the app can read.
+ */
+import { hasCode } from '../../../../../crdts/error.ts';
+import type { Host } from '../../../../../crdts/host.ts';
+import type { Path } from '../../../../../crdts/path.ts';
+import type { Edit } from '../../../../../crdts/records.ts';
+import {
+  EDITED_SUFFIX,
+  editOf,
+  ID_SUFFIX,
+  ORDER_SUFFIX,
+  type RecordEdit,
+  suffixOf,
+} from '../../../../../crdts/row-layout.ts';
+import { StockHandle } from '../../../../../crdts/stock.ts';
+import { setRegister } from '../../../../../crdts/types/register.ts';
+import { turnOn } from '../../../../../crdts/types/toggle.ts';
+import type { Value } from '../../../../../crdts/value.ts';
+import { additionsOf } from '../../../../core/replica/data/import-items.ts';
+import { overLeftovers } from '../../../../core/replica/outcomes/lost-rows.ts';
+import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
+import type { DescribedField } from '../../../../core/schema/described-field.ts';
+import {
+  fieldInput,
+  type Input,
+  lackingFields,
+  type RowIssue,
+  varyingDefaults,
+} from '../../../../core/schema/row-input.ts';
+import { STORED_SUFFIX } from '../../../text/collection-file.ts';
+import type { ProposedRow } from '../row-relations.ts';
+import { hasTwoForms } from './columns.ts';
+import { elementsByText, inputShowing, isSameValue, shownValue } from './shown-values.ts';
+import { StoredRow } from './stored-row.ts';
+
+export interface GivenRow {
+  readonly id: string;
+  /** By the name of the column. An empty cell is undefined. */
+  readonly cells: ReadonlyMap<string, Value | undefined>;
+}
+
+export type EmptyCells = 'keep' | 'clear';
+
+const LIMIT_CODES = ['InvalidAmount', 'InvalidValue', 'PathTooLong', 'ValueTooDeep', 'ValueTooLarge'] as const;
+
+export class RowPlan implements ProposedRow {
+  readonly collection: DescribedCollection;
+  readonly id: string;
+  readonly stored: StoredRow;
+  readonly registers = new Map<string, Value | undefined>();
+  readonly issues: RowIssue[] = [];
+  keptStocks = 0;
+  keptValues = 0;
+  readonly #edits: Edit[] = [];
+  readonly #newStocks = new Map<Path, number>();
+
+  /** Writes nothing. Throws `PathTooLong`, `RecordDamaged`. */
+  constructor(host: Host<unknown>, collection: DescribedCollection, { id, cells }: GivenRow, empty: EmptyCells) {
+    this.collection = collection;
+    this.id = id;
+    this.stored = new StoredRow(host, collection, id);
+    if (this.stored.state === 'leftovers')
+      for (const { description } of collection.fields) this.registers.set(description.storedName, undefined);
+    for (const field of collection.fields) {
+      try {
+        this.#planField(field, cells, empty);
+      } catch (error) {
+        if (!hasCode(error, LIMIT_CODES)) throw error;
+        this.issues.push({ field: field.description.name, message: (error as Error).message.replace(/\.$/, '') });
+      }
+    }
+    if (this.issues.length === 0) this.#complete();
+  }
+
+  get outcome(): 'created' | 'updated' | 'unchanged' {
+    if (this.stored.state !== 'present') return 'created';
+    return this.#edits.length + this.#newStocks.size > 0 ? 'updated' : 'unchanged';
+  }
+
+  /** Reads a register as it will be stored. */
+  register(storedName: string): Value | undefined {
+    return this.registers.has(storedName) ? this.registers.get(storedName) : this.stored.register(storedName);
+  }
+
+  /** Call inside a batch. `position` is for a new row of an ordered collection. */
+  write(host: Host<unknown>, position: string | undefined): void {
+    const { map, state } = this.stored;
+    if (this.outcome === 'unchanged') return;
+    const mark = state === 'present' ? turnOn(map + EDITED_SUFFIX, 0) : setRegister(map + ID_SUFFIX, this.id, 0);
+    const edits = [mark, ...this.#edits];
+    if (position !== undefined) edits.push({ ...setRegister(map + ORDER_SUFFIX, position, 0), origin: 'default' });
+    host.write(state === 'leftovers' ? overLeftovers(host, map, edits) : edits);
+    for (const [path, amount] of this.#newStocks) new StockHandle(host, path).add(amount);
+  }
+
+  #planField(field: DescribedField, cells: GivenRow['cells'], empty: EmptyCells): void {
+    const { name } = field.description;
+    if (!cells.has(name) && !cells.has(name + STORED_SUFFIX)) return;
+    const shown = cells.get(name);
+    const storedForm = hasTwoForms(field) ? cells.get(name + STORED_SUFFIX) : undefined;
+    const before = this.stored.value(field);
+    const isShown = (value: Value | undefined): boolean => isSameValue(field, value, shownValue(field, before));
+    if (shown === undefined && storedForm === undefined) {
+      if (before === undefined || isShown(shownValue(field, undefined))) return;
+      if (empty === 'clear') this.#change(field, before, undefined);
+      else this.keptValues++;
+      return;
+    }
+    const knowsShown = field.hasCode || !hasTwoForms(field);
+    const isCurrent = this.stored.state === 'present' && knowsShown && isShown(shown);
+    if (isCurrent && storedForm === undefined) return;
+    const { value, issue } = inputOf(field, shown, storedForm);
+    if (issue !== undefined) this.issues.push({ field: name, message: issue });
+    else if (!isCurrent && !isSameValue(field, value, before)) this.#change(field, before, value);
+  }
+
+  #change(field: DescribedField, before: Value | undefined, value: Value | undefined): void {
+    const { storedName, type } = field.description;
+    if (type === 'register') this.registers.set(storedName, value);
+    if (type !== 'stock') for (const edit of editsBetween(field, before, value)) this.#add(edit);
+    // Setting the amount of a stock would offer the items that were sold meanwhile.
+    else if (before !== undefined) this.keptStocks++;
+    else if (Number.isSafeInteger(value))
+      this.#newStocks.set(this.stored.map + suffixOf(storedName, type), Number(value));
+    else this.issues.push({ field: field.description.name, message: 'expected a whole number below 2^53' });
+  }
+
+  #complete(): void {
+    const valueOf = ({ description }: DescribedField): Value | undefined => this.register(description.storedName);
+    this.issues.push(...lackingFields(this.collection, valueOf));
+    // A cleared default such as the current time would otherwise differ at each read.
+    const isSettled = (field: DescribedField): boolean =>
+      valueOf(field) !== undefined ||
+      (this.stored.state === 'present' && !this.registers.has(field.description.storedName));
+    for (const { field, value } of varyingDefaults(this.collection, isSettled)) {
+      const { storedName } = field.description;
+      this.registers.set(storedName, value);
+      this.#add({ field: storedName, type: 'register', op: 'set', value: value as Value, isDefault: true });
+    }
+  }
+
+  #add(edit: RecordEdit): void {
+    this.#edits.push(editOf(this.stored.map, edit));
+  }
+}
+
+/** At least one of the two forms is given. */
+function inputOf(field: DescribedField, shown: Value | undefined, storedForm: Value | undefined): Input {
+  if (storedForm === undefined)
+    return shown === null && field.description.reference ? { value: undefined } : inputShowing(field, shown as Value);
+  const input = fieldInput(field, storedForm, 'stored');
+  if (shown === undefined || input.issue !== undefined) return input;
+  const other = JSON.stringify(field.description.name + STORED_SUFFIX);
+  if (!field.hasCode) return { issue: `this member lacks the app's code to compare it with ${other}. Give only that` };
+  if (isSameValue(field, shown, shownValue(field, input.value))) return input;
+  return { issue: `the app would show another value for ${other}. Give only the one that you have changed` };
+}
+
+function editsBetween(described: DescribedField, before: Value | undefined, after: Value | undefined): RecordEdit[] {
+  const { storedName: field, type } = described.description;
+  if (type === 'register')
+    return [after === undefined ? { field, type, op: 'delete' } : { field, type, op: 'set', value: after }];
+  if (type === 'counter') {
+    const difference = BigInt((after ?? 0) as number) - BigInt((before ?? 0) as number);
+    return difference === 0n ? [] : additionsOf(difference).map((value) => ({ field, type, op: 'add', value }));
+  }
+  const held = elementsByText((before ?? []) as Value[]);
+  const wanted = elementsByText((after ?? []) as Value[]);
+  // An element that this version of the app does not show may be that of a newer one.
+  const removed = [...held].filter(([text, value]) => !wanted.has(text) && !described.toShown(value).issue);
+  const added = [...wanted].filter(([text]) => !held.has(text));
+  return [
+    ...removed.map(([, value]) => ({ field, type: 'set', op: 'remove', value }) as const),
+    ...added.map(([, value]) => ({ field, type: 'set', op: 'add', value }) as const),
+  ];
+}

@@ -1,0 +1,89 @@
+/** Reads the stored rows of a described collection. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { readStored } from '../../../../../crdts/corruption.ts';
+import { type Host, isPresent, readRecord } from '../../../../../crdts/host.ts';
+import { endOfPrefix, keyPrefix, parsePath, type Path, typed } from '../../../../../crdts/path.ts';
+import { isPosition } from '../../../../../crdts/positions.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, isId, ORDER, suffixOf } from '../../../../../crdts/row-layout.ts';
+import { Ledger } from '../../../../../crdts/stock-ledger.ts';
+import { counterValue } from '../../../../../crdts/types/counter.ts';
+import { registerValue } from '../../../../../crdts/types/register.ts';
+import type { Value } from '../../../../../crdts/value.ts';
+import { plainNumber } from '../../../../core/inspect/reading.ts';
+import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
+import type { DescribedField } from '../../../../core/schema/described-field.ts';
+import type { ApiStore } from '../../../types/api-store.ts';
+
+/** Use it within one synchronous step. Everything throws `RecordDamaged`. */
+export class StoredRow {
+  readonly map: Path;
+  /** `leftovers` are the remains of an edit that met a delete. They read as empty. */
+  readonly state: 'present' | 'without id' | 'leftovers';
+  readonly #host: Host<unknown>;
+
+  /** Throws `PathTooLong`. */
+  constructor(host: Host<unknown>, { name }: DescribedCollection, id: string) {
+    this.#host = host;
+    this.map = typed(keyPrefix(`${name}/${id}`), 'map');
+    if (this.#has(this.map + ID_SUFFIX)) this.state = 'present';
+    else this.state = this.#has(this.map + EDITED_SUFFIX) ? 'leftovers' : 'without id';
+  }
+
+  /** In the manual order. Rows without one have '', and come first. */
+  get position(): string {
+    const position = this.register(ORDER);
+    return typeof position === 'string' && isPosition(position) ? position : '';
+  }
+
+  register(storedName: string): Value | undefined {
+    if (this.state === 'leftovers') return undefined;
+    return readRecord(this.#host, this.map + suffixOf(storedName, 'register'), registerValue);
+  }
+
+  /** Returns an array for a set, and undefined for a field without a value. */
+  value({ description: { storedName, type } }: DescribedField): Value | undefined {
+    if (this.state === 'leftovers') return undefined;
+    if (type === 'register') return this.register(storedName);
+    const path = this.map + suffixOf(storedName, type);
+    if (type === 'counter')
+      return this.#has(path) ? plainNumber(readRecord(this.#host, path, counterValue)) : undefined;
+    return readStored(path, () => (type === 'set' ? this.#elements(path) : this.#amount(path)));
+  }
+
+  #elements(set: Path): Value[] | undefined {
+    const elements: Value[] = [];
+    for (const [path, entries] of this.#host.scan(set, endOfPrefix(set)))
+      if (isPresent(path, entries, this.#host.nowMs())) elements.push(parsePath(path).element as Value);
+    return elements.length === 0 ? undefined : elements;
+  }
+
+  #amount(stock: Path): Value | undefined {
+    const ledger = new Ledger(this.#host, stock);
+    return ledger.exists ? plainNumber(ledger.amount) : undefined;
+  }
+
+  #has(path: Path): boolean {
+    return readRecord(this.#host, path, (entries, nowMs) => isPresent(path, entries, nowMs));
+  }
+}
+
+/** The rows to read between two turns of the event loop: a few milliseconds of work. */
+export const PAGE_ROWS = 200;
+
+/** Yields the ids of all maps in the collection, in pages. */
+export async function* idPages(
+  store: ApiStore,
+  { name }: DescribedCollection,
+  signal: AbortSignal,
+): AsyncGenerator<string[], void> {
+  const prefix = `${name}/`;
+  let after: string | undefined;
+  do {
+    const { items, next } = await store.inspect().list({ prefix, after, limit: PAGE_ROWS, signal });
+    const ids = items.filter(({ type }) => type === 'map').map((item) => item.name.slice(prefix.length));
+    yield [...new Set(ids)].filter(isId);
+    after = next ?? undefined;
+    await nextTurn();
+    signal.throwIfAborted();
+  } while (after !== undefined);
+}

@@ -1,0 +1,141 @@
+/**
+ * The files of `export --collection`, and what a member and the commands tell each other about them.
+ *
+ *     id,title,zip,due,tags
+ *     a,'=1+1,'01234,2027-02-01,"[""red""]"
+ *
+ * Nothing marks such a file as an export, so import reads it like any other. It removes an apostrophe only where an
+ * export would have put one. `'s-Hertogenbosch` in somebody's own file therefore keeps its apostrophe.
+ */
+import type { ValueKind } from '../../core/schema/description.ts';
+import type { RowIssue } from '../../core/schema/row-input.ts';
+import { cellOf, csvLine } from './cells.ts';
+import { jsonText } from './controls.ts';
+
+export const FILE_FORMATS = ['csv', 'json', 'jsonl'] as const;
+
+export type FileFormat = (typeof FILE_FORMATS)[number];
+
+/** Ends the name of a column with the stored form of a field that the app transforms or converts. */
+export const STORED_SUFFIX = ' (stored)';
+
+export interface FileColumn {
+  readonly name: string;
+  /** The stored name of the field, if this column has its stored form. */
+  readonly storedName?: string;
+  readonly type: 'register' | 'counter' | 'stock' | 'set';
+  /** Of a value, or of an element of a set. For an untyped field, this has the kind of its default, or is empty. */
+  readonly kinds: readonly ValueKind[];
+  readonly isUntyped?: true;
+  /** The default is '', which therefore needs no mark. */
+  readonly isBlankByDefault?: true;
+  /** `self` and `tree` refer to the same collection. `tree` cascades, so it may have no cycle. */
+  readonly reference?: 'other' | 'self' | 'tree';
+  /** What the member cannot do for this column without the app's code. */
+  readonly lacks?: readonly ('transform' | 'check' | 'default')[];
+}
+
+/** What a dry run of `POST /v1/collection/import` says about a row. */
+export interface RowReport {
+  readonly id: string;
+  /** Why the row would be refused. */
+  readonly issues: readonly RowIssue[];
+  /** The stored values that the import leaves, and that the app does not show. */
+  readonly unshown: readonly RowIssue[];
+  /** The unique values that the row would take. Rows in different requests must not have the same hash. */
+  readonly claims: readonly { readonly field: string; readonly hash: string }[];
+}
+
+export interface ImportCounts {
+  created: number;
+  updated: number;
+  unchanged: number;
+  /** Stocks that exist with another amount. */
+  keptStocks: number;
+  /** Fields that have a value, although their cells are empty. */
+  keptValues: number;
+}
+
+export const noCounts = (): ImportCounts => ({ created: 0, updated: 0, unchanged: 0, keptStocks: 0, keptValues: 0 });
+
+export interface ImportAnswer extends ImportCounts {
+  readonly lastPosition?: string | undefined;
+  /** Only in a dry run. */
+  readonly columns?: readonly FileColumn[];
+  readonly reports?: readonly RowReport[];
+}
+
+/** The last line of a collection's export without a format. */
+export interface ExportEnd {
+  end: number;
+  orphans: number;
+  hidden: number;
+  missing?: { damaged: number; keys: string[] };
+}
+
+/** A row in tagged JSON, in which a name that starts with `$` has a second one. */
+export type JsonRow = Readonly<Record<string, unknown>>;
+
+export interface FileWriter {
+  readonly start: string;
+  readonly row: (row: JsonRow, isFirst: boolean) => string;
+  readonly end: string;
+}
+
+export function fileWriter(format: FileFormat, columns: readonly FileColumn[]): FileWriter {
+  if (format === 'jsonl') return { start: '', row: (row) => `${rowText(row)}\n`, end: '' };
+  if (format === 'json')
+    return { start: '[', row: (row, isFirst) => `${isFirst ? '' : ','}\n${rowText(row)}`, end: '\n]\n' };
+  const keys = columns.map(({ name }) => (name.startsWith('$') ? `$${name}` : name));
+  const cellsOf = (row: JsonRow): string[] =>
+    keys.map((key, at) => (Object.hasOwn(row, key) ? valueCell(columns[at]!, row[key]) : ''));
+  return {
+    // Excel needs the byte order mark to recognise UTF-8.
+    start: `\ufeff${csvLine(['id', ...columns.map(({ name }) => textCell(name))])}`,
+    row: (row) => csvLine([textCell(row['id'] as string), ...cellsOf(row)]),
+    end: '',
+  };
+}
+
+const STRING_OR_LONG_INTEGER = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.])\d{16,}(?![\d.])/g;
+
+/** Import takes an integer beyond 2^53 for an identifier, so such a number gets an exponent. */
+function rowText(row: JsonRow): string {
+  const text = jsonText(row);
+  if (!/\d{16}/.test(text)) return text;
+  return text.replace(STRING_OR_LONG_INTEGER, (part) =>
+    Number(part) > Number.MAX_SAFE_INTEGER ? Number(part).toExponential() : part,
+  );
+}
+
+/** Holds any other value in an untyped column of text, in which `12` is text too. */
+export const VALUE_TAG = '$value';
+
+function valueCell({ type, kinds, isUntyped, isBlankByDefault }: FileColumn, json: unknown): string {
+  if (typeof json === 'string') return json === '' && isBlankByDefault ? '' : textCell(json);
+  if (isUntyped && type !== 'set' && kinds.includes('string')) return cellOf({ [VALUE_TAG]: json });
+  const { $date } = Object(json) as { $date?: string };
+  const isPlainDate = $date !== undefined && /^\d/.test($date) && kinds.includes('date') && !kinds.includes('string');
+  return isPlainDate ? $date.replace('T00:00:00.000Z', '') : cellOf(json);
+}
+
+/** Whether a spreadsheet may take the text for a number, an amount, a date or a time. */
+export const looksNumeric = (text: string): boolean =>
+  /^[\d\p{Sc}(+-][\d\p{Sc}\p{Zs}().,:/%'’ETZ+-]*$/u.test(text) && /\d/.test(text);
+
+function textCell(text: string): string {
+  const cell = cellOf(text);
+  return cell === text && (looksNumeric(text) || /\s$/.test(text)) ? `'${text}` : cell;
+}
+
+/** Returns the text of a cell that an export has marked as text. Returns undefined for any other cell. */
+export function markedText(cell: string): string | undefined {
+  if (cell[0] !== "'" && cell[0] !== '"') return undefined;
+  try {
+    const text = cell[0] === "'" ? cell.slice(1) : (JSON.parse(cell) as string);
+    return textCell(text) === cell ? text : undefined;
+  } catch {
+    // It only starts with a quotation.
+    return undefined;
+  }
+}

@@ -1,0 +1,153 @@
+/** `hearsay import --collection` and `export --collection`, compared with what the app's own collections show. */
+import { join } from 'node:path';
+import { expect, test, vi } from 'vitest';
+import { z } from 'zod';
+import { Client, toJson } from '../../../../src/api/client/index.ts';
+import { collection, counter, defineCollection, ref, schemaRule, set, stock, storedAs, unique } from '../../../../src/app/collections/index.ts';
+import { describeCollection } from '../../../../src/app/collections/schema-description/describe.ts';
+import type { OpenOptions } from '../../../../src/index.ts';
+import { run } from '../../../support/cli-process.ts';
+import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
+
+afterEachTidy();
+vi.setConfig({ testTimeout: 90_000 });
+
+const JOBS = defineCollection(
+  'jobs',
+  {
+    title: z.string().refine((title) => title !== 'TODO', 'too vague'),
+    code: unique(z.string().toLowerCase().optional()),
+    finished: storedAs('done', false),
+    due: z.date().optional(),
+    made: z.date().default(() => new Date()),
+    cents: z.number().default(5).transform((euros) => euros * 100),
+    epic: ref('self', { onDelete: 'cascade' }),
+    after: ref('self', { onDelete: 'clear' }),
+    tags: set(z.string()),
+    votes: counter(),
+    left: stock(),
+  },
+  { isOrdered: true },
+);
+
+const FILE = `ID,Title,code,finished,due,epic,after,tags,votes,left
+2,007,AB,yes,2027-01-15,1,3,"red, blue",4,3
+1,=Roof,,no,,,,,,
+3,Tiles,,,,,2,,-1,0
+`;
+
+async function member(options: OpenOptions = { storage: 'memory', validate: [schemaRule(JOBS)] }) {
+  const store = await openStore({ listen: { port: 0 }, ...options });
+  const url = `http://127.0.0.1:${store.port}`;
+  const hearsay = (args: string[], input = '') => run(args, { env: { HEARSAY_URL: url }, input });
+  const load = (input: string, ...flags: string[]) => hearsay(['import', '-', '--collection', 'jobs', ...flags], input);
+  return { store, url, hearsay, load, jobs: collection(store, JOBS) };
+}
+
+const manyRows = (cells: string): string => Array.from({ length: 500 }, (_, at) => `r${at},${cells}\n`).join('');
+
+test('the app shows an imported file, and a later file changes only its cells', async () => {
+  const { jobs, load } = await member();
+  await jobs.insert({ id: 'z', title: 'First' });
+  expect((await load(FILE, '--dry-run')).err).toContain('3 new');
+  expect(jobs.get('1')).toBeUndefined();
+  expect((await load(FILE)).err).toContain('3 new');
+  const due = new Date('2027-01-15');
+  expect(jobs.query().get()).toMatchObject([
+    { id: 'z' },
+    { id: '2', title: '007', code: 'ab', finished: true, due, epic: '1', tags: ['blue', 'red'], votes: 4, left: 3 },
+    { id: '1', title: '=Roof', finished: false, cents: 500 },
+    { id: '3', after: '2', votes: -1 },
+  ]);
+  await jobs.update('2', { left: { take: 1 } });
+  expect(JSON.parse((await load(FILE, '--json')).out)).toMatchObject({ unchanged: 3, keptStocks: 1 });
+  const change = 'id,tags,votes,due\n2,red;green,1,\n';
+  expect((await load(change)).err).toContain('--empty clear');
+  expect(jobs.get('2')).toMatchObject({ title: '007', tags: ['green', 'red'], votes: 1, due, left: 2 });
+  await load(change, '--empty', 'clear');
+  expect(jobs.get('2')?.due).toBeUndefined();
+});
+
+test('a file of several requests is checked as a whole, and each problem has its line, row and field', async () => {
+  const { jobs, load } = await member();
+  await jobs.insert({ id: 'z', title: 'First', code: 'taken' });
+  const start = `id,title,code,epic,cents\na,A,x,last,\n${manyRows('Row,,a,')}last,Last,,,\n`;
+  const { code, err } = await load(`${start}b,TODO,,,\nc,,,,\nd,D,X,,\ne,E,taken,,\nf,F,,gone,\ng,G,,,7\n`);
+  expect(code).toBe(1);
+  for (const problem of [
+    'Line 504, row "b", field "title": too vague',
+    'Line 505, row "c", field "title": a value is required',
+    'Line 506, row "d", field "code": line 2 has this value too',
+    'Line 507, row "e", field "code": another row has this value',
+    'Line 508, row "f", field "epic": there is no row',
+    'Line 509, row "g", field "cents": the app would transform it',
+  ])
+    expect(err).toContain(problem);
+  expect((await load(start.replace('Last,,,', 'Last,,r0,'))).err).toContain('cannot be below itself');
+  expect(jobs.query().get()).toHaveLength(1);
+  await load(start);
+  expect(jobs.query().get().map(({ id }) => id)).toEqual(['z', ...start.match(/(?<=\n)\w+/g)!]);
+});
+
+test('a request with one invalid row writes nothing, and a new row replaces leftovers', async () => {
+  const { store, jobs, url } = await member();
+  const post = (...rows: object[]) =>
+    new Client(url).request('POST', '/v1/collection/import', { body: { collection: 'jobs', rows } });
+  await store.import([
+    { key: 'jobs/a', fields: ['~edited'], type: 'flag' },
+    { key: 'jobs/a', fields: ['votes'], type: 'counter', value: 9 },
+    { key: 'jobs/a', fields: ['left'], type: 'stock', value: 9 },
+    { key: 'jobs/a', fields: ['epic'], type: 'register', value: 'gone' },
+  ]);
+  const valid = { id: 'a', values: { title: 'A', votes: 1, left: 2 } };
+  for (const values of [{ title: 'TODO' }, { title: 'B', colour: 1 }, { title: 'B', tags: ['x'.repeat(2_000)] }])
+    await expect(post(valid, { id: 'b', values })).rejects.toMatchObject({ code: 'InvalidRow', facts: { key: 'jobs/b' } });
+  expect(jobs.get('a')).toBeUndefined();
+  await post(valid);
+  expect(jobs.get('a')).toMatchObject(valid.values);
+});
+
+test('an export has the rows that the app shows, also from a backup and a directory', async () => {
+  const dir = temporaryDir();
+  const from = await member({ dir, validate: [schemaRule(JOBS)], backups: { dir: temporaryDir() } });
+  await from.load(FILE);
+  await from.jobs.update('1', { cents: 7 });
+  const plain = 'id,title,epic,after,due,finished\norphan,O,gone,,,\nhidden,,,,,\nkept,K,,gone,soon,true\n';
+  const { err } = await from.hearsay(['import', '-', '--prefix', 'jobs/'], plain);
+  expect(err).toMatch(/not show "finished".*because of "epic".*line 2.*"title".*not show "due".*--collection jobs/s);
+  await from.jobs.update('kept', { made: new Date(0) });
+  const shown = from.jobs.query().get();
+  const expectRestored = async (file: string): Promise<void> => {
+    const to = await member();
+    expect((await to.load(file)).err).toContain('4 new');
+    expect(to.jobs.query().get()).toEqual(shown);
+  };
+  const exported = (...flags: string[]) => from.hearsay(['export', '--collection', 'jobs', ...flags]);
+  const csv = await exported('--format', 'csv');
+  expect(csv.err).toMatch(/1 row whose parent is missing.*1 row without a valid value/s);
+  expect(csv.out).toContain('id,title,code,finished,due,made,cents,cents (stored),epic,after,tags,votes,left\r\n');
+  expect(csv.out).toContain("'2,'007,ab,true,2027-01-15,");
+  await expectRestored(csv.out);
+  expect((await from.load(csv.out)).err).toContain('4 unchanged');
+  expect((await from.load(csv.out.replace(',700,', ',800,'))).err).toContain('row "1", field "cents"');
+  await expectRestored(await (await fetch(`${from.url}/v1/export?collection=jobs&format=json`)).text());
+  await from.hearsay(['backups', 'now']);
+  await from.jobs.insert({ id: 'later', title: 'Later' });
+  await expectRestored((await exported('--at', new Date().toISOString())).out);
+  await from.jobs.delete('later');
+  await from.store.close();
+  await expectRestored((await run(['export', '--collection', 'jobs', '--dir', dir, '--format', 'csv'])).out);
+});
+
+test('a pushed schema serves a named space, and the commands say what only the code could check', async () => {
+  const { url, load, hearsay, jobs } = await member({ storage: 'memory' });
+  expect((await load(FILE)).err).toContain('hearsay schema push');
+  const client = new Client(url);
+  await client.request('PUT', '/v1/schema', { body: { collections: [toJson(describeCollection(JOBS).description)] } });
+  expect((await load(FILE, '--space', 'team')).err).toMatch(/may refuse some values of "title".*3 new/s);
+  expect(await collection(client.space('team'), JOBS).get('2')).toMatchObject({ finished: true, votes: 4, left: 3 });
+  expect(jobs.get('2')).toBeUndefined();
+  const args = ['export', '--collection', 'jobs', '--out', join(temporaryDir(), 'jobs.csv')];
+  expect(JSON.parse((await hearsay([...args, '--space', 'team', '--json'])).out)).toMatchObject({ rows: 3 });
+  expect((await hearsay(args)).err).toContain('was not replaced');
+});

@@ -1,0 +1,94 @@
+/** How `hearsay import --collection` reads cells, and that it reads back what `export --collection` writes. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { collectionTable, type FileOptions } from '../../../bin/import/collection/file.ts';
+import { toJson } from '../../../src/api/client/index.ts';
+import { allColumns } from '../../../src/api/http/data/collection-files/columns.ts';
+import { FILE_FORMATS, fileWriter, type JsonRow } from '../../../src/api/text/collection-file.ts';
+import { defineCollection, field, set, storedAs } from '../../../src/app/collections/index.ts';
+import { describeCollection } from '../../../src/app/collections/schema-description/describe.ts';
+import { DescribedCollection } from '../../../src/core/schema/catalog.ts';
+import type { Value } from '../../../src/index.ts';
+
+const THINGS = defineCollection('things', {
+  text: z.string().nullish(),
+  dueDate: z.date().optional(),
+  price: 0,
+  finished: storedAs('done', false),
+  tags: set(z.string()),
+  any: field(),
+  $label: field<Value>('none'),
+});
+const COLUMNS = allColumns(new DescribedCollection(describeCollection(THINGS), ''));
+
+const read = (text: string, options: FileOptions = {}, format = 'csv'): Record<string, unknown>[] =>
+  Array.from(collectionTable(text, format, COLUMNS, options).rows(), ({ key, cells }) => ({
+    id: key,
+    ...Object.fromEntries(cells.map(({ fields, value }) => [fields?.[0], value])),
+  }));
+
+const cellAs = (header: string, cell: string, options?: FileOptions): unknown =>
+  Object.values(read(`id;${header}\na;${cell}\n`, options)[0]!)[1];
+
+test.each<[string, string, unknown, FileOptions?]>([
+  ['Text', '007', '007'],
+  ['text', "'s-Hertogenbosch", "'s-Hertogenbosch"],
+  ['text', 'Null', 'Null'],
+  ['PRICE', '1.234,50 €', 1_234.5],
+  ['done', 'WAHR', true],
+  ['tags', 'red, 12', ['red', '12']],
+  ['any', '24.90', 24.9, { number: ['any'] }],
+  ['$label', '12', '12'],
+  ['Due date', '1.2.2027', new Date('2027-02-01')],
+  ['due_date', '2/13/2027', new Date('2027-02-13')],
+  ['dueDate', '01/02/2027', new Date('2027-02-01'), { dateOrder: 'dmy' }],
+  ['dueDate', '2027-02-01 09:30:00.123456+01', new Date('2027-02-01T08:30:00.123Z')],
+  ['dueDate', '7/13/2027 12:30 AM', new Date('2027-07-13T04:30Z'), { timeZone: 'America/New_York' }],
+])('the column %s reads %s', (header, cell, value, options) => expect(cellAs(header, cell, options)).toEqual(value));
+
+test.each<[string, string, string, FileOptions?]>([
+  ['price', '1.234', 'has either a decimal or a thousands'],
+  ['text', '4,00638E+12', 'looks like a long number'],
+  ['any', '007', 'could be text, a number or a date'],
+  ['tags', '[red', 'is not valid JSON'],
+  ['dueDate', '01/02/2027', 'may have the day or the month first'],
+  ['dueDate', '2027-02-30', 'is not a date'],
+  ['dueDate', '1.2.27', 'is not a date'],
+  ['dueDate', '2027-02-01 09:30', 'has no time zone'],
+  ['dueDate', '2027-10-31 02:30', 'is skipped or repeated', { timeZone: 'Europe/Berlin' }],
+])('the column %s refuses %s', (header, cell, problem, options) => {
+  expect(() => cellAs(header, cell, options)).toThrow(`Line 2, row "a": "${cell}" in column "${header}" ${problem}`);
+});
+
+test('each column is one field, a part of the key, or ignored', () => {
+  expect(() => read('id,colour\na,red\n')).toThrow('lacks: "colour"');
+  expect(() => read('id,done,finished\na,1,1\n')).toThrow('both "done" and "finished"');
+  expect(() => read('id\nS/M\n')).toThrow('Line 2: the id "S/M" has a slash');
+  expect(read('sku,Colour,price\na,red,1\n', { key: 'sku', ignore: ['colour'] })).toEqual([{ id: 'a', price: 1 }]);
+});
+
+test('JSON may have numbers as text, and text as numbers', () => {
+  expect(read('{"id":1,"text":7,"price":"9.50","dueDate":"2027-02-01","finished":0}', {}, 'json')).toEqual([
+    { id: '1', text: '7', price: 9.5, dueDate: new Date('2027-02-01'), finished: false },
+  ]);
+});
+
+test.each(FILE_FORMATS)('an export as %s is read as the same rows', (format) => {
+  const pieces = [...Array.from('=-$\t\r\n \u00a0\'",;|[{\\.07é'), 'TRUE', 'null', '2027-02-01', '4E+12'];
+  const text = fc.string({ unit: fc.constantFrom(...pieces), maxLength: 3 });
+  const number = fc.oneof(fc.double(), fc.constantFrom(1.234, 1e20)).map((each) => each + 0);
+  const date = fc.date({ noInvalidDate: true });
+  const any = fc.oneof(text, number, date, fc.boolean(), fc.bigInt(), fc.record({ $a: fc.array(fc.option(number)) }));
+  const fields = { text: fc.option(text), dueDate: date, price: number, tags: fc.array(text), any, $label: any };
+  const row = fc.record({ id: text.filter((id) => id.trim() !== ''), ...fields }, { requiredKeys: ['id'] });
+  const writer = fileWriter(format, COLUMNS);
+  fc.assert(
+    fc.property(fc.array(row, { maxLength: 6 }), (rows) => {
+      const lines = rows.map((each, at) => writer.row(toJson(each as Value) as JsonRow, at === 0));
+      const decoded = (writer.start + lines.join('') + writer.end).replace(/^\ufeff|\r/g, '');
+      expect(read(decoded, {}, format)).toEqual(rows);
+    }),
+    { seed: 1, numRuns: 60 },
+  );
+});
