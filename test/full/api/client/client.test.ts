@@ -662,6 +662,8 @@ describe('the routes', () => {
     'POST /v1/cluster-key/retire': (c) => c.request('POST', '/v1/cluster-key/retire', { body: {} }),
     'POST /v1/cluster-key/replace': (c) => c.request('POST', '/v1/cluster-key/replace', { body: {} }),
     'POST /v1/token-exchange': (c) => c.request('POST', '/v1/token-exchange', { body: {} }),
+    'POST /v1/collection/import': (c) =>
+      c.request('POST', '/v1/collection/import', { body: { collection: 'a', rows: [] } }),
     'GET /v1/export': (c) => c.export('a'),
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };

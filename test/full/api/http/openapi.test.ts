@@ -276,6 +276,8 @@ const CHECKED_ELSEWHERE = new Set<string>([
   // test/full/api/http/invitations.test.ts
   'POST /v1/invitations',
   'POST /v1/invitations/redeem',
+  // test/full/e2e/cli/collection-files.test.ts
+  'POST /v1/collection/import',
   // test/full/runtime/leaves/oidc.test.ts
   'POST /v1/sign-in',
   // test/full/api/http/operator.test.ts

@@ -3,7 +3,18 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { Client, toJson } from '../../../../src/api/client/index.ts';
-import { collection, counter, defineCollection, ref, schemaRule, set, stock, storedAs, unique } from '../../../../src/app/collections/index.ts';
+import {
+  collection,
+  converted,
+  counter,
+  defineCollection,
+  ref,
+  schemaRule,
+  set,
+  stock,
+  storedAs,
+  unique,
+} from '../../../../src/app/collections/index.ts';
 import { describeCollection } from '../../../../src/app/collections/schema-description/describe.ts';
 import type { OpenOptions } from '../../../../src/index.ts';
 import { run } from '../../../support/cli-process.ts';
@@ -20,7 +31,11 @@ const JOBS = defineCollection(
     finished: storedAs('done', false),
     due: z.date().optional(),
     made: z.date().default(() => new Date()),
-    cents: z.number().default(5).transform((euros) => euros * 100),
+    cents: z
+      .number()
+      .default(5)
+      .transform((euros) => euros * 100),
+    hours: converted({ stored: z.string().default('1'), shown: z.number(), toShown: Number, toStored: String }),
     epic: ref('self', { onDelete: 'cascade' }),
     after: ref('self', { onDelete: 'clear' }),
     tags: set(z.string()),
@@ -86,7 +101,12 @@ test('a file of several requests is checked as a whole, and each problem has its
   expect((await load(start.replace('Last,,,', 'Last,,r0,'))).err).toContain('cannot be below itself');
   expect(jobs.query().get()).toHaveLength(1);
   await load(start);
-  expect(jobs.query().get().map(({ id }) => id)).toEqual(['z', ...start.match(/(?<=\n)\w+/g)!]);
+  expect(
+    jobs
+      .query()
+      .get()
+      .map(({ id }) => id),
+  ).toEqual(['z', ...start.match(/(?<=\n)\w+/g)!]);
 });
 
 test('a request with one invalid row writes nothing, and a new row replaces leftovers', async () => {
@@ -101,7 +121,10 @@ test('a request with one invalid row writes nothing, and a new row replaces left
   ]);
   const valid = { id: 'a', values: { title: 'A', votes: 1, left: 2 } };
   for (const values of [{ title: 'TODO' }, { title: 'B', colour: 1 }, { title: 'B', tags: ['x'.repeat(2_000)] }])
-    await expect(post(valid, { id: 'b', values })).rejects.toMatchObject({ code: 'InvalidRow', facts: { key: 'jobs/b' } });
+    await expect(post(valid, { id: 'b', values })).rejects.toMatchObject({
+      code: 'InvalidRow',
+      facts: { key: 'jobs/b' },
+    });
   expect(jobs.get('a')).toBeUndefined();
   await post(valid);
   expect(jobs.get('a')).toMatchObject(valid.values);
@@ -111,7 +134,7 @@ test('an export has the rows that the app shows, also from a backup and a direct
   const dir = temporaryDir();
   const from = await member({ dir, validate: [schemaRule(JOBS)], backups: { dir: temporaryDir() } });
   await from.load(FILE);
-  await from.jobs.update('1', { cents: 7 });
+  await from.jobs.update('1', { cents: 7, hours: 2.5 });
   const plain = 'id,title,epic,after,due,finished\norphan,O,gone,,,\nhidden,,,,,\nkept,K,,gone,soon,true\n';
   const { err } = await from.hearsay(['import', '-', '--prefix', 'jobs/'], plain);
   expect(err).toMatch(/not show "finished".*because of "epic".*line 2.*"title".*not show "due".*--collection jobs/s);
@@ -125,7 +148,9 @@ test('an export has the rows that the app shows, also from a backup and a direct
   const exported = (...flags: string[]) => from.hearsay(['export', '--collection', 'jobs', ...flags]);
   const csv = await exported('--format', 'csv');
   expect(csv.err).toMatch(/1 row whose parent is missing.*1 row without a valid value/s);
-  expect(csv.out).toContain('id,title,code,finished,due,made,cents,cents (stored),epic,after,tags,votes,left\r\n');
+  expect(csv.out).toContain(
+    'id,title,code,finished,due,made,cents,cents (stored),hours,epic,after,tags,votes,left\r\n',
+  );
   expect(csv.out).toContain("'2,'007,ab,true,2027-01-15,");
   await expectRestored(csv.out);
   expect((await from.load(csv.out)).err).toContain('4 unchanged');
@@ -142,6 +167,7 @@ test('an export has the rows that the app shows, also from a backup and a direct
 test('a pushed schema serves a named space, and the commands say what only the code could check', async () => {
   const { url, load, hearsay, jobs } = await member({ storage: 'memory' });
   expect((await load(FILE)).err).toContain('hearsay schema push');
+  await hearsay(['spaces', 'enable']);
   const client = new Client(url);
   await client.request('PUT', '/v1/schema', { body: { collections: [toJson(describeCollection(JOBS).description)] } });
   expect((await load(FILE, '--space', 'team')).err).toMatch(/may refuse some values of "title".*3 new/s);
