@@ -12,11 +12,13 @@ import { ID, ID_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
 import { removeRecord, writeTombstone } from '../../../../crdts/types/register.ts';
 import { type RowHost, unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
 import type { Catalog, Referrer } from '../../../core/schema/catalog.ts';
-import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 import type { Caller } from '../route.ts';
 import { checkKey, mayRead } from '../server/callers.ts';
 import { ENTRIES_MAX, registerAt, signatureOf } from './row-lookups.ts';
 import { keyOf, type ProposedRow, type RowName, RowRelations } from './row-relations.ts';
+
+/** A batch holds no more records, so the search for children stops here. */
+const ROWS_MAX = 10_000;
 
 export interface CascadeScope {
   readonly host: RowHost;
@@ -48,13 +50,8 @@ export function cascadeOf(scope: CascadeScope, root: RowName): Cascade {
         checkKey(scope.caller, key, true);
         if (reference?.onDelete === 'cascade') deleted.set(key, child);
         else cleared.push({ key, storedName });
-        if (deleted.size + cleared.length > BATCH_OPERATIONS_MAX)
-          throw overLimit(
-            'BatchTooLarge',
-            'The size of the cascade',
-            BATCH_OPERATIONS_MAX,
-            'delete some children first',
-          );
+        if (deleted.size + cleared.length > ROWS_MAX)
+          throw overLimit('BatchTooLarge', 'The size of the cascade', ROWS_MAX, 'delete some children first');
       }
     }
   }
