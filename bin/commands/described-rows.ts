@@ -1,17 +1,38 @@
 /** What the writing commands take from the published schema. The node checks the writes themselves. */
-import { remoteCatalog } from '../../src/api/client/schema.ts';
-import { Catalog } from '../../src/core/schema/catalog.ts';
-import { fieldFor } from '../../src/core/schema/row-input.ts';
-import { hasKind, valueKindOf } from '../../src/core/schema/value-types.ts';
 import { jsonText } from '../controls.ts';
 import { type Json, note } from '../output.ts';
 import { sourceOf } from '../source.ts';
 import type { PlaceOptions } from './data.ts';
 
-/** It is empty if the schema cannot be read, because a token may allow the write but not that. */
-async function catalogFor(options: PlaceOptions): Promise<Catalog> {
+/** The parts of `GET /v1/schema` that are used here. */
+interface Collection {
+  readonly name: string;
+  readonly spaces?: string;
+  readonly isUnderAnyPrefix?: true;
+  readonly documents: readonly string[];
+  readonly files: readonly string[];
+  readonly fields: readonly {
+    readonly name: string;
+    readonly storedName: string;
+    readonly accepts: 'any' | readonly { readonly kind: string }[];
+    readonly isConverted?: true;
+    readonly reference?: { readonly collection: string };
+  }[];
+}
+
+/** Returns none if the schema cannot be read. The node may be older, or the token may allow only the write. */
+async function collectionsFor(options: PlaceOptions): Promise<Collection[]> {
   await using source = await sourceOf(options);
-  return await remoteCatalog(source.data, options.space || undefined).catch(() => new Catalog([]));
+  const answer = await source.ask<{ collections: Collection[] }>('GET', '/v1/schema').catch(() => undefined);
+  return (answer?.collections ?? []).filter(({ spaces }) => spaces === undefined || Boolean(options.space));
+}
+
+function collectionAt(all: readonly Collection[], key: string): Collection | undefined {
+  const path = key.slice(0, key.lastIndexOf('/'));
+  return (
+    all.find(({ name }) => name === path) ??
+    all.find(({ name, isUnderAnyPrefix }) => isUnderAnyPrefix && path.endsWith(`/${name}`))
+  );
 }
 
 const isBare = (value: Json): value is number | boolean => typeof value === 'number' || typeof value === 'boolean';
@@ -23,19 +44,20 @@ export async function asFieldValues(
   options: PlaceOptions,
 ): Promise<readonly Json[]> {
   if (options.field?.length !== 1 || !key.includes('/') || !values.some(isBare)) return values;
-  const collection = (await catalogFor(options)).collectionAt(key);
-  const field = collection && fieldFor(collection, options.field[0]!).field;
-  if (field === undefined || field.description.isConverted) return values;
-  const { accepts } = field.description;
-  if (!hasKind(accepts, 'string')) return values;
-  return values.map((value) => (isBare(value) && !hasKind(accepts, valueKindOf(value)) ? String(value) : value));
+  const [given] = options.field;
+  const fields = collectionAt(await collectionsFor(options), key)?.fields ?? [];
+  const field = fields.find(({ storedName }) => storedName === given) ?? fields.find(({ name }) => name === given);
+  if (field === undefined || field.isConverted || field.accepts === 'any') return values;
+  const kinds = new Set(field.accepts.map(({ kind }) => kind));
+  if (!kinds.has('string')) return values;
+  return values.map((value) => (isBare(value) && !kinds.has(typeof value) ? String(value) : value));
 }
 
 /** Says once per collection what a delete without `--cascade` may have left. */
 export class LeftBehind {
   readonly #options: PlaceOptions;
   readonly #noted = new Set<string>();
-  #catalog: Promise<Catalog> | undefined;
+  #collections: Promise<Collection[]> | undefined;
 
   constructor(options: PlaceOptions) {
     this.#options = options;
@@ -43,13 +65,15 @@ export class LeftBehind {
 
   async note(key: string): Promise<void> {
     if (!key.includes('/')) return;
-    this.#catalog ??= catalogFor(this.#options);
-    const catalog = await this.#catalog;
-    const collection = catalog.collectionAt(key);
-    if (collection === undefined || this.#noted.has(collection.description.name)) return;
-    const { name, documents, files } = collection.description;
+    this.#collections ??= collectionsFor(this.#options);
+    const all = await this.#collections;
+    const collection = collectionAt(all, key);
+    if (collection === undefined || this.#noted.has(collection.name)) return;
+    const { name, documents, files } = collection;
     this.#noted.add(name);
-    const children = [...new Set(catalog.referrersOf(collection).map(({ child }) => child.name))];
+    const children = all
+      .filter(({ fields }) => fields.some(({ reference }) => reference?.collection === name))
+      .map((child) => child.name);
     const hasBelongings = documents.length + files.length > 0;
     if (children.length > 0) note(`Rows of ${children.join(' and ')} may refer to ${jsonText(key)}. They stay stored.`);
     if (hasBelongings) note(`Any documents and files of ${jsonText(key)} stay stored.`);
