@@ -78,7 +78,7 @@ export class ValueReader {
   #converted(value: Value): Value {
     const kinds = this.#kinds;
     if (typeof value === 'string') return kinds.has('string') ? value : this.#other(value.trim());
-    if (!Number.isSafeInteger(value) || kinds.has('number')) return value;
+    if (typeof value !== 'number' || !Number.isSafeInteger(value) || kinds.has('number')) return value;
     return kinds.has('string') ? String(value) : this.#other(String(value));
   }
 
