@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { ITEM } from '../../../crdts/list-fields.ts';
+import { isInternalField } from '../../api/text/internal-fields.ts';
 import { type RemoteSpace, type Json, type Page, toJson } from '../../api/client/index.ts';
 import { fromAnswer } from '../../api/http/json.ts';
 import { confirm } from '../dialog.ts';
@@ -129,6 +130,7 @@ export function MapView({ place, changes, isWritable, hrefTo }: ViewProps): VNod
   const { key, fields } = place;
   const row = (item: Field) =>
     !isReserved(item.field) &&
+    (item.isDamaged || !isInternalField(key, [...fields, item.field])) &&
     rowsOf(item.field, item, (type) => hrefTo({ key, fields: [...fields, item.field], type }));
   const listing = pagesOf<Field>(
     space,

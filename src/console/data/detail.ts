@@ -2,8 +2,10 @@
 import type { FunctionComponent, VNode } from 'preact';
 import { isListField } from '../../../crdts/list-fields.ts';
 import type { RemoteSpace, Page } from '../../api/client/index.ts';
+import type { Catalog, DescribedCollection } from '../../core/schema/catalog.ts';
 import { confirm } from '../dialog.ts';
 import { html } from '../html.ts';
+import { lazy } from '../lazy.ts';
 import { usePoll } from '../poll.ts';
 import { hrefOf } from '../router.ts';
 import { useSession } from '../session.ts';
@@ -14,7 +16,10 @@ import { type Changes, notify } from './live.ts';
 import { Name, Path, useAction } from './parts.ts';
 import { isDocumentField, paramsOf, type Place, request, type Type, TYPE_LABELS } from './place.ts';
 import { Scalar } from './scalars.ts';
+import { useCatalog } from './schema.ts';
 import { StockView } from './stock.ts';
+
+const RowView = lazy(async () => (await import('./table/table.ts')).RowView);
 
 const VIEWS: Partial<Record<Type, FunctionComponent<ViewProps>>> = {
   set: SetView,
@@ -37,6 +42,8 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
   const found = usePoll(async (signal) => asked.type ?? typeAt(space, asked, signal), null);
   const type = asked.type ?? found.data;
   const place = { key, fields, type };
+  const catalog = useCatalog();
+  const collection = type === 'map' && fields.length === 0 ? catalog.collectionAt(key) : undefined;
   const { error, on } = useAction({ isExclusive: false, after: () => notify(changes, key) });
   const hrefTo = (to?: Place): string => hrefOf('data', { prefix: prefix || undefined, ...(to && paramsOf(to)) });
   const parentAt = (depth: number): Place => ({
@@ -47,9 +54,14 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
   const isWritable = canWrite(key) && !fields.some(isDocumentField);
   const remove = on(async () => {
     const contents = type === 'map' ? ', with all fields, lists and documents in it,' : '';
-    const body = html`<${Path} place=${place} />${contents} will be deleted on all members. This cannot be undone.`;
-    if (!(await confirm({ title: `Delete this ${type?.split('-')[0]}?`, body, action: 'Delete' }))) return;
-    await request(space, 'DELETE', place);
+    const dependents = collection === undefined ? '' : dependentsOf(catalog, collection);
+    let isCascading = false;
+    const choose = (event: Event): void => void (isCascading = (event.currentTarget as HTMLInputElement).checked);
+    const cascade = html`<label class="data-cascade"><input type="checkbox" onChange=${choose} /> Also ${dependents}, as the app does.</label>`;
+    const body = html`<${Path} place=${place} />${contents} will be deleted on all members. This cannot be undone.${dependents && cascade}`;
+    if (!(await confirm({ title: `Delete this ${collection ? 'row' : type?.split('-')[0]}?`, body, action: 'Delete' })))
+      return;
+    await request(space, 'DELETE', place, { query: { cascade: isCascading } });
     location.assign(hrefTo(fields.length === 0 ? undefined : parentAt(fields.length - 1)));
   });
   const crumbs = [key, ...fields].map((text, depth) => {
@@ -72,9 +84,26 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
     ${
       type === undefined
         ? !found.error && html`<${Loading} />`
-        : html`<${VIEWS[type] ?? Scalar} place=${place} changes=${changes} isWritable=${isWritable} on=${on} hrefTo=${hrefTo} />`
+        : html`<${collection ? RowView : (VIEWS[type] ?? Scalar)} collection=${collection} place=${place} changes=${changes} isWritable=${isWritable} on=${on} hrefTo=${hrefTo} />`
     }
   </section>`;
+}
+
+/** Says what a cascade does beyond the row itself. Empty if nothing depends on the collection's rows. */
+function dependentsOf(catalog: Catalog, collection: DescribedCollection): string {
+  const namesWith = (onDelete: string): string[] =>
+    catalog
+      .referrersOf(collection)
+      .filter(({ field }) => field.description.reference?.onDelete === onDelete)
+      .map(({ child }) => child.name);
+  const { documents, files } = collection.description;
+  const deleted = [...new Set([...namesWith('cascade'), ...documents, ...files])].join(', ');
+  const cleared = [...new Set(namesWith('clear'))].join(', ');
+  const parts = [
+    deleted && `delete its ${deleted} with all that belongs to them`,
+    cleared && `clear the references in ${cleared}`,
+  ];
+  return parts.filter(Boolean).join(', and ');
 }
 
 /** Otherwise a keyboard user would have to pass all remaining keys to reach the value. */

@@ -1,6 +1,7 @@
 /** A live, paged listing, and the rows of keys and map fields. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { isInternalField } from '../../api/text/internal-fields.ts';
 import { fromAnswer, type Json } from '../../api/http/json.ts';
 import { plural } from '../format.ts';
 import { html } from '../html.ts';
@@ -42,6 +43,8 @@ export function Paged<Item>({ label, changes, watched, listing, row, empty }: Pa
 
 /** An item of a listing of keys or fields. */
 export interface Listed {
+  /** Absent for a field. */
+  readonly key?: string;
   readonly type: Type;
   readonly kinds?: readonly Type[];
   readonly value?: Json;
@@ -51,11 +54,15 @@ export interface Listed {
 /** A map can hold a list, documents, a stock and ordinary fields at once. Each gets its own row. */
 export const typesOf = ({ type, kinds }: Listed): readonly Type[] => kinds ?? [type];
 
-export function summaryOf({ value: json, kinds, isDamaged }: Omit<Listed, 'type'>, type?: Type): ComponentChildren {
+export function summaryOf(
+  { key = '', value: json, kinds, isDamaged }: Omit<Listed, 'type'>,
+  type?: Type,
+): ComponentChildren {
   if (isDamaged) return html`<span class="badge bad">corrupt</span>`;
   if (type === 'document' || (kinds?.length ?? 0) > 1) return '';
   if (json === undefined) return 'large';
-  if (type === 'map') return plural(Object.keys(json as object).length, 'field');
+  if (type === 'map')
+    return plural(Object.keys(json as object).filter((name) => !isInternalField(key, [name])).length, 'field');
   const value = fromAnswer(json);
   if (type === 'counter' || type === 'stock') return String(value as bigint);
   if (type?.startsWith('flag')) return 'on';

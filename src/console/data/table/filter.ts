@@ -1,11 +1,12 @@
 /** A filter by value, and its form in the URL. It ignores case, and looks inside sets, arrays and objects. */
-import type { Value } from '../../../api/client/index.ts';
+import { toJson, type Value } from '../../../api/client/index.ts';
 import { fromAnswer } from '../../../api/http/json.ts';
+import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { Params } from '../../router.ts';
 import { TYPE_LABELS } from '../place.ts';
 import { kindOf } from '../text.ts';
 import { plainText } from './drafts.ts';
-import { cellAt, type Column, type Row, shownCells } from './rows.ts';
+import { cellAt, type Column, columnOf, fieldOf, type Row, shownCells } from './rows.ts';
 
 export const TESTS = {
   contains: 'contains',
@@ -24,10 +25,15 @@ export interface Filter {
 }
 
 /** Returns undefined if the URL has no filter. Ignores a malformed `column` or `test`, because users edit URLs. */
-export function filterOf({ column = '', test = '', value = '' }: Params): Filter | undefined {
+export function filterOf(
+  { column = '', test = '', value = '' }: Params,
+  collection?: DescribedCollection,
+): Filter | undefined {
   const [, type = '', field = ''] = /^([^:]*):(.*)$/s.exec(column) ?? [];
+  const stored = Object.hasOwn(TYPE_LABELS, type) ? { field, type: type as Column['type'] } : undefined;
+  const described = stored && fieldOf(collection, stored);
   const filter: Filter = {
-    column: Object.hasOwn(TYPE_LABELS, type) ? { field, type: type as Column['type'] } : undefined,
+    column: described ? columnOf(described) : stored,
     test: Object.hasOwn(TESTS, test) ? (test as Filter['test']) : 'contains',
     text: value,
   };
@@ -65,6 +71,8 @@ export function matcherOf({ column, test, text }: Filter, prefix: string): (row:
 function valueIn(row: Row, column: Column): unknown {
   const cell = cellAt(row, column);
   if (cell !== undefined) return cell.value;
+  const fallback = column.described?.description.defaultValue;
+  if (fallback !== undefined) return toJson(fallback);
   return ['counter', 'stock'].includes(column.type) ? 0 : column.type.startsWith('flag') ? false : undefined;
 }
 

@@ -6,23 +6,18 @@
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Value } from '../../../api/client/index.ts';
-import { fromAnswer } from '../../../api/http/json.ts';
-import { formatBytes, plural } from '../../format.ts';
+import { plural } from '../../format.ts';
 import { html } from '../../html.ts';
 import { hrefOf } from '../../router.ts';
 import { useSession } from '../../session.ts';
 import { Name } from '../parts.ts';
 import { paramsOf, type Place, TYPE_LABELS } from '../place.ts';
-import { previewOf } from '../text.ts';
-import { plainText } from './drafts.ts';
+import { collectionUnder, useCatalog } from '../schema.ts';
+import { contentOf, fieldContentOf } from './contents.ts';
 import { CellEditor } from './editor.ts';
-import { type Cell, cellAt, type Column, columnsOf, isSet, nameOf, type Row } from './rows.ts';
+import { cellAt, type Column, columnsOf, fieldOf, ID, isWhole, labelOf, nameOf, type Row } from './rows.ts';
 import { isEditable } from './save.ts';
-
-/** The most characters and set elements that a cell renders. Its width shows fewer. */
-const TEXT_MAX = 200;
-const ELEMENTS_MAX = 3;
+import { RowForm } from './typed/row-form.ts';
 
 interface GridProps {
   readonly prefix: string;
@@ -40,7 +35,8 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
   const [[activeKey, activeName], setActive] = useState<Spot>(['', '']);
   const [editing, setEditing] = useState<{ readonly spot: Spot; readonly rows: readonly Row[] } | undefined>(undefined);
   const rows = editing?.rows ?? live;
-  const { columns, omitted } = columnsOf(rows);
+  const catalog = useCatalog();
+  const { columns, omitted } = columnsOf(rows, collectionUnder(catalog, prefix));
   const y = Math.max(
     0,
     rows.findIndex(({ key }) => key === activeKey),
@@ -82,26 +78,31 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
     const [cell, name] = [cellAt(row, column), nameOf(column)];
     const spot: Spot = [row.key, name];
     const place = { key: row.key, fields: [column.field], type: column.type };
+    const collection = isWhole(row) && cellAt(row, ID) ? catalog.collectionAt(row.key) : undefined;
+    const field = fieldOf(collection, column);
     if (editing?.spot[0] === row.key && editing.spot[1] === name) {
       const onClose = (isSaved: boolean): void => {
         setActive(spot);
         setEditing((open) => (open === editing ? undefined : open));
         if (isSaved) onSaved(row.key);
       };
-      return html`<td key=${name} class="editing" ...${common(spot, isActive)}>
-        <${CellEditor} row=${row} column=${column} rows=${rows} onClose=${onClose} /></td>`;
+      const editor = field
+        ? html`<${RowForm} collection=${collection} row=${row} only=${field} onClose=${(key?: string) => onClose(key !== undefined)} />`
+        : html`<${CellEditor} row=${row} column=${column} rows=${rows} onClose=${onClose} />`;
+      return html`<td key=${name} class="editing" ...${common(spot, isActive)}>${editor}</td>`;
     }
+    const content = field ? fieldContentOf(row, field) : contentOf(column, cell);
     const canEdit = canWrite(row.key) && isEditable(row, column);
     const onClick = (event: Event): void => {
       if ((event.target as Element).closest('a') !== null) return;
       // Another cell's editor keeps its text until the user saves or cancels.
-      if (editing) table.current?.querySelector<HTMLElement>('.cell-editor :is(textarea, select)')?.focus();
+      if (editing) table.current?.querySelector<HTMLElement>('.cell-editor :is(textarea, select, input)')?.focus();
       else setEditing({ spot, rows });
     };
     return html`<td key=${name} class=${canEdit ? 'editable' : ''} aria-readonly=${!canEdit} ...${common(spot, isActive)}
       onClick=${canEdit ? onClick : undefined}><div class="cell">
       ${cell?.hasConflict && html`<a class="badge warn" tabindex="-1" href=${hrefOf('why', paramsOf(place))}>conflict</a> `}
-      ${canEdit || (!cell && column.type !== 'stock') ? contentOf(column, cell) : html`<a class="cell-open" tabindex="-1" href=${hrefTo(place)}>${contentOf(column, cell)}</a>`}
+      ${canEdit || (!cell && column.type !== 'stock') ? content : html`<a class="cell-open" tabindex="-1" href=${hrefTo(place)}>${content}</a>`}
     </div></td>`;
   };
 
@@ -110,7 +111,7 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
         <thead><tr>
           <th scope="col">Key</th>
           ${columns.map(
-            (column) => html`<th scope="col" key=${nameOf(column)}><div class="cell"><${Name} text=${column.field} />
+            (column) => html`<th scope="col" key=${nameOf(column)}><div class="cell"><${Name} text=${labelOf(column)} />
               ${column.type !== 'register' && html` <span class="badge">${TYPE_LABELS[column.type]}</span>`}</div></th>`,
           )}
         </tr></thead>
@@ -127,24 +128,4 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
       </table>
     </div>
     ${omitted > 0 && html`<p class="muted small">The table omits ${plural(omitted, 'rare column')}. Open a row to see all its fields. The filter and the CSV file cover them.</p>`}`;
-}
-
-function contentOf(column: Column, cell: Cell | undefined): ComponentChildren {
-  if (cell === undefined) return ['counter', 'stock'].includes(column.type) && html`<span class="mono muted">0</span>`;
-  if (cell.value === undefined) return html`<i class="muted">large</i>`;
-  const value = fromAnswer(cell.value);
-  if (!isSet(column)) return valueOf(value);
-  const elements = value as readonly Value[];
-  const moreCount = elements.length - ELEMENTS_MAX;
-  return html`${elements.slice(0, ELEMENTS_MAX).map((element) => html`<span class="badge">${valueOf(element)}</span> `)}
-    ${moreCount > 0 && html`<span class="muted small">+${moreCount}</span>`}`;
-}
-
-/** Only text is set in the page's font, so that the text "12" does not look like the number. */
-function valueOf(value: Value): VNode {
-  if (value === '') return html`<i class="muted">empty text</i>`;
-  if (typeof value === 'string') return html`<${Name} text=${value.slice(0, TEXT_MAX).replaceAll('\n', ' ↵ ')} />`;
-  if (value instanceof Uint8Array) return html`<span class="mono muted">bytes, ${formatBytes(value.length)}</span>`;
-  const isNested = typeof value === 'object' && !(value instanceof Date);
-  return html`<bdi class="mono">${isNested ? previewOf(value, TEXT_MAX) : plainText(value).slice(0, TEXT_MAX)}</bdi>`;
 }

@@ -1,10 +1,20 @@
 /**
  * Reads the maps under a prefix as rows. A column is a field name with a type, because one field can hold several types.
  *
- * The console has no schema, so it recognises the rows of a collection by their fields
+ * A store need not have a schema, so this recognises the rows of a collection by their fields
  * (src/app/collections/definition.ts). Like a collection, it hides what remains of an edit that met a delete.
  */
-import { type Json, keySegment, type Page, type RemoteSpace, type TypeName } from '../../../api/client/index.ts';
+import {
+  type Json,
+  keySegment,
+  type Page,
+  type RemoteSpace,
+  type TypeName,
+  type Value,
+} from '../../../api/client/index.ts';
+import { fromAnswer } from '../../../api/http/json.ts';
+import type { DescribedCollection } from '../../../core/schema/catalog.ts';
+import type { DescribedField } from '../../../core/schema/described-field.ts';
 import type { Listing } from '../paging.ts';
 import { isReserved, request } from '../place.ts';
 import { byName } from '../text.ts';
@@ -12,6 +22,8 @@ import { byName } from '../text.ts';
 export interface Column {
   readonly field: string;
   readonly type: TypeName | 'stock';
+  /** Present if the table is that of a collection whose schema has this column. */
+  readonly described?: DescribedField | undefined;
 }
 
 export interface Cell extends Column {
@@ -36,6 +48,7 @@ const ORDER: Column = { field: '~order', type: 'register' };
 export const COLUMNS_SHOWN_MAX = 100;
 /** The largest page that the node returns. */
 const SCAN_PAGE_SIZE = 1_000;
+const TITLE_MAX = 100;
 const PAGE_REQUESTS = 5;
 
 export const nameOf = ({ field, type }: Column): string => `${type}:${field}`;
@@ -45,6 +58,26 @@ export const isSame = (a: Column, b: Column): boolean => a.field === b.field && 
 export const isSet = ({ type }: Column): boolean => type.startsWith('set');
 
 export const cellAt = (row: Row, column: Column): Cell | undefined => row.fields.find((cell) => isSame(cell, column));
+
+export const labelOf = ({ field, described }: Column): string => described?.description.name ?? field;
+
+export const columnOf = (described: DescribedField): Column => ({
+  field: described.description.storedName,
+  type: described.description.type,
+  described,
+});
+
+export const fieldOf = (collection: DescribedCollection | undefined, column: Column): DescribedField | undefined =>
+  collection?.storedAs(column.field).find(({ description }) => description.type === column.type);
+
+/** Returns the stored value, or else the default. That of a transformed field is not in the stored form, and is left out. */
+export function valueAt(row: Row, field: DescribedField): Value | undefined {
+  const { type, defaultValue, shows } = field.description;
+  const cell = cellAt(row, columnOf(field));
+  if (cell !== undefined) return cell.value === undefined ? undefined : fromAnswer(cell.value);
+  if (type === 'register') return shows === undefined ? defaultValue : undefined;
+  return type === 'set' ? [] : 0;
+}
 
 const hasOwnId = (row: Row): boolean => cellAt(row, ID)?.value === row.key.slice(row.key.lastIndexOf('/') + 1);
 
@@ -68,20 +101,32 @@ export const shownCells = (row: Row): Cell[] =>
 /** A name or a title tells rows apart, so it comes first. */
 const rankOf = ({ field }: Column): number => (/^(?:name|title)$/i.test(field) ? 0 : 1);
 
-/** Returns the columns that most of `rows` have, by name, and how many others there are. */
-export function columnsOf(rows: readonly Row[]): { readonly columns: Column[]; readonly omitted: number } {
+/** Returns a text by which people know the row, if it has one. */
+export function titleOf(row: Row): string | undefined {
+  const texts = shownCells(row).filter(({ value }) => typeof value === 'string');
+  return (texts.toSorted((a, b) => rankOf(a) - rankOf(b))[0]?.value as string | undefined)?.slice(0, TITLE_MAX);
+}
+
+/** Returns the columns of the schema, then those that most of `rows` have, by name, and how many others there are. */
+export function columnsOf(
+  rows: readonly Row[],
+  collection?: DescribedCollection,
+): { readonly columns: Column[]; readonly omitted: number } {
   const uses = new Map<string, { readonly column: Column; count: number }>();
   for (const { field, type } of rows.flatMap(shownCells)) {
     const use = uses.get(nameOf({ field, type })) ?? { column: { field, type }, count: 0 };
     use.count++;
     uses.set(nameOf(use.column), use);
   }
-  const columns = [...uses.values()]
+  const described = collection?.fields.map(columnOf) ?? [];
+  for (const column of described) uses.delete(nameOf(column));
+  const others = [...uses.values()]
     .toSorted((a, b) => b.count - a.count)
     .slice(0, COLUMNS_SHOWN_MAX)
     .map(({ column }) => column)
     .toSorted((a, b) => rankOf(a) - rankOf(b) || byName(a.field, b.field) || byName(a.type, b.type));
-  return { columns, omitted: uses.size - columns.length };
+  const columns = [...described, ...others].slice(0, COLUMNS_SHOWN_MAX);
+  return { columns, omitted: described.length + uses.size - columns.length };
 }
 
 /** The node gives a stock as a map with `kinds`. Here it is a type of its own. */

@@ -11,7 +11,7 @@ import { fromAnswer } from '../../../api/http/json.ts';
 import { request } from '../place.ts';
 import { versionsOf } from '../scalars.ts';
 import { previewOf } from '../text.ts';
-import { cellAt, type Column, ID, isOfCollection, isSet, isWhole, readRow, type Row } from './rows.ts';
+import { cellAt, type Column, ID, isOfCollection, isSet, isWhole, labelOf, readRow, type Row } from './rows.ts';
 
 export interface CellEdit {
   /** The row as it was when the editor opened. */
@@ -61,14 +61,9 @@ export async function saveCell(space: RemoteSpace, edit: CellEdit): Promise<void
   const record = type === 'register' ? (await space.explain(key, { fields: [field], type })).items[0] : undefined;
   const current = await readRow(space, key);
   if (current === undefined) throw rowDeleted();
-  const hasNewConflict = cellAt(current, column)?.hasConflict && !cellAt(row, column)?.hasConflict;
-  if (hasNewConflict) throw new CellChanged(current, 'got a concurrent version');
-  if (type === 'register' && textAt(current, column) !== textAt(row, column)) {
-    // An earlier try may have been written although its response was lost.
-    if (textAt(current, column) === JSON.stringify(toJson(value))) return;
-    const json = cellAt(current, column)?.value;
-    throw new CellChanged(current, json === undefined ? 'was deleted' : `changed to ${previewOf(fromAnswer(json))}`);
-  }
+  checkUnchanged(row, current, column, value);
+  // The register has changed to the new value.
+  if (type === 'register' && textAt(current, column) !== textAt(row, column)) return;
   const idempotencyKey = type === 'counter' ? operationId : undefined;
   // An update would remove the expiry time. Collections write none, and have no other types.
   const isExpiring = record?.isPresent === true && Boolean(record.expiresMs);
@@ -86,14 +81,27 @@ export async function saveCell(space: RemoteSpace, edit: CellEdit): Promise<void
   }
 }
 
-const rowDeleted = (): Error => new Error('This row was deleted while you were editing. Nothing was written.');
+/** Throws `CellChanged` if writing `value` would replace a register's value that the user has not seen. */
+export function checkUnchanged(seen: Row, current: Row, column: Column, value: Value | undefined): void {
+  const cell = cellAt(current, column);
+  const which = column.described ? `of ${labelOf(column)} ` : '';
+  if (cell?.hasConflict && !cellAt(seen, column)?.hasConflict)
+    throw new CellChanged(current, `${which}got a concurrent version`);
+  // An earlier try may have been written although its response was lost.
+  const expected = [textAt(seen, column), value === undefined ? undefined : JSON.stringify(toJson(value))];
+  if (column.type !== 'register' || expected.includes(textAt(current, column))) return;
+  const change = cell?.value === undefined ? 'was deleted' : `changed to ${previewOf(fromAnswer(cell.value))}`;
+  throw new CellChanged(current, which + change);
+}
+
+export const rowDeleted = (): Error => new Error('This row was deleted while you were editing. Nothing was written.');
 
 const textAt = (row: Row, column: Column): string | undefined => JSON.stringify(cellAt(row, column)?.value);
 
-function operationsOf({ row, column, value }: CellEdit): Operation[] {
+export function operationsOf({ row, column, value }: Omit<CellEdit, 'operationId'>): Operation[] {
   const cell = cellAt(row, column);
   if (column.type === 'counter') {
-    const amount = Number((value as bigint) - BigInt(fromAnswer(cell?.value ?? 0) as number));
+    const amount = Number(BigInt(value as bigint) - BigInt(fromAnswer(cell?.value ?? 0) as number));
     if (!Number.isSafeInteger(amount)) throw new Error('A counter can change by less than 2^53 at a time.');
     return amount === 0 ? [] : [{ op: 'add', value: amount }];
   }

@@ -13,12 +13,17 @@ import { useSession } from '../../session.ts';
 import { Empty, ErrorNotice, Loading } from '../../states.ts';
 import { type Changes, notify, useLive } from '../live.ts';
 import { PAGE_SIZE, type Position, readPage } from '../paging.ts';
+import { collectionUnder, useCatalog } from '../schema.ts';
 import { filterOf } from './filter.ts';
 import { Grid } from './grid.ts';
 import { useJob } from './job.ts';
 import { type Column, columnsOf, listingOf, nameOf, readRow, type Row } from './rows.ts';
 import { type Matches, search, type Selection } from './scans.ts';
 import { Download, FilterForm, Folders } from './toolbar.ts';
+
+// These share most of the table's code, so they load with it.
+export { RowDialog } from './typed/row-form.ts';
+export { RowView } from './typed/row-view.ts';
 
 export interface TableProps {
   readonly prefix: string;
@@ -34,14 +39,15 @@ interface ViewProps extends TableProps {
 export function Table(props: TableProps): VNode {
   const { prefix, params } = props;
   const { space } = useSession();
-  const selection = { space, prefix, filter: filterOf(params) };
+  const collection = collectionUnder(useCatalog(), prefix);
+  const selection = { space, prefix, filter: filterOf(params, collection) };
   const [round, setRound] = useState(0);
   // The filter offers the columns of earlier pages too, because the current one may have no rows.
   const [columns, setColumns] = useState<readonly Column[]>([]);
   const onRows = (rows: readonly Row[]): void =>
     setColumns((old) => {
       const known = new Set(old.map(nameOf));
-      const added = columnsOf(rows).columns.filter((column) => !known.has(nameOf(column)));
+      const added = columnsOf(rows, collection).columns.filter((column) => !known.has(nameOf(column)));
       return added.length === 0 ? old : [...old, ...added].slice(-CHOICES_MAX);
     });
   const filterKey = JSON.stringify(selection.filter ?? null);

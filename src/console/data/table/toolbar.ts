@@ -12,10 +12,11 @@ import { typedIn } from '../forms.ts';
 import type { Listed } from '../listing.ts';
 import { Name } from '../parts.ts';
 import { TYPE_LABELS } from '../place.ts';
+import { useCatalog } from '../schema.ts';
 import { escaped } from '../text.ts';
 import { TESTS } from './filter.ts';
 import { useJob } from './job.ts';
-import { type Column, nameOf } from './rows.ts';
+import { type Column, labelOf, nameOf } from './rows.ts';
 import { type Csv, csvOf, type Selection } from './scans.ts';
 
 /** The most links to longer prefixes, and the most requests that look for them. */
@@ -24,10 +25,15 @@ const FOLDERS_MAX = 12;
 export function Folders({ prefix }: { readonly prefix: string }): VNode | null {
   const { space } = useSession();
   const { data = [] } = usePoll((signal) => foldersOf(space, prefix, signal), null, [prefix]);
-  if (data.length === 0) return null;
+  // A collection without rows has no keys to find it by.
+  const described = useCatalog()
+    .descriptions.map(({ name }) => `${name}/`)
+    .filter((each) => each !== prefix && each.startsWith(prefix));
+  const folders = [...new Set([...described.slice(0, FOLDERS_MAX), ...data])];
+  if (folders.length === 0) return null;
   return html`<nav class="row small" aria-label="Longer prefixes">
     <span class="muted">Narrow to</span>
-    ${data.map((folder) => html`<a class="mono" href=${hrefOf('data', { view: 'table', prefix: folder })}><${Name} text=${folder} /></a>`)}
+    ${folders.map((folder) => html`<a class="mono" href=${hrefOf('data', { view: 'table', prefix: folder })}><${Name} text=${folder} /></a>`)}
   </nav>`;
 }
 
@@ -71,7 +77,7 @@ export function FilterForm({ prefix, filter, columns, onRepeat }: FilterProps): 
   return html`<form class="row grow rows-filter" role="search" aria-label="Filter by value" onSubmit=${submit}>
     <select aria-label="Column" value=${typed.column} onChange=${change('column')}>
       <option value="">Any column</option>
-      ${Array.from(choices, ([name, { field, type }]) => html`<option value=${name}>${escaped(field)}${type !== 'register' && ` (${TYPE_LABELS[type]})`}</option>`)}
+      ${Array.from(choices, ([name, column]) => html`<option value=${name}>${escaped(labelOf(column))}${column.type !== 'register' && ` (${TYPE_LABELS[column.type]})`}</option>`)}
     </select>
     <select aria-label="Test" value=${typed.test} onChange=${change('test')}>
       ${Object.entries(TESTS).map(([test, label]) => html`<option value=${test}>${label}</option>`)}

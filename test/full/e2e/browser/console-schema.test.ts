@@ -1,0 +1,154 @@
+/** The console in Chromium, on a member whose rules describe the app's collections. */
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import {
+  collection,
+  counter,
+  defineCollection,
+  ref,
+  schemaRule,
+  set,
+  stock,
+  storedAs,
+} from '../../../../src/app/collections/index.ts';
+import { consoleBrowser, hasChromium, openNode } from '../../../support/console.ts';
+
+const browser = consoleBrowser();
+const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000, interval: 20 });
+
+const projects = defineCollection('projects', { name: z.string() });
+const tasks = defineCollection(
+  'tasks',
+  {
+    title: storedAs(
+      't',
+      z.string().refine((title) => title !== 'Nap', 'not at work'),
+    ),
+    project: ref(projects, { onDelete: 'cascade' }),
+    state: z.enum(['open', 'blocked']).default('open'),
+    done: false,
+    due: z.date().optional(),
+    votes: counter(),
+    seats: stock(),
+    tags: set(z.string()),
+  },
+  { isOrdered: true },
+);
+
+test.skipIf(!hasChromium)(
+  'an operator creates, edits and deletes rows of a named space by their types',
+  async () => {
+    const store = await openNode({ validate: [schemaRule(projects), schemaRule(tasks)] });
+    await store.spaces.enable();
+    const space = await store.space('team');
+    const rows = collection(space, tasks);
+    await collection(space, projects).insert({ id: 'home', name: 'At home' });
+    await rows.insert({ id: 'a', title: 'Rice', project: 'home' });
+    const page = await browser.open(store, {
+      hash: '#/data?space=team&view=table&prefix=tasks/',
+      timezoneId: 'Asia/Tokyo',
+      expected: /Failed to load resource/,
+    });
+    const press = (name: string) => page.getByRole('button', { name, exact: true }).last().click();
+    const control = (name: string) => page.getByLabel(name, { exact: true });
+    const issueOf = (name: string) =>
+      page
+        .locator('label', { has: control(name) })
+        .getByRole('alert')
+        .allInnerTexts();
+    const textsOf = async (selector: string) =>
+      (await page.locator(selector).allInnerTexts()).map((text) => text.trim());
+    await poll(() => textsOf('thead th')).toEqual([
+      'Key',
+      'title',
+      'project',
+      'state',
+      'done',
+      'due',
+      'votes counter',
+      'seats stock',
+      'tags set',
+    ]);
+    expect(await textsOf('tbody td')).toEqual(['Rice', 'home', 'open', 'false', '', '0', '0', 'none']);
+
+    await press('New row');
+    await control('votes').fill('1.5');
+    await control('due').press('1');
+    await press('Create');
+    await poll(() => issueOf('title')).toEqual(['A value is required.']);
+    expect(await issueOf('votes')).toEqual([expect.stringContaining('whole number')]);
+    expect(await issueOf('due')).toEqual(['Enter a complete date and time.']);
+    await poll(() => page.locator('datalist option').allTextContents()).toEqual(['At home']);
+    const typed = {
+      id: 'b',
+      title: 'Nap',
+      project: 'home',
+      due: '2030-01-31T09:30',
+      votes: '2',
+      seats: '5',
+      tags: '12\nred',
+    };
+    for (const [name, text] of Object.entries(typed)) await control(name).fill(text);
+    await control('state').selectOption({ label: 'blocked' });
+    // Only the member knows the refinement.
+    await press('Create');
+    await poll(() => issueOf('title')).toEqual(['Not at work.']);
+    await control('title').fill('007');
+    await press('Create');
+    const due = new Date('2030-01-31T09:30Z');
+    const created = {
+      ...typed,
+      title: '007',
+      state: 'blocked',
+      done: false,
+      due,
+      votes: 2,
+      seats: 5,
+      tags: ['12', 'red'],
+    };
+    await poll(() => rows.get('b')).toEqual(created);
+
+    await page.locator('tbody td').nth(3).click();
+    await control('New value of done').selectOption('true');
+    await press('Save');
+    await poll(() => rows.get('a')?.done).toBe(true);
+
+    // The app changes the row while its form is open.
+    await page.getByRole('link', { name: 'b', exact: true }).click();
+    await press('Edit row');
+    for (const [name, text] of Object.entries({ title: 'Mine', due: '', votes: '3', seats: '4', tags: 'red' }))
+      await control(name).fill(text);
+    await rows.update('b', { title: 'Theirs', state: 'open', votes: { add: 10 }, tags: ['12', 'red', 'tea'] });
+    await press('Save');
+    await page.getByText('The value of title changed to "Theirs"').waitFor();
+    await press('Overwrite');
+    await poll(() => rows.get('b')).toEqual({
+      ...created,
+      title: 'Mine',
+      state: 'open',
+      due: undefined,
+      votes: 13,
+      seats: 4,
+      tags: ['red', 'tea'],
+    });
+    await page.getByText('Stored fields').click();
+    await poll(() => textsOf('[aria-label=Fields] .data-name')).toEqual([
+      'done',
+      'id',
+      'project',
+      'seats',
+      'state',
+      't',
+      'tags',
+      'votes',
+    ]);
+
+    await page.getByRole('link', { name: 'At home' }).click();
+    await page.getByRole('heading', { name: 'projects/home' }).waitFor();
+    await press('Delete');
+    await page.getByLabel('Also delete its tasks').check();
+    await press('Delete');
+    await poll(() => [...space.keys('')]).toEqual([]);
+  },
+  120_000,
+);
