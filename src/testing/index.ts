@@ -12,7 +12,15 @@ export {
   simulateAgreement,
 } from './agreement/simulate.ts';
 export { type AgreementTestOptions, testAgreement, type TestProcess } from './agreement/test-agreement.ts';
-export type { AppAction, AppDevice, AppMember, AppTestOptions, AppVersion, UserRights } from './app/options.ts';
+export type {
+  AppAction,
+  AppDevice,
+  AppMember,
+  AppScript,
+  AppTestOptions,
+  AppVersion,
+  UserRights,
+} from './app/options.ts';
 export { type AppTestReport, testApp } from './app/test-app.ts';
 export {
   type Action,

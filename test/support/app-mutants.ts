@@ -269,6 +269,14 @@ export const APP_MUTANTS: readonly AppMutant[] = [
       ],
     ],
   },
+  {
+    law: 'Law13',
+    fault: 'a member guesses the types of a row that it gets over HTTP',
+    options: { hasScripts: true, hasRules: false, hasUndo: false },
+    seed: 1,
+    replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12],
+    patches: [['api/http/data/catalog', 'schemaOf(context.store)?.known.collections()', 'undefined']],
+  },
 ];
 
 /** Returns a function that activates one mutant, or none, and returns the app. */

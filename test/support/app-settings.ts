@@ -21,7 +21,13 @@ export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count:
   ['an app with relations', { relations: 'all' }, 1],
   ['an app with relations and no rules', { relations: 'all', hasRules: false }, 1],
   ['an app with relations, in two tabs with redo', { relations: 'all', tabs: 2, hasRedo: true }, 1],
+  ['an app with scripts', { hasScripts: true }, 1],
+  [
+    'an app with scripts and no rules, in a space of two members that stop',
+    { hasScripts: true, hasRules: false, space: 'team:7', members: 2, faults: ['outage'] },
+    1,
+  ],
 ];
 
-export const isWholeBoard = ({ relations, isOnlyEditing }: BoardOptions): boolean =>
-  relations === undefined && !isOnlyEditing;
+export const isWholeBoard = ({ relations, isOnlyEditing, hasScripts }: BoardOptions): boolean =>
+  relations === undefined && !isOnlyEditing && !hasScripts;

@@ -13,6 +13,7 @@ import type { AppAction, AppDevice, AppTestOptions, UserRights } from '../../src
 import { type AppTestReport, testApp } from '../../src/testing/app/test-app.ts';
 import type { Random } from '../../src/testing/kit/random.ts';
 import { relatedApp, type RelatedOptions } from './related-app.ts';
+import { scriptedApp } from './scripted-app.ts';
 
 const common = {
   title: z.string().trim().min(1),
@@ -158,6 +159,8 @@ export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | '
   readonly isOnlyVoting?: boolean;
   /** Users only edit and delete cards, so the two often meet. */
   readonly isOnlyEditing?: boolean;
+  /** Runs the app of scripted-app.ts instead. */
+  readonly hasScripts?: boolean;
   /** Runs the app of related-app.ts instead. */
   readonly relations?: NonNullable<RelatedOptions['relations']>;
 }
@@ -173,15 +176,16 @@ const EDITING: Partial<AppTestOptions<Current, Editor, Previous>> = {
     Promise.all(['a', 'b', 'c', 'd'].map((id) => collections.cards.insert({ id, title: id, author: 'ann', votes: 1 }))),
 };
 
-export const testBoard = (options: BoardOptions, runs: Runs): Promise<AppTestReport> =>
-  options.relations !== undefined
-    ? testApp({ ...relatedApp(options), ...runs })
-    : testApp({
-        ...boardApp(options),
-        ...(options.isOnlyVoting && { actions: { vote }, previous: undefined }),
-        ...(options.isOnlyEditing && EDITING),
-        ...runs,
-      });
+export function testBoard(options: BoardOptions, runs: Runs): Promise<AppTestReport> {
+  if (options.hasScripts) return testApp({ ...scriptedApp(options), ...runs });
+  if (options.relations !== undefined) return testApp({ ...relatedApp(options), ...runs });
+  return testApp({
+    ...boardApp(options),
+    ...(options.isOnlyVoting && { actions: { vote }, previous: undefined }),
+    ...(options.isOnlyEditing && EDITING),
+    ...runs,
+  });
+}
 
 export function boardApp({
   space,

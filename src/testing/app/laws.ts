@@ -14,10 +14,11 @@ const LAWS = {
   10: 'A write replaces only what its tab had shown',
   11: 'No replica shows an orphan',
   12: 'A unique value has one winner',
+  13: 'A confirmed row is shown',
 } as const;
 
 export type Law = keyof typeof LAWS;
 
-/** Its code is `Law1` to `Law12`. */
+/** Its code is `Law1` to `Law13`. */
 export const violation = (law: Law, text: string): SimulationFailure =>
   new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`);

@@ -7,6 +7,7 @@ import { runtimeOf } from '../../api/store/features/space-copy.ts';
 import { runAgreement } from '../../api/store/features/running-agreement.ts';
 import * as leaf from '../../api/store/leaf-features.ts';
 import { type Environment, NODE } from '../../api/store/open-in.ts';
+import type { ApiStore } from '../../api/types/api-store.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
 import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
@@ -31,6 +32,8 @@ export class Line {
   isUp = true;
   /** For a member: it reaches devices, but no other member. */
   isApart = false;
+  /** For a member: the store behind its port. */
+  served: ApiStore | undefined;
   #isListening = false;
   /** Called after a message from this line has been handled. */
   onDelivered: (() => void) | undefined;
@@ -57,7 +60,8 @@ export class Line {
     return {
       loadDial: async () => this.dialOf(this.process),
       directories: NODE.directories,
-      serve: async (_, { where: { host, port }, accept }) => {
+      serve: async ({ store }, { where: { host, port }, accept }) => {
+        this.served = store;
         this.#isListening = true;
         this.#network.set(port, { line: this, accept });
         const refused = { garbage: 0, handshake: 0, subprotocol: 0, origin: 0, tooMany: 0, badMessage: 0 };

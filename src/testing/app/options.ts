@@ -5,6 +5,8 @@ import { generateKey } from '../../platform/auth/key.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import type { Collection } from '../../app/collections/collection.ts';
 import type { Definition } from '../../app/collections/definition.ts';
+import type { RemoteCollection } from '../../app/collections/remote-collection.ts';
+import type { RemoteSpace } from '../../api/client/space.ts';
 import { isDefinition, isRecord, isSchema } from '../../app/collections/schema.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import { accessFrom, type Authorization } from '../../runtime/spaces/rights/authorize.ts';
@@ -59,6 +61,18 @@ export interface AppDevice<D extends Definitions = Definitions, State = unknown>
  */
 export type AppAction<D extends Definitions = Definitions, State = unknown> = (device: AppDevice<D, State>) => unknown;
 
+/**
+ * A program beside the app that uses the HTTP API, with admin rights. The story goes on while it waits. An error fails the
+ * test, unless it reports a refusal by the rules, a lost connection or members that are out of reach.
+ */
+export type AppScript<D extends Definitions = Definitions> = (script: {
+  /** A `hearsay/client` for one of the app's spaces. */
+  readonly client: RemoteSpace;
+  /** The collections of `client`. */
+  readonly collections: { readonly [Name in keyof D]: RemoteCollection<D[Name]['fields']> };
+  readonly random: Random;
+}) => unknown;
+
 export interface AppVersion<D extends Definitions = Definitions, State = unknown> {
   /** A result of `defineSchema`, or collections under names of your choice. */
   readonly collections: D | { readonly collections: D; readonly prefixes: readonly string[] };
@@ -78,6 +92,8 @@ export interface AppTestOptions<
   readonly users: Readonly<Record<string, UserRights | readonly UserRights[]>>;
   /** The members' write rules, as for the option `validate` of `open`. */
   readonly rules?: OpenOptions['validate'];
+  /** Writers that use HTTP, by name. They run between the users' steps, which checks law 13. Default: none. */
+  readonly scripts?: Readonly<Record<string, AppScript<D>>> | undefined;
   /** The version before this one. Devices start with either, and switch when they restart. */
   readonly previous?: AppVersion<OldD, OldState> | undefined;
   /** Set it if the app offers undo. Users then also undo their steps, which checks law 4. Default: false. */
@@ -129,6 +145,7 @@ export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant
   readonly users: ReadonlyMap<string, readonly IssueOptions[]>;
   /** By space and user. Empty without the option. */
   readonly spaces: ReadonlyMap<string, ReadonlyMap<string, readonly Authorization[]>>;
+  readonly scripts: Readonly<Record<string, AppScript>>;
   readonly hasUndo: boolean;
   readonly hasRedo: boolean;
   /** 0 for leaves in Node. */
@@ -143,7 +160,7 @@ export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant
 const VERSION_OPTIONS = ['collections', 'start', 'actions'];
 const OPTIONS = [
   ...VERSION_OPTIONS,
-  ...'users rules previous hasUndo hasRedo tabs faults setup invariant space spaces members steps runs seed replay'.split(
+  ...'users rules scripts previous hasUndo hasRedo tabs faults setup invariant space spaces members steps runs seed replay'.split(
     ' ',
   ),
 ];
@@ -187,8 +204,15 @@ export function checkApp(options: AppTestOptions): App {
     steps,
     runs,
     seed,
+    scripts: scriptsOf(options),
     ...eventsOf(options),
   };
+}
+
+function scriptsOf({ scripts = {} }: AppTestOptions): App['scripts'] {
+  const areFunctions = isRecord(scripts) && Object.values(scripts).every((script) => typeof script === 'function');
+  refuse(!areFunctions, '`scripts` must be an object of functions.');
+  return scripts;
 }
 
 const FAULTS = ['outage', 'storage', 'deletedSpace'];

@@ -8,6 +8,8 @@ import type { App } from './options.ts';
 export type AppEvent =
   /** Runs `count` actions, which the step's seed picks from the version that the device has then. */
   | { readonly type: 'act'; readonly count: number }
+  /** Starts one of the option `scripts`, which the step's seed picks. */
+  | { readonly type: 'script' }
   | { readonly type: 'undo' }
   | { readonly type: 'redo' }
   /** Each tab acts at almost the same time. The leader then dies at its next message but `messageCount`, if that is set. */
@@ -69,6 +71,7 @@ export function storyOf(app: App, seed: number): Step[] {
     const [space, spaceRights] = changing.length > 0 ? other.pick(changing) : [''];
     const type = random.weighted<AppEvent['type']>({
       act: 12,
+      script: Object.keys(app.scripts).length > 0 ? 6 : 0,
       undo: hasUndo ? 3 : 0,
       offline: isOffline ? 0 : 3 * faults,
       online: isOffline ? 1 : 0.3,
@@ -88,6 +91,7 @@ export function storyOf(app: App, seed: number): Step[] {
     });
     const events: { [Type in AppEvent['type']]: Omit<Extract<AppEvent, { type: Type }>, 'type'> } = {
       act: { count: isOffline && random.chance(0.2) ? random.between(3, 15) : 1 },
+      script: {},
       undo: {},
       redo: {},
       tabs: { messageCount: third.chance(0.7) ? third.int(6 * tabs + 1) : undefined },

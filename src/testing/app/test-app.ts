@@ -45,7 +45,7 @@ let queue: Promise<unknown> = Promise.resolve();
 
 /**
  * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
- * facts are `seed`, `replay` and `violation`: `Law1` to `Law12`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
+ * facts are `seed`, `replay` and `violation`: `Law1` to `Law13`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
  * that is its `cause`.
  */
 export async function testApp<

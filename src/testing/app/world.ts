@@ -27,6 +27,7 @@ import type { App, AppMember, Version } from './options.ts';
 import { RelationCheck } from './relations.ts';
 import { checkRowsWhole } from './rows.ts';
 import { Process, Scheduler } from './scheduler.ts';
+import { Scripts } from './scripts.ts';
 import type { Step } from './story.ts';
 import { type Holding, TestedSpace } from './tested-space.ts';
 import { dataOf, printed } from './values.ts';
@@ -76,6 +77,8 @@ export class World {
   readonly #network: Network = new Map();
   /** The space of the devices' stores, followed by those of the option `spaces`. */
   readonly #spaces: readonly TestedSpace[];
+  /** Undefined without the option. */
+  readonly #scripts: Scripts | undefined;
   readonly #members: Member[] = [];
   /** The members' stores whose spaces are open. */
   readonly #withSpaces = new Set<Store>();
@@ -93,6 +96,7 @@ export class World {
     this.#app = app;
     this.#seed = seed;
     this.#process = new Process(this.#scheduler, Random.of(seed, 1));
+    this.#scripts = Object.keys(app.scripts).length === 0 ? undefined : new Scripts(app, this.#note);
     const parts = {
       hasRules: app.rules !== undefined,
       isOneMember: app.members === 1,
@@ -183,6 +187,7 @@ export class World {
       await this.#until(() => this.#members.every(({ store }) => store.spaces.copies !== null), STUCK_MS);
     }
     await this.#startMembers();
+    if (this.#scripts !== undefined) await this.#scripts.pushSchema();
     for (const { name, rights } of this.#spaces)
       for (const [user, [right]] of spaces.get(name ?? '') ?? []) rights.set(user, right);
     for (const tested of this.#used) await this.#setUp(tested);
@@ -194,9 +199,12 @@ export class World {
   }
 
   async #setUp(space: TestedSpace): Promise<void> {
-    const stop = space.ledger.follow(space.data, `setup${space.where}`, this.#writtenOnMember);
+    // With scripts, the ledger follows all writes of the members already.
+    const stop = this.#scripts
+      ? undefined
+      : space.ledger.follow(space.data, `setup${space.where}`, this.#writtenOnMember);
     await this.#onMember('`setup`', space, (member) => this.#app.setup?.(member));
-    stop();
+    stop?.();
   }
 
   readonly #writtenOnMember = (batch: Batch): void => {
@@ -232,6 +240,7 @@ export class World {
     replacePositions(new Positions(process.random.bytes(8)));
     const store = await process.run(() => openIn({ ...line.environment, roleWith }, options));
     store.on('error', (error) => this.#scheduler.fail(thrownBy(`The store of ${name}`, error)));
+    process.run(() => this.#scripts?.serve(addressOf(index), line));
     return { name, line, process, store, restart: () => this.#startMember(index, key, disk) };
   }
 
@@ -293,6 +302,8 @@ export class World {
           device.act(copy, step.seed + i);
         }
         return;
+      case 'script':
+        return copy.space.isDeleted || this.#scripts?.start(copy.space, this.#connect().process, step.seed);
       case 'undo':
       case 'redo':
         return device.revert(copy, step.type);
@@ -371,9 +382,17 @@ export class World {
       for (const space of this.#existing) {
         const { name = this.#app.space, members } = space;
         const data = (members[index] = name === undefined ? store : await process.run(() => store.space(name)));
+        if (this.#scripts !== undefined) process.run(() => this.#followWrites(member, space, data));
         process.run(() => this.#followRelations(member, space, data));
       }
     }
+  }
+
+  #followWrites({ name }: Member, space: TestedSpace, data: Store | Space): void {
+    space.ledger.follow(data, name + space.where, (batch) => {
+      this.#writtenOnMember(batch);
+      this.#scripts?.written(space, data, batch);
+    });
   }
 
   /** Laws 11 and 12. Only the rules of a single member see every value that is taken. */
@@ -383,7 +402,7 @@ export class World {
     const relations = new RelationCheck(`The store of ${name}${space.where}`, data, versions[0]);
     if (relations.isIdle) return;
     // A member that reads a collection also removes its leftovers.
-    space.ledger.follow(data, name + space.where, this.#writtenOnMember, true);
+    if (this.#scripts === undefined) space.ledger.follow(data, name + space.where, this.#writtenOnMember, true);
     relations.follow(
       () => !space.isDeleted,
       () => relations.checkNoDuplicates(judged),
@@ -506,7 +525,8 @@ export class World {
         (device) => device.pendingAction === undefined && device.isSynced && !device.hasUnsentFiles,
       );
       const batchCount = this.#spaces.reduce((sum, { ledger }) => sum + ledger.batches.length, 0);
-      const count = isIdle && this.#divergence() === undefined ? batchCount : -1;
+      const count =
+        isIdle && this.#scripts?.pending === undefined && this.#divergence() === undefined ? batchCount : -1;
       const isSame = count >= 0 && count === countBefore;
       countBefore = count;
       return isSame;
@@ -565,6 +585,9 @@ export class World {
     const { name, process } = this.#first;
     const devices = [...this.#devices.values()];
     const copies = [...this.#lost, ...devices].flatMap((device) => device.copies);
+    const script = this.#scripts?.pending;
+    if (script !== undefined)
+      throw new SimulationFailure('Stuck', `The script \`${script}\` has not finished. It must not await real I/O.`);
     for (const space of this.#existing) space.checkSeparate(name, space.data, this.#spaces);
     for (const device of devices) device.checkSeparate();
     for (const { verdicts } of this.#spaces) verdicts.checkWhole();

@@ -20,3 +20,14 @@ test.each(APP_SETTINGS)('every law holds in %s', { timeout: 1_200_000 }, async (
     expected.push('undos of certain steps', 'crashes', 'devices lost', 'changes of rights', 'action type');
   expect(expected.filter((name) => counts[name] === undefined)).toEqual([]);
 });
+
+test('a story with scripts plays the same way twice, also where members forward requests', {
+  timeout: 1_200_000,
+}, async () => {
+  const play = () =>
+    testBoard(
+      { hasScripts: true, space: 'team:7', members: 4, faults: ['outage'] },
+      { seed: SEED, runs: 1, steps: 20 },
+    );
+  expect(await play()).toEqual(await play());
+});

@@ -1,0 +1,116 @@
+/**
+ * Law 13: which values an HTTP request gives to which rows, and whether the app shows them. It reads rows through the app's
+ * own collections, and shares no code with the members' schema.
+ */
+import { fromAnswer, type Json } from '../../api/http/json.ts';
+import { namesIntoPath } from '../../api/http/path-names.ts';
+import type { Space } from '../../api/store/space/space-api.ts';
+import type { Store } from '../../api/store/store.ts';
+import { collection } from '../../app/collections/collection.ts';
+import type { Column, Definition } from '../../app/collections/definition.ts';
+import { isPlain, isSame, type Parts } from '../../app/collections/equality.ts';
+import { readingOf } from '../../app/collections/validation.ts';
+import type { Version } from './options.ts';
+import { printed } from './values.ts';
+
+/** What must hold if the request succeeds. */
+export interface Claim {
+  readonly key: string;
+  readonly definition: Definition;
+  /** By the names in the request. */
+  readonly values: Parts;
+}
+
+/** A write, in the form of a batch's operation. */
+interface Operation {
+  readonly key: string;
+  readonly op: string;
+  readonly type?: string | null;
+  readonly fields?: readonly string[];
+  readonly value?: Json;
+  readonly edits?: readonly { readonly field: string; readonly op: string; readonly value: Json }[];
+}
+
+export function claimsOf(method: string, url: string, body: unknown, { collections }: Version): Claim[] {
+  const claims = new Map<string, Claim>();
+  for (const operation of operationsOf(method, url, Object(body) as Parts)) {
+    const { key } = operation;
+    // A later operation of a batch may replace the values, or delete the row's parent.
+    if (operation.op === 'delete') claims.clear();
+    claims.delete(key);
+    const name = key.slice(0, Math.max(0, key.lastIndexOf('/')));
+    const all = Object.values(collections);
+    const base = all.find((each) => each.name === name) ?? all.find((each) => name.endsWith(`/${each.name}`));
+    const values = valuesOf(operation);
+    if (base === undefined || !isPlain(values)) continue;
+    const prefix = name.slice(0, -base.name.length);
+    claims.set(key, { key, definition: prefix === '' ? base : base.under(prefix), values });
+  }
+  return [...claims.values()];
+}
+
+function operationsOf(method: string, url: string, body: Parts): readonly Operation[] {
+  const [, route, segment = '', search] =
+    /^\/v1(?:\/spaces\/[^/]+)?\/(\w+)(?:\/([^?]+))?(\?.*)?$/.exec(namesIntoPath(url)) ?? [];
+  const key = decodeURIComponent(segment).replace(/^~/, '');
+  const query = new URLSearchParams(search);
+  // A member that does not hold the space confirms such a write without reading it.
+  if (query.has('sloppy')) return [];
+  if (method === 'POST' && route === 'batch') return body['operations'] as Operation[];
+  if (method === 'POST' && route === 'rows') return [{ op: '', ...body, key, type: 'row' }];
+  if (method !== 'PUT' || route !== 'keys') return [];
+  return [{ type: query.get('type'), ...body, key, op: 'set', fields: query.getAll('field') }];
+}
+
+function valuesOf({ op, type, fields = [], value, edits = [] }: Operation): unknown {
+  if (type === 'row' && op !== 'delete')
+    return Object.fromEntries(
+      edits.filter((edit) => edit.op === 'set').map((edit) => [edit.field, fromAnswer(edit.value)]),
+    );
+  if (op !== 'set' || value === undefined || fields.length > 1) return undefined;
+  return fields[0] === undefined ? fromAnswer(value) : { [fields[0]]: fromAnswer(value) };
+}
+
+/** Describes what the app shows instead. Returns undefined if the claim holds in `data`. */
+export function breachOf({ key, definition, values }: Claim, data: Store | Space): string | undefined {
+  const row: Parts | undefined = collection(data, definition).get(key.slice(definition.name.length + 1));
+  if (row === undefined) return 'no such row';
+  for (const [name, given] of Object.entries(values)) {
+    const columns = [...definition.columns.values()].filter((each) => each.name === name || each.storedName === name);
+    const [first] = columns;
+    if (first === undefined || columns.some((column) => showsField(column, given, row[column.name]))) continue;
+    return `${first.name} = ${printed(row[first.name])}`;
+  }
+  return undefined;
+}
+
+function showsField(column: Column, given: unknown, shown: unknown): boolean {
+  const shows = (input: unknown, output: unknown): boolean =>
+    isMeant(input, output) ||
+    meaningsOf(input).some((meaning) => {
+      const reading = readingOf(column, meaning);
+      return reading !== undefined && isSame(reading.output, output);
+    });
+  if (column.type !== 'set') return shows(given, shown);
+  const elements = shown as readonly unknown[];
+  return (
+    Array.isArray(given) &&
+    given.every((input) => elements.some((output) => shows(input, output))) &&
+    elements.every((output) => given.some((input) => shows(input, output)))
+  );
+}
+
+/** Plain JSON has no dates, bigints or undefined, and a script may give an id as a number. */
+function meaningsOf(given: unknown): unknown[] {
+  if (typeof given === 'string') return [given, new Date(given)];
+  if (Number.isSafeInteger(given)) return [given, BigInt(given as number), String(given)];
+  return [given];
+}
+
+function isMeant(given: unknown, shown: unknown): boolean {
+  if (given === null && shown === undefined) return true;
+  if (Array.isArray(given) && Array.isArray(shown))
+    return given.length === shown.length && given.every((item, index) => isMeant(item, shown[index]));
+  if (isPlain(given) && isPlain(shown)) return Object.keys(given).every((name) => isMeant(given[name], shown[name]));
+  return meaningsOf(given).some((meaning) => isSame(meaning, shown));
+}
