@@ -85,7 +85,7 @@ export function typeOf(records: readonly CsvRecord[], at: number, mayGroup: bool
 }
 
 /** How a spreadsheet shows a long number, and saves it as CSV. The barcode 4006380000017 becomes 4.00638E+12. */
-const ROUNDED = /^\d(?:[.,]\d+)?E\+\d{2,3}$/i;
+const ROUNDED = /^\d(?:[.,]\d+)?E\+0?[1-9]\d$/i;
 const IS_ROUNDED = 'looks like a long number that a spreadsheet has rounded';
 
 /** Throws `CellError`. */

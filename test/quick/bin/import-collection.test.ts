@@ -36,6 +36,7 @@ test.each<[string, string, unknown, FileOptions?]>([
   ['text', "'s-Hertogenbosch", "'s-Hertogenbosch"],
   ['text', 'Null', 'Null'],
   ['PRICE', '1.234,50 €', 1_234.5],
+  ['price', '1.2345E+03', 1_234.5],
   ['done', 'WAHR', true],
   ['tags', 'red, 12', ['red', '12']],
   ['any', '24.90', 24.9, { number: ['any'] }],
