@@ -1,9 +1,9 @@
 /** `hearsay schema`: prints the published schema, publishes one from a file, and checks a new version against it. */
 import { toJson } from '../../src/api/client/index.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
-import { collectionParts, collectionTitle } from '../../src/api/text/schema.ts';
 import {
   checkSchema,
+  formatSchema,
   type PublishedCollection,
   pushSchema,
   readSchema,
@@ -32,12 +32,7 @@ export async function show(options: NodeOptions): Promise<void> {
   if (options.json) return await printAsJson(collections);
   if (collections.length === 0)
     note('No schema is published. Start the members with rules, or run: hearsay schema push FILE');
-  for (const collection of collections) {
-    const parts = collectionParts(collection);
-    const width = Math.max(...parts.map(([name]) => name.length));
-    await print(visible(collectionTitle(collection)));
-    for (const [name, text] of parts) await print(visible(`  ${name.padEnd(width)}  ${text}`));
-  }
+  else await print(visible(formatSchema(collections)));
 }
 
 export async function push(file: string, options: PushOptions): Promise<void> {

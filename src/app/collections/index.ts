@@ -57,6 +57,7 @@ export {
   type SchemaCheck,
 } from './schema-description/check.ts';
 export { pushSchema, type PushSchemaOptions, readSchema, type SchemaInput } from './schema-description/publish.ts';
+export { formatSchema } from './schema-description/text.ts';
 export {
   type CollectionRules,
   defineRules,

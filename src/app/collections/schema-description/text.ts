@@ -1,11 +1,21 @@
 /** Describes a published collection for people, as `hearsay schema` prints it. */
-import type { FieldDescription } from '../../core/schema/description.ts';
-import { nameOfType } from '../../core/schema/value-types.ts';
-import { toJson } from '../http/json.ts';
-import type { PublishedCollection } from '../types/api-schema.ts';
+import type { FieldDescription } from '../../../core/schema/description.ts';
+import { nameOfType } from '../../../core/schema/value-types.ts';
+import { toJson } from '../../../api/http/json.ts';
+import type { PublishedCollection } from '../../../api/types/api-schema.ts';
+
+/** Returns the result of `readSchema` as lines of text for people. */
+export function formatSchema(collections: readonly PublishedCollection[]): string {
+  const lines = collections.flatMap((collection) => {
+    const parts = collectionParts(collection);
+    const width = Math.max(...parts.map(([name]) => name.length));
+    return [collectionTitle(collection), ...parts.map(([name, text]) => `  ${name.padEnd(width)}  ${text}`)];
+  });
+  return lines.join('\n');
+}
 
 /** For example `tasks (from rules, in the spaces team:…, ordered)`. */
-export function collectionTitle({ name, source, spaces, isUnderAnyPrefix, isOrdered }: PublishedCollection): string {
+function collectionTitle({ name, source, spaces, isUnderAnyPrefix, isOrdered }: PublishedCollection): string {
   const notes = [
     source === 'rules' ? 'from rules' : 'pushed',
     spaces !== undefined && `in the spaces ${spaces}…`,
@@ -16,12 +26,7 @@ export function collectionTitle({ name, source, spaces, isUnderAnyPrefix, isOrde
 }
 
 /** Returns the name and a description of each field, unique group, document and folder. */
-export function collectionParts({
-  fields,
-  uniques,
-  documents,
-  files,
-}: PublishedCollection): (readonly [string, string])[] {
+function collectionParts({ fields, uniques, documents, files }: PublishedCollection): (readonly [string, string])[] {
   const isUnique = ({ name }: FieldDescription): boolean =>
     uniques.some((group) => group.length === 1 && group[0] === name);
   return [
