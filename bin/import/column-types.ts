@@ -15,7 +15,7 @@ const LONG_INTEGER = /^-?\d{16,}$/;
 export const THOUSANDS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
 
 /** A number with a decimal comma or two thousands points, and perhaps a unit: `9,50 €`, `1.234,567`, `1.234.567`. */
-const COMMA_STYLE =
+export const COMMA_STYLE =
   /^[+-]?(?:\d+,(?:\d{1,2}|\d{4,})|0,\d+|\d{1,3}(?:\.\d{3})+,\d+|[1-9]\d{0,2}(?:\.\d{3}){2})\s?[\p{Sc}%]?$/u;
 
 /**

@@ -4,7 +4,7 @@ import { type FileColumn, markedText } from '../../../src/api/text/collection-fi
 import type { Value } from '../../../src/index.ts';
 import { jsonText } from '../../controls.ts';
 import { shellQuote } from '../../format.ts';
-import { groupingIn } from '../column-types.ts';
+import { COMMA_STYLE, groupingIn } from '../column-types.ts';
 import { gridOf, keyCellsOf } from '../csv.ts';
 import { jsonTable } from '../json.ts';
 import { detectedKey, idOf, withoutSlashes } from '../keys.ts';
@@ -86,6 +86,13 @@ function rawCsv(text: string, options: FileOptions): RawTable {
   if (layout.header.cells.includes(KEY_HEADER)) throw rawExport();
   const grid = gridOf(layout, options);
   const { delimiter, names, records, keyColumns, warnings } = grid;
+  const flagged = [options.text, options.number, options.date].flatMap((each) => each ?? []);
+  const absent = flagged.find((name) => !isListed(names, name));
+  if (absent !== undefined)
+    throw refusal(
+      `Line ${grid.header.line}: no column is called ${quoted(absent)}. The columns are ${listOf(names)}.`,
+      'Check --text, --number and --date.',
+    );
   const grouping = groupingIn(records, delimiter);
   const sources = names.map((header, at) => ({
     header,
@@ -124,7 +131,11 @@ function rawJson(text: string, options: FileOptions, isLines: boolean): RawTable
       if (typeof value === 'string') texts.get(header)?.push(value);
     }
   }
-  const sources = Array.from(texts, ([header, cells]) => ({ header, cells: () => cells, mayGroup: false }));
+  const sources = Array.from(texts, ([header, cells]) => ({
+    header,
+    cells: () => cells,
+    mayGroup: cells.some((cell) => COMMA_STYLE.test(cell)),
+  }));
   return { detected: table.detected, sources, rows };
 }
 

@@ -90,11 +90,11 @@ export class ValueReader {
     if (this.#isUntyped && cell.startsWith(`{"${VALUE_TAG}":`))
       return decoded((parsed(cell) as Record<string, unknown>)[VALUE_TAG]);
     if (takesText && this.#kinds.size === 1) return cell;
+    if (this.#kinds.has('boolean') && this.#kinds.size === 1 && /^[01]$/.test(cell)) return cell === '1';
     const literal = this.#literal(cell);
     if (literal !== undefined) return literal;
-    if (!takesText && !this.#isUntyped) return this.#other(cell.trim());
-    if (!looksNumeric(cell) || !(this.#takes('number') || this.#takes('date'))) return cell;
     if (!takesText && this.#kinds.size > 0) return this.#other(cell.trim());
+    if (!looksNumeric(cell) || !(this.#takes('number') || this.#takes('date'))) return cell;
     const name = shellQuote(this.#source.header);
     throw new CellError(
       'could be text, a number or a date, and the schema does not say which',
@@ -123,7 +123,11 @@ export class ValueReader {
     if (kinds.has('boolean') && (TRUE.test(cell) || FALSE.test(cell))) return TRUE.test(cell);
     if (kinds.has('bigint') && /^-?\d{1,1000}$/.test(cell)) return BigInt(cell);
     if (kinds.has('date') && (!kinds.has('number') || /^\d{4}-/.test(cell))) return this.#readDate(cell);
-    return kinds.has('number') ? this.#readNumber(cell) : cell;
+    if (kinds.has('number')) return this.#readNumber(cell);
+    // No member refuses a value for `field(false)`, and the app would take any text for true.
+    if (this.#isUntyped && kinds.has('boolean'))
+      throw new CellError('is neither true nor false', `Correct it, or use --text ${shellQuote(this.#source.header)}`);
+    return cell;
   }
 }
 

@@ -108,12 +108,18 @@ function rowText(row: JsonRow): string {
   );
 }
 
-/** Holds any other value in an untyped column of text, in which `12` is text too. */
+/** Holds a value that an untyped column would read as the kind of its default, such as 12 among text, or 'no' among booleans. */
 export const VALUE_TAG = '$value';
 
+function needsTag(kinds: FileColumn['kinds'], json: unknown): boolean {
+  if (kinds.includes('string')) return typeof json !== 'string';
+  if (typeof json === 'number') return kinds.includes('boolean');
+  return typeof json === 'string' && kinds.length > 0;
+}
+
 function valueCell({ type, kinds, isUntyped, isBlankByDefault }: FileColumn, json: unknown): string {
+  if (isUntyped && type !== 'set' && needsTag(kinds, json)) return cellOf({ [VALUE_TAG]: json });
   if (typeof json === 'string') return json === '' && isBlankByDefault ? '' : textCell(json);
-  if (isUntyped && type !== 'set' && kinds.includes('string')) return cellOf({ [VALUE_TAG]: json });
   const { $date } = Object(json) as { $date?: string };
   const isPlainDate = $date !== undefined && /^\d/.test($date) && kinds.includes('date') && !kinds.includes('string');
   return isPlainDate ? $date.replace('T00:00:00.000Z', '') : cellOf(json);

@@ -18,6 +18,8 @@ const THINGS = defineCollection('things', {
   finished: storedAs('done', false),
   tags: set(z.string()),
   any: field(),
+  paid: field(false),
+  cost: field(0),
   $label: field<Value>('none'),
 });
 const COLUMNS = allColumns(new DescribedCollection(describeCollection(THINGS), ''));
@@ -41,6 +43,9 @@ test.each<[string, string, unknown, FileOptions?]>([
   ['tags', 'red, 12', ['red', '12']],
   ['any', '24.90', 24.9, { number: ['any'] }],
   ['$label', '12', '12'],
+  ['paid', 'no', false],
+  ['paid', '1', true],
+  ['cost', 'CHF 9.50', 9.5],
   ['Due date', '1.2.2027', new Date('2027-02-01')],
   ['due_date', '2/13/2027', new Date('2027-02-13')],
   ['dueDate', '01/02/2027', new Date('2027-02-01'), { dateOrder: 'dmy' }],
@@ -52,6 +57,8 @@ test.each<[string, string, string, FileOptions?]>([
   ['price', '1.234', 'has either a decimal or a thousands'],
   ['text', '4,00638E+12', 'looks like a long number'],
   ['any', '007', 'could be text, a number or a date'],
+  ['paid', 'open', 'is neither true nor false'],
+  ['cost', '5 kg', 'is not a plain number'],
   ['tags', '[red', 'is not valid JSON'],
   ['dueDate', '01/02/2027', 'may have the day or the month first'],
   ['dueDate', '2027-02-30', 'is not a date'],
@@ -69,6 +76,16 @@ test('each column is one field, a part of the key, or ignored', () => {
   expect(read('sku,Colour,price\na,red,1\n', { key: 'sku', ignore: ['colour'] })).toEqual([{ id: 'a', price: 1 }]);
 });
 
+test('a flag for a type must name a column', () => {
+  expect(() => read('id,any\na,12\n', { text: ['anny'] })).toThrow('no column is called "anny"');
+});
+
+test('in JSON, the text 1.200 beside a decimal comma is no fraction', () => {
+  const file = '[{"id":1,"price":"1.200"},{"id":2,"price":"9,50"}]';
+  expect(() => read(file, {}, 'json')).toThrow('either a decimal or a thousands');
+  expect(read(file, { decimal: 'comma' }, 'json')).toMatchObject([{ price: 1_200 }, { price: 9.5 }]);
+});
+
 test('JSON may have numbers as text, and text as numbers', () => {
   expect(read('{"id":1,"text":7,"price":"9.50","dueDate":"2027-02-01","finished":0}', {}, 'json')).toEqual([
     { id: '1', text: '7', price: 9.5, dueDate: new Date('2027-02-01'), finished: false },
@@ -81,7 +98,8 @@ test.each(FILE_FORMATS)('an export as %s is read as the same rows', (format) => 
   const number = fc.oneof(fc.double(), fc.constantFrom(1.234, 1e20)).map((each) => each + 0);
   const date = fc.date({ noInvalidDate: true });
   const any = fc.oneof(text, number, date, fc.boolean(), fc.bigInt(), fc.record({ $a: fc.array(fc.option(number)) }));
-  const fields = { text: fc.option(text), dueDate: date, price: number, tags: fc.array(text), any, $label: any };
+  const untyped = { any, $label: any, paid: fc.oneof(any, fc.constantFrom('no', 1)), cost: any };
+  const fields = { text: fc.option(text), dueDate: date, price: number, tags: fc.array(text), ...untyped };
   const row = fc.record({ id: text.filter((id) => id.trim() !== ''), ...fields }, { requiredKeys: ['id'] });
   const writer = fileWriter(format, COLUMNS);
   fc.assert(
