@@ -59,6 +59,8 @@ export type FieldDescription = {
   readonly shows?: ValueType;
   /** The app also writes what it shows, and converts that back. */
   readonly isConverted?: true;
+  /** The stored form of a converted field is required, so the app stores a value even where it shows none. */
+  readonly isAlwaysStored?: true;
   /** A stored null reads as no value, and keeps a backfill from filling the field. */
   readonly isClearable?: true;
   /** The app hides a row without a valid value. */

@@ -68,6 +68,7 @@ const isField: Check = objectOf({
   isPartial: isMark,
   shows: optional(isValueType),
   isConverted: isMark,
+  isAlwaysStored: isMark,
   isClearable: isMark,
   isRequired: isMark,
   hasVaryingDefault: isMark,

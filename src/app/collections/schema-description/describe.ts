@@ -9,6 +9,7 @@ import type {
   ValueType,
 } from '../../../core/schema/description.ts';
 import type { Column } from '../column.ts';
+import { inForm, storedFor } from '../conversion.ts';
 import type { Definition } from '../definition.ts';
 import { isPlain, isSame } from '../equality.ts';
 import { inputFor } from '../inputs.ts';
@@ -53,12 +54,14 @@ export function describeCollection(definition: Definition, usage: Usage = {}): K
 function describeField({ references }: Definition, column: Column): FieldDescription {
   const { name, storedName, type } = column;
   const reference = references.find((each) => each.column === column);
+  const isAlwaysStored = column.conversion !== undefined && !isValid(inForm('stored', column), undefined);
   return {
     name,
     storedName,
     type,
     ...describeValues(column),
     ...(column.isClearable && { isClearable: true }),
+    ...(type === 'register' && isAlwaysStored && { isAlwaysStored }),
     ...(type === 'register' && describeDefault(column)),
     ...(reference && { reference: { collection: reference.parent.name, onDelete: reference.onDelete } }),
   };
@@ -152,15 +155,10 @@ const textOf = ({ name }: Column, issues: readonly Issue[]): string =>
     .join(', ');
 
 function convertBack(column: Column, given: unknown): Reading {
-  const conversion = column.conversion!;
-  const shown = read({ ...column, schema: conversion.shown }, given);
+  const shown = read(inForm('shown', column), given);
   if (shown.issue !== undefined) return shown;
-  try {
-    const value = conversion.toStored(shown.value);
-    return isSame(read(column, value).value, shown.value)
-      ? { value }
-      : { issue: 'the stored form cannot hold this value' };
-  } catch (error) {
-    return { issue: `the conversion has thrown ${String(error)}` };
-  }
+  const issues: Issue[] = [];
+  const stored = storedFor(column, shown.value, issues);
+  if (issues.length > 0) return { issue: textOf(column, issues) };
+  return { value: stored === undefined && column.isClearable ? null : stored };
 }

@@ -47,7 +47,13 @@ export const twinIn = (
 /** `insert` stores defaults, so only an optional field is left out. */
 const isAlwaysWritten = (field: FieldDescription | undefined): boolean =>
   field !== undefined &&
-  (field.isRequired === true || field.hasVaryingDefault === true || field.defaultValue !== undefined);
+  (field.isRequired === true ||
+    field.isAlwaysStored === true ||
+    field.hasVaryingDefault === true ||
+    field.defaultValue !== undefined);
+
+/** Clearing a field that has a default stores that default. */
+const storesNull = (field: FieldDescription): boolean => field.isClearable === true && !isAlwaysWritten(field);
 
 function ofField(before: CollectionDescription | undefined, field: FieldDescription): Difference[] {
   const old = twinIn(before, field);
@@ -80,6 +86,11 @@ function ofRequirement(
 function ofNarrowing(old: FieldDescription | undefined, field: FieldDescription): Difference {
   const probe = { type: 'invalid', field } as const;
   const effect = field.isRequired ? 'hide their rows' : 'are not shown';
+  if (old !== undefined && storesNull(old) && !field.isClearable && !hasKind(field.accepts, 'null')) {
+    const ofRows = field.isRequired ? 'Rows in which it was cleared are hidden, and rules' : 'Rules';
+    const message = `It is no longer clearable. ${ofRows} refuse an older app's write that clears it.`;
+    return { message, harm: 'breaking', probe };
+  }
   // The description of `field<string>()` has no type, so only the stored values tell what an older app writes.
   if (old === undefined || old.accepts === 'any' || isSubtype(old.accepts, field.accepts))
     return { message: `Stored values that its validator rejects ${effect}.`, harm: 'with rows', probe };

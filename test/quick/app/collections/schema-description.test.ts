@@ -9,7 +9,9 @@ import { Client } from '../../../../src/api/client/index.ts';
 import { publishedCollections } from '../../../../src/api/client/schema.ts';
 import {
   checkSchema,
+  clearable,
   collection,
+  converted,
   counter,
   defineCollection,
   defineRules,
@@ -67,6 +69,8 @@ describe('a description', () => {
     tags: set(z.enum(['a', 'b'])),
     project: ref(projects, { onDelete: 'cascade' }),
     maybeProject: ref(projects, { onDelete: 'clear' }),
+    cleared: clearable(z.string().optional()),
+    clearedProject: clearable(ref(projects, { onDelete: 'cascade', isOptional: true })),
     short: z.string().min(1).max(3),
     two: z.string().length(2),
     email: z.email(),
@@ -159,7 +163,9 @@ describe('a description', () => {
         .map(({ name }) => [name, value]);
     expect([undefined, ...EDGES].flatMap(wrongFields)).toEqual([]);
     fc.assert(
-      fc.property(values, (value) => void expect(wrongFields(value)).toEqual([])),
+      fc.property(values, (value) => {
+        expect(wrongFields(value)).toEqual([]);
+      }),
       { numRuns: runs(100) },
     );
   });
@@ -179,6 +185,17 @@ describe('a description', () => {
   test('can be stored, also that of a recursive validator', () => {
     const stored = decodeValue(encodeValue([description])) as Value[];
     expect(stored.filter(isCollectionDescription)).toEqual([description]);
+  });
+
+  test('converts a shown value as the app does', () => {
+    const forms = { stored: z.string().max(2).optional(), shown: z.number().nullish() };
+    const hours = clearable(converted({ ...forms, toShown: Number, toStored: String }));
+    const { toStored } = describeCollection(defineCollection('a', { hours })).code!.get('hours')!;
+    expect([3, null, 100].map(toStored!)).toEqual([
+      { value: '3' },
+      { value: null },
+      { issue: expect.stringContaining('cannot hold this value') },
+    ]);
   });
 
   test('has constant defaults, and only a mark for those that vary', () => {
@@ -290,6 +307,54 @@ describe('checkSchema', () => {
     ['a rename with storedAs', { ...rest, note, name: storedAs('title', title) }, []],
     ['an optional reference', { ...FIELDS, project: ref(projects, { onDelete: 'clear' }) }, []],
     ['an optional unique field', { ...FIELDS, code: unique('') }, []],
+    ['a clearable field', { ...FIELDS, code: clearable(note) }, []],
+    [
+      'a clearable reference',
+      { ...FIELDS, project: clearable(ref(projects, { onDelete: 'cascade', isOptional: true })) },
+      [],
+    ],
+    [
+      'a converted type',
+      { ...FIELDS, votes: converted({ stored: 0, shown: z.string(), toShown: String, toStored: Number }) },
+      [],
+    ],
+    [
+      'a conversion that rejects stored values',
+      { ...FIELDS, title: converted({ stored: title, shown: z.number(), toShown: Number, toStored: String }) },
+      ['breaking title 3'],
+    ],
+    [
+      'a conversion that shows them as empty',
+      {
+        ...FIELDS,
+        title: converted({
+          stored: title,
+          shown: z.number().optional(),
+          toShown: (text) => Number(text) || undefined,
+          toStored: (number) => String(number ?? ''),
+        }),
+      },
+      [],
+    ],
+    [
+      'a conversion that may store nothing',
+      { ...FIELDS, title: converted({ stored: note, shown: note, toShown: String, toStored: String }) },
+      ['breaking title 0'],
+    ],
+    [
+      'a choice that is converted to another',
+      {
+        ...FIELDS,
+        size: converted({
+          stored: FIELDS.size,
+          shown: z.enum(['s']),
+          toShown: () => 's' as const,
+          toStored: (same) => same,
+        }),
+      },
+      [],
+    ],
+    ['the removal of a field with a default', { title, note, votes: 0, owner: '' }, ['warning size 3']],
     ['a new choice', { ...FIELDS, size: z.enum(['s', 'm', 'l']).default('s') }, ['warning size 0']],
     ['the removal of an optional field', { ...rest, title }, ['warning note 1']],
     ['a rename without storedAs', { ...rest, note, name: title }, ['breaking name 3', 'breaking title 3']],
@@ -319,6 +384,16 @@ describe('checkSchema', () => {
     await collection(store, tasks).insert({ title: 'Tea', owner: 'gone' });
     await collection(store, tasks.under('user:7/')).insert({ title: 'Milk' });
     expect(await foundBy(client, [projects, defineCollection('tasks', fields)])).toEqual(found);
+  });
+
+  test('names a field that is no longer clearable, and counts the rows in which it was cleared', async () => {
+    const tasks = defineCollection('tasks', { note: clearable(note) });
+    const { store, client } = await member({ validate: schemaRule(tasks) });
+    await collection(store, tasks).insert({ id: 'a', note: 'Green' });
+    expect(await foundBy(client, defineCollection('tasks', { note }))).toEqual(['breaking note 0']);
+    await collection(client, tasks).update('a', { note: undefined });
+    expect(await foundBy(client, tasks)).toEqual([]);
+    expect(await foundBy(client, defineCollection('tasks', { note: title }))).toContain('breaking note 1');
   });
 
   test('counts the rows of all spaces, and names what closed rules would refuse', async () => {
