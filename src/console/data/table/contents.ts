@@ -8,7 +8,7 @@ import { html } from '../../html.ts';
 import { Name } from '../parts.ts';
 import { previewOf } from '../text.ts';
 import { plainText } from './drafts.ts';
-import { type Cell, cellAt, type Column, columnOf, isSet, type Row, valueAt } from './rows.ts';
+import { type Cell, type Column, columnOf, filledCellAt, isSet, type Row, valueAt } from './rows.ts';
 
 /** The most characters and set elements that a cell renders. Its width shows fewer. */
 const TEXT_MAX = 200;
@@ -18,7 +18,7 @@ const ELEMENTS_MAX = 3;
 export function fieldContentOf(row: Row, field: DescribedField): ComponentChildren {
   const { type, isRequired, defaultValue } = field.description;
   const column = columnOf(field);
-  const cell = cellAt(row, column);
+  const cell = filledCellAt(row, column);
   if (cell === undefined && type === 'set') return html`<i class="muted">none</i>`;
   if (cell === undefined && type === 'register') {
     if (isRequired) return html`<span class="badge bad" title="The app hides this row.">missing</span>`;

@@ -6,7 +6,7 @@ import type { Params } from '../../router.ts';
 import { TYPE_LABELS } from '../place.ts';
 import { kindOf } from '../text.ts';
 import { plainText } from './drafts.ts';
-import { cellAt, type Column, columnOf, fieldOf, type Row, shownCells } from './rows.ts';
+import { type Column, columnOf, fieldOf, filledCellAt, nameOf, type Row, shownCells } from './rows.ts';
 
 export const TESTS = {
   contains: 'contains',
@@ -23,6 +23,10 @@ export interface Filter {
   readonly test: keyof typeof TESTS;
   readonly text: string;
 }
+
+/** Equal for equal filters. It leaves out the column's description, which may hold a bigint. */
+export const keyOfFilter = (filter: Filter | undefined): string =>
+  JSON.stringify([filter?.column && nameOf(filter.column), filter?.test, filter?.text]);
 
 /** Returns undefined if the URL has no filter. Ignores a malformed `column` or `test`, because users edit URLs. */
 export function filterOf(
@@ -69,7 +73,7 @@ export function matcherOf({ column, test, text }: Filter, prefix: string): (row:
 
 /** A counter or stock that was never written is 0, and a flag is off. */
 function valueIn(row: Row, column: Column): unknown {
-  const cell = cellAt(row, column);
+  const cell = filledCellAt(row, column);
   if (cell !== undefined) return cell.value;
   const fallback = column.described?.description.defaultValue;
   if (fallback !== undefined) return toJson(fallback);

@@ -59,6 +59,12 @@ export const isSet = ({ type }: Column): boolean => type.startsWith('set');
 
 export const cellAt = (row: Row, column: Column): Cell | undefined => row.fields.find((cell) => isSame(cell, column));
 
+/** Like the app, this takes the null of a cleared field for no value. */
+export function filledCellAt(row: Row, column: Column): Cell | undefined {
+  const cell = cellAt(row, column);
+  return cell?.value === null && column.described?.description.isClearable ? undefined : cell;
+}
+
 export const labelOf = ({ field, described }: Column): string => described?.description.name ?? field;
 
 export const columnOf = (described: DescribedField): Column => ({
@@ -73,7 +79,7 @@ export const fieldOf = (collection: DescribedCollection | undefined, column: Col
 /** Returns the stored value, or else the default. That of a transformed field is not in the stored form, and is left out. */
 export function valueAt(row: Row, field: DescribedField): Value | undefined {
   const { type, defaultValue, shows } = field.description;
-  const cell = cellAt(row, columnOf(field));
+  const cell = filledCellAt(row, columnOf(field));
   if (cell !== undefined) return cell.value === undefined ? undefined : fromAnswer(cell.value);
   if (type === 'register') return shows === undefined ? defaultValue : undefined;
   return type === 'set' ? [] : 0;

@@ -14,7 +14,7 @@ import { Empty, ErrorNotice, Loading } from '../../states.ts';
 import { type Changes, notify, useLive } from '../live.ts';
 import { PAGE_SIZE, type Position, readPage } from '../paging.ts';
 import { collectionUnder, useCatalog } from '../schema.ts';
-import { filterOf } from './filter.ts';
+import { filterOf, keyOfFilter } from './filter.ts';
 import { Grid } from './grid.ts';
 import { useJob } from './job.ts';
 import { type Column, columnsOf, listingOf, nameOf, readRow, type Row } from './rows.ts';
@@ -50,7 +50,7 @@ export function Table(props: TableProps): VNode {
       const added = columnsOf(rows, collection).columns.filter((column) => !known.has(nameOf(column)));
       return added.length === 0 ? old : [...old, ...added].slice(-CHOICES_MAX);
     });
-  const filterKey = JSON.stringify(selection.filter ?? null);
+  const filterKey = keyOfFilter(selection.filter);
   return html`<${Folders} prefix=${prefix} />
     <div class="row rows-toolbar">
       <${FilterForm} ...${selection} columns=${columns} onRepeat=${() => setRound(round + 1)} />

@@ -98,5 +98,5 @@ function hintOf({ description }: DescribedField, { control }: FieldDraft): strin
     json: type === 'set' ? 'A JSON array, such as ["a", "b"].' : `As JSON: ${expected}. Text needs quotes.`,
   };
   const hint = hints[control] ?? (expected === 'text' || accepts === 'any' ? '' : sentenceOf(expected));
-  return shows === undefined ? hint : `${hint} The app may convert this value.`;
+  return shows === undefined ? hint : `${hint} Enter the stored form, which the app may convert.`;
 }

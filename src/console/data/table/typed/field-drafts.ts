@@ -97,13 +97,19 @@ export function valueOfField(field: DescribedField, draft: FieldDraft): Value | 
 export const sentenceOf = (issue: string): string =>
   issue.charAt(0).toUpperCase() + issue.slice(1).replace(/\.?$/, '.');
 
-function emptyValue({ description }: DescribedField, { control }: FieldDraft): Value | undefined {
-  const { type, accepts, isRequired, defaultValue } = description;
+/** Where the app stores a value for an emptied field, this does too. A backfill would fill a deleted one again. */
+function emptyValue(field: DescribedField, { control }: FieldDraft): Value | undefined {
+  const { type, accepts, shows, isRequired, isClearable, defaultValue, hasVaryingDefault } = field.description;
   if (type !== 'register') return type === 'set' ? [] : 0;
-  if (!isRequired && defaultValue === undefined) return undefined;
+  const none = isClearable ? null : undefined;
+  if (!isRequired && !hasVaryingDefault && defaultValue === undefined) return none;
   if (accepts !== 'any' && hasKind(accepts, 'null')) return null;
+  if (isRequired) return undefined;
   // Without a value, the app would show the default again.
-  return control === 'text' && !isRequired ? '' : undefined;
+  if (control === 'text') return '';
+  if (hasVaryingDefault) throw new Error('Enter a value. Otherwise each device would compute its own default.');
+  const canStoreDefault = shows === undefined && field.toShown(defaultValue).issue === undefined;
+  return canStoreDefault ? defaultValue : none;
 }
 
 function parse({ control, text }: FieldDraft): Value {
