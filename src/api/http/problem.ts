@@ -9,6 +9,7 @@
  */
 import { STATUS_CODES } from 'node:http';
 import { HearsayError } from '../../../crdts/error.ts';
+import type { RowIssue } from '../../core/schema/row-input.ts';
 
 /** The expected error codes, explained in docs/reference/ERRORS.md. Any other code is a bug and gives 500. */
 const STATUS_OF_CODE: Readonly<Record<string, number>> = {
@@ -128,7 +129,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
 /** Returns 500 for a code that is not in the table. */
 export const statusOfCode = (code: string): number => STATUS_OF_CODE[code] ?? 500;
 
-type Fact = string | number | boolean | readonly string[];
+type Fact = string | number | boolean | readonly string[] | readonly RowIssue[];
 
 export interface Problem {
   readonly title: string;
@@ -152,6 +153,7 @@ export function problemOf(error: unknown): Problem {
   const facts: Record<string, Fact> = {};
   for (const [name, fact] of Object.entries(error.facts)) {
     if (isFact(fact)) facts[name] = fact;
+    else if (error.code === 'InvalidRow' && name === 'issues') facts[name] = fact as readonly RowIssue[];
   }
   const problem = { title: STATUS_CODES[status] ?? 'Error', status, code: error.code, detail: error.message };
   return Object.keys(facts).length === 0 ? problem : { ...problem, facts };

@@ -1,5 +1,6 @@
 /** What one member knows of the schema: the collections of its own rules, and then the published ones, the latest first. */
 import type { Engine } from '../../../crdts/engine.ts';
+import { hasCode } from '../../../crdts/error.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
 import type { KnownCollection } from './description.ts';
 import { collectionsIn, publishedEntry, SCHEMA_SOURCES, type SchemaSource } from './published.ts';
@@ -39,6 +40,16 @@ export class KnownSchema {
     this.#all = withoutRepeats([...this.own, ...published]);
     this.#dots = dots;
     return this.#all;
+  }
+
+  /** Like `collections`. While a record is corrupt, it returns the previous result, which has at least `own`. */
+  lastReadable(): readonly SourcedCollection[] {
+    try {
+      return this.collections();
+    } catch (error) {
+      if (hasCode(error, ['RecordDamaged'])) return this.#all;
+      throw error;
+    }
   }
 }
 

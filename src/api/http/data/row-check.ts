@@ -11,7 +11,7 @@ import type { Value } from '../../../../crdts/value.ts';
 import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import { invalidRow, lackingFields, REQUIRED, type RowIssue } from '../../../core/schema/row-input.ts';
 import { type RecordSource, registerAt } from './row-lookups.ts';
-import { keyOf, type ProposedRow, type RowRelations } from './row-relations.ts';
+import type { ProposedRow, RowRelations } from './row-relations.ts';
 
 /** For one response. */
 const WARNINGS_MAX = 20;
@@ -70,7 +70,7 @@ export function checkRows(rows: readonly CheckedRow[], relations: RowRelations |
     else checkAbsent(row);
   }
   const textsOf = (row: CheckedRow): string[] =>
-    row.warnings.map(({ field, message }) => `${keyOf(row)}: ${field}: ${message}`);
+    row.warnings.map(({ field, message }) => `${row.key}: ${field}: ${message}`);
   return rows.flatMap(textsOf).slice(0, WARNINGS_MAX);
 }
 
@@ -85,7 +85,7 @@ function checkExisting(row: CheckedRow, relations: RowRelations): void {
   refuse(row, collection.hasRowRules ? relations.referenceIssues(row) : relations.issuesOf(row));
 }
 
-/** A single field does not create its row: a vote for a deleted task must not bring back an empty task. */
+/** A single field or a merge without `id` creates no row: a vote for a deleted task must not bring back an empty task. */
 function checkAbsent(row: CheckedRow): void {
   if (row.registers.has(ID)) refuse(row, [{ field: ID, message: `${REQUIRED}. To delete the row, delete its key` }]);
   if (row.extent !== 'removals') row.warnings.push(hiddenUntilFixed({ field: ID, message: REQUIRED }));

@@ -21,6 +21,8 @@ import { appliedIn, type LookupSpace, type RecordSource, registerAt, RowLookup, 
 export interface RowName {
   readonly collection: DescribedCollection;
   readonly id: string;
+  /** If the caller has it already. */
+  readonly key?: string;
 }
 
 /** A row that exists after a write. The host may show that write already. */
@@ -29,7 +31,7 @@ export interface ProposedRow extends RowName {
   readonly registers: ReadonlyMap<string, Value | undefined>;
 }
 
-export const keyOf = ({ collection, id }: RowName): string => `${collection.name}/${id}`;
+export const keyOf = ({ collection, id, key }: RowName): string => key ?? `${collection.name}/${id}`;
 
 /** `host` must be that of a store that can be written. */
 const spaceOf = (host: RecordSource): LookupSpace =>

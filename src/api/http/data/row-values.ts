@@ -49,7 +49,9 @@ export function describedObject(target: RowTarget, given: Fields, { types, mode 
   const { fields, others, issues } = rowInput(collection, id, plain, { types });
   const isGiven = (field: DescribedField): boolean => fields.some((each) => each.field === field);
   const isComplete = (): boolean => collection.fields.every((field) => !field.description.isRequired || isGiven(field));
-  const isNew = mode === 'hint' ? isComplete() : !row.exists;
+  // A script that merges new prices must not bring back the products that somebody has deleted.
+  const mayCreate = mode === 'replace' || ID in given;
+  const isNew = mayCreate && (mode === 'hint' ? isComplete() : !row.exists);
   // Replacing a row must not change the time at which it was created.
   const kept = collection.fields.filter(
     (field) =>
@@ -62,8 +64,10 @@ export function describedObject(target: RowTarget, given: Fields, { types, mode 
   if (mode === 'replace') row.noteReplacement();
   for (const name of keptNames) row.registers.delete(name);
   const values = new Map<string, Value>();
-  if (isNew || mode === 'replace' || ID in given) values.set(ID, id);
-  row.registers.set(ID, id);
+  if (mayCreate) {
+    values.set(ID, id);
+    row.registers.set(ID, id);
+  }
   const declared = new Map<string, FieldType>();
   const emptied: string[] = [];
   const take = ({ field, value }: FieldInput): void => {

@@ -1,7 +1,7 @@
 /** Turns the insert or update of a row into edits, for `POST /v1/rows/{key}` and for a batch. */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { groupsIn, type Host, isPresent, readRecord } from '../../../../crdts/host.ts';
-import type { Path } from '../../../../crdts/path.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import { isPosition } from '../../../../crdts/positions.ts';
 import type { Edit } from '../../../../crdts/records.ts';
 import {
@@ -119,13 +119,18 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
     if (hidden !== undefined) return [new Refusal(map + EDITED_SUFFIX, isStock(`${collection}/${id}`, hidden.field))];
     return edits.concat(Array.from(changed, (each) => turnOn(each + EDITED_SUFFIX, 0)));
   }
+  const inserted = [setRegister(map + ID_SUFFIX, id, 0), ...edits];
+  const hasId = has(map + ID_SUFFIX);
+  // Most ids are new, and one scan tells that.
+  const [firstRecord] = host.scan(map, endOfPrefix(map));
+  if (!hasId && firstRecord === undefined) return inserted;
   // A map without an id is kept too, unless it is what an edit of a deleted row has left behind.
   const hasData = !groupsIn(host, map, ({ length }) => length).next().done;
-  if (has(map + ID_SUFFIX) || (hasData && !has(map + EDITED_SUFFIX))) {
+  if (hasId || (hasData && !has(map + EDITED_SUFFIX))) {
     const error = new HearsayError('RowExists', `${collection} already has a row ${id}. Use update().`, { id });
     return [new Refusal(map + ID_SUFFIX, error)];
   }
-  return overLeftovers(host, map, [setRegister(map + ID_SUFFIX, id, 0), ...edits]);
+  return overLeftovers(host, map, inserted);
 }
 
 function isStock(key: string, field: string): HearsayError {

@@ -22,7 +22,7 @@ import { invalidRequest } from '../request.ts';
 import type { Body, Call } from '../route.ts';
 import { mayRead } from '../server/callers.ts';
 import { type Fields, isFields, thingsAt } from './assignment.ts';
-import { catalogOf } from './catalog.ts';
+import { catalogForWrites } from './catalog.ts';
 import { ColumnTypes } from './column-types.ts';
 import type { AskedType } from './kinds.ts';
 import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
@@ -69,7 +69,7 @@ export class Writer {
   }
 
   get #catalog(): Catalog {
-    this.#knownCatalog ??= catalogOf(this.#call);
+    this.#knownCatalog ??= catalogForWrites(this.#call);
     return this.#knownCatalog;
   }
 
@@ -197,11 +197,14 @@ export class Writer {
     return planned(stored, { ...body, value: toJson(value) });
   }
 
-  remove(address: Address, type: AskedType | undefined): () => Change {
+  remove(address: Address, asked: AskedType | undefined): () => Change {
     const stored = this.addressToRemove(address);
     const { key, fields } = stored;
+    // A name in the app means one type. Another field may keep its value under the same stored name.
+    const renamed = stored === address ? undefined : this.#collectionAt(key)?.named(address.fields[0]!);
+    const type = asked ?? renamed?.description.type;
     if (fields.length === 0 && (type ?? 'map') === 'map') this.#rows.delete(key);
-    const row = fields.length === 1 && (type ?? 'register') === 'register' ? this.#targetAt(key)?.row : undefined;
+    const row = fields.length === 1 && (type ?? 'register') === 'register' ? this.#rowAt(key) : undefined;
     if (row?.exists || row?.registers.has(fields[0]!)) row.registers.set(fields[0]!, undefined);
     const place = placeAt(this.places, stored);
     return () => ({ place, type, written: remove(place, type) });
@@ -221,7 +224,7 @@ export class Writer {
   cascade({ key, fields }: Address, type: AskedType | undefined): () => Change {
     if (fields.length > 0 || (type ?? 'map') !== 'map')
       throw invalidRequest("'cascade' deletes a whole row. Omit the field and the type.");
-    const root = this.#targetAt(key)?.row;
+    const root = this.#rowAt(key);
     if (root === undefined)
       throw invalidRequest(
         `'cascade' needs a row of a collection, but the node knows none for ${JSON.stringify(key)}. See "hearsay schema".`,
@@ -238,7 +241,7 @@ export class Writer {
   row(write: RowWrite): RowWrite {
     const key = `${write.collection}/${write.id}`;
     for (const { field, type } of write.edits) if (type !== 'register') this.#noteTypes(key, [field]);
-    const row = this.#targetAt(key)?.row;
+    const row = this.#rowAt(key);
     return row === undefined ? write : describedEdits(row, write);
   }
 
@@ -260,7 +263,7 @@ export class Writer {
 
   /** Plans keeping one of a register's concurrent values. Another version of the app may have written it. */
   keep({ key, fields }: Address, value: Value): void {
-    const row = fields.length === 1 ? this.#targetAt(key)?.row : undefined;
+    const row = fields.length === 1 ? this.#rowAt(key) : undefined;
     if (row === undefined) return;
     const name = fields[0]!;
     row.noteFieldWrite();
@@ -271,12 +274,17 @@ export class Writer {
 
   /** Returns undefined unless the key is that of a described row. */
   #targetAt(key: string): RowTarget | undefined {
+    const row = this.#rowAt(key);
+    return row && { row, host: this.host, place: this.places.key(key) };
+  }
+
+  #rowAt(key: string): CheckedRow | undefined {
     const collection = this.#collectionAt(key);
     if (collection === undefined) return undefined;
     const row = this.#rows.get(key) ?? new CheckedRow(this.host, collection, key);
     this.#rows.set(key, row);
     if (row.issues.length === 0) row.operation = this.operation;
-    return { row, host: this.host, place: this.places.key(key) };
+    return row;
   }
 
   #fieldToWrite({ row }: RowTarget, name: string, type: AskedType | undefined): DescribedField | undefined {

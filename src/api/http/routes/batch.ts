@@ -5,7 +5,7 @@
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { ApiView, BatchingHost } from '../../types/api-store.ts';
 import { OPERATION, type Step, stepOf } from '../data/batch-operations.ts';
-import { catalogOf } from '../data/catalog.ts';
+import { catalogForWrites } from '../data/catalog.ts';
 import { withReadBudget } from '../data/read-budget.ts';
 import { inOperation } from '../data/row-check.ts';
 import { SHORTAGE_CODES } from '../data/stocks.ts';
@@ -48,7 +48,7 @@ export const BATCH_ROUTE: Route = {
   ),
   codes: [...new Set([...WRITE_CODES, ...VALUE_CODES, ...STATE_CODES, ...SHORTAGE_CODES, 'InvalidAmount'])],
   isBlind(call) {
-    const catalog = catalogOf(call);
+    const catalog = catalogForWrites(call);
     return stepsOf(call).every(({ isBlind }) => isBlind(catalog));
   },
   handle: batch,

@@ -46,7 +46,7 @@ import {
 } from '../data/values.ts';
 import { watchEvents } from '../streams/watching.ts';
 import type { Put } from '../data/put.ts';
-import { catalogOf } from '../data/catalog.ts';
+import { catalogForWrites } from '../data/catalog.ts';
 import { type Change, CHECK_CODES, isBlindPutAt, Writer } from '../data/writer.ts';
 
 /** Parameters that select a value within a key. */
@@ -257,7 +257,7 @@ export const KEY_ROUTES: readonly Route[] = [
     body: { ...PUT_BODY, description: 'The whole response of a GET is also accepted.' },
     unwrap: unwrapRead,
     codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'TypeMismatch'],
-    isBlind: (call) => isBlindPutAt(catalogOf(call), addressOf(call), putOf(call)),
+    isBlind: (call) => isBlindPutAt(catalogForWrites(call), addressOf(call), putOf(call)),
     handle: (call) => change(call, (writer) => writer.put(addressOf(call), putOf(call))),
   },
   {

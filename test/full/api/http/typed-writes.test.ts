@@ -1,10 +1,14 @@
 /** Writes over HTTP under a described collection: the app shows what was confirmed, or the error names the row and field. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
+import { HearsayError } from '../../../../crdts/error.ts';
 import { type BatchOperation, Client } from '../../../../src/api/client/index.ts';
 import { toJson } from '../../../../src/api/http/json.ts';
+import { schemaOf } from '../../../../src/api/types/api-schema.ts';
 import {
+  clearable,
   collection,
+  converted,
   counter,
   defineCollection,
   ref,
@@ -40,18 +44,24 @@ const tasks = defineCollection(
   { documents: ['body'], files: ['photos'] },
 );
 const comments = defineCollection('comments', { task: ref(tasks, { onDelete: 'cascade' }), text: '' });
+const jobs = defineCollection('jobs', {
+  hours: converted({ stored: z.string().default('0'), shown: z.number(), toShown: Number, toStored: String }),
+  slug: clearable(z.string().optional()),
+  tags: set(z.string()),
+  oldTags: storedAs('tags', z.string().default('')),
+});
 const yes = (): boolean => true;
 const ALLOW = { insert: yes, update: yes, delete: yes };
 
 const clientOf = ({ port }: Store, token?: string): Client => new Client(`http://127.0.0.1:${port}`, { token });
 
 function push(client: Client): Promise<unknown> {
-  const collections = [people, tasks, comments].map((each) => toJson(describeCollection(each).description));
+  const collections = [people, tasks, comments, jobs].map((each) => toJson(describeCollection(each).description));
   return client.request('PUT', '/v1/schema', { body: { collections } });
 }
 
 async function member(source: string) {
-  const validate = [rowRules(people, ALLOW), rowRules(tasks, ALLOW), rowRules(comments, ALLOW)];
+  const validate = [rowRules(people, ALLOW), rowRules(tasks, ALLOW), rowRules(comments, ALLOW), rowRules(jobs, ALLOW)];
   const store = await openMember(source === 'rules' ? { validate } : {});
   const client = clientOf(store);
   if (source === 'push') await push(client);
@@ -115,11 +125,49 @@ describe.each(['rules', 'push'])('with a schema from %s', (source) => {
     ];
     for (const [method, path, body, field, code] of cases) {
       const key = /\/([^?]+)/.exec(path)![1];
-      const facts = code === 'InvalidRow' ? { key, field } : { key };
+      const facts = code === 'InvalidRow' ? { key, field, issues: [{ field, message: expect.any(String) }] } : { key };
       expect.soft(await ask(method, path, body), path).toMatchObject({ code, facts });
     }
     expect(store.map('tasks/a').toObject()).toEqual(before);
     expect(['tasks/b', 'comments/c', 'people/bob'].filter((key) => store.has(key))).toEqual([]);
+  });
+
+  test('a merge brings back a deleted row only if it has the id', async () => {
+    const { put, rows } = await member(source);
+    await rows.insert({ id: 'a', title: 'Tea' });
+    await rows.delete('a');
+    const answer = await put('tasks/a?type=map&merge=true', { title: 'Milk' });
+    expect(answer).toMatchObject(
+      source === 'rules' ? { code: 'WriteRefused' } : { warnings: [expect.stringContaining('tasks/a: id')] },
+    );
+    expect(rows.get('a')).toBeUndefined();
+    await put('tasks/a?type=map&merge=true', { id: 'a', title: 'Rice' });
+    expect(rows.get('a')?.title).toBe('Rice');
+  });
+
+  test('converted and clearable fields, and two types under one name, show as they were written', async () => {
+    const { store, put, ask } = await member(source);
+    const shown = () => collection(store, jobs).get('a');
+    const value = { hours: '2', slug: 's', tags: ['x'], oldTags: 'y' };
+    await ask('PUT', 'keys/jobs/a?type=map', { value, types: { tags: 'set' } });
+    expect(shown()).toMatchObject({ ...value, hours: 2 });
+    expect(await ask('PUT', 'keys/jobs/a', await ask('GET', 'keys/jobs/a'))).toMatchObject({ dots: [] });
+    await put('jobs/a?field=slug', null);
+    expect([shown()?.slug, store.map('jobs/a').get('slug')]).toEqual([undefined, null]);
+    const { code } = await put('jobs/a?field=hours', 3);
+    expect([code, shown()?.hours]).toEqual(source === 'rules' ? [undefined, 3] : ['InvalidRow', 2]);
+    await ask('DELETE', 'keys/jobs/a?field=oldTags');
+    expect(shown()).toMatchObject({ tags: ['x'], oldTags: '' });
+  });
+
+  test('writes follow the last readable schema while its record is corrupt', async () => {
+    const { store, put, rows } = await member(source);
+    vi.spyOn(schemaOf(store)!.known, 'collections').mockImplementation(() => {
+      throw new HearsayError('RecordDamaged', 'The record is corrupt.');
+    });
+    await put('notes/a', 1);
+    await put('tasks/a?type=map', { title: 'Tea', votes: 2 });
+    expect([store.has('notes/a'), rows.get('a')?.votes]).toEqual([true, 2]);
   });
 
   test('a batch is judged by its result, and a retry by its first attempt', async () => {
@@ -183,12 +231,14 @@ test('a script builds a row field by field, and another version of the app keeps
 });
 
 test('lookups cover a large collection and later writes, and a cascade beyond one batch deletes nothing', async () => {
-  const { store, client, put } = await member('push');
-  await put('tasks/a?type=map', { title: 'Tea' });
+  const { store, client, put } = await member('none');
+  await collection(store, tasks).insert({ id: 'a', title: 'Tea' });
   for (let i = 0; i < 3_500; i++) {
     collection(store, people).insert({ id: `p${i}`, email: `${i}@b` });
     collection(store, comments).insert({ task: 'a' });
   }
+  // A connection from before the loop could time out just as it is reused.
+  await push(client);
   expect(await put('people/x?type=map', { email: '999@b' })).toMatchObject({ code: 'InvalidRow' });
   await collection(store, people).update('p999', { email: 'new@b' });
   const taken = client.batch([row('people/x', { email: '999@b' }), row('people/y', { email: 'new@b' })]);
