@@ -40,7 +40,7 @@ import type { Value } from '../../../../crdts/value.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
 import { additionsOf } from '../../../core/replica/data/import-items.ts';
 import { matchItems, steadyItems } from './list-matching.ts';
-import { checkUnchanged, hasStock, isWhole, refuseLedger } from './stocks.ts';
+import { checkFirstAmount, checkUnchanged, hasStock, isWhole, refuseLedger } from './stocks.ts';
 
 export type Fields = Readonly<Record<string, Value>>;
 
@@ -232,6 +232,7 @@ export class Assignment {
     if (this.#options.expires)
       throw new HearsayError('InvalidTtl', "The map has a stock, which cannot expire. Omit 'ttlMs' or the stock.");
     if (hasStock(this.#host, map)) return checkUnchanged(this.#host, map, amount);
+    checkFirstAmount(map, amount);
     this.changeCount++;
     new StockHandle(this.#host, map).add(Number(amount));
   }

@@ -6,7 +6,7 @@
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Host } from '../../../../crdts/host.ts';
-import { nameAt, type Path } from '../../../../crdts/path.ts';
+import { nameAt, type Path, parsePath, typed } from '../../../../crdts/path.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { isStockField } from '../../../../crdts/stock-path.ts';
 import type { Value } from '../../../../crdts/value.ts';
@@ -35,4 +35,13 @@ export function refuseLedger(fields: readonly string[]): void {
   const field = fields.find(isStockField);
   if (field === undefined) return;
   throw invalidRequest(`The field ${JSON.stringify(field)} is part of a stock. Use type=stock to add, take or delete.`);
+}
+
+/** Throws `InvalidAmount`. Unlike the handle's error, this one says which of a request's stocks it is about. */
+export function checkFirstAmount(map: Path, amount: number | bigint): void {
+  if (amount >= 0 && amount <= Number.MAX_SAFE_INTEGER) return;
+  const { key, fields } = parsePath(typed(map.slice(0, -1), 'register'));
+  const place = [key, ...fields].map((name) => JSON.stringify(name)).join(', field ');
+  const text = `The stock at ${place} must be a whole number from 0 to 2^53 − 1, not ${amount}.`;
+  throw new HearsayError('InvalidAmount', text, { key, amount: String(amount) });
 }

@@ -5,10 +5,9 @@
  * Each method *plans* an operation, and returns the function that writes it. A single request plans, checks and then
  * writes (`alone`). A batch plans and writes each operation in turn, and checks at its end (`finishBatch`).
  *
- * Write rules are asked before `InvalidRow` is thrown. So their refusals keep the code `WriteRefused`, and only a
- * permitted write learns which values are taken.
+ * Write rules are asked before `InvalidRow` is thrown. So their refusals keep the code `WriteRefused`.
  */
-import { hasCode } from '../../../../crdts/error.ts';
+import { type HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { Place } from '../../../../crdts/handles.ts';
 import { fieldPrefix } from '../../../../crdts/path.ts';
 import { ID } from '../../../../crdts/row-layout.ts';
@@ -88,7 +87,7 @@ export class Writer {
       if (!hasCode(error, ['InvalidRow'])) throw error;
       void this.host.batch(() => {
         write();
-        this.host.askRules();
+        this.#askRules(error);
         throw error;
       });
       throw error;
@@ -101,7 +100,19 @@ export class Writer {
     try {
       this.#check();
     } catch (error) {
-      if (hasCode(error, ['InvalidRow'])) this.host.askRules();
+      if (hasCode(error, ['InvalidRow'])) this.#askRules(error);
+      throw error;
+    }
+  }
+
+  /** A rule's reason is for the app's users, and may not name the field that a script has to correct. */
+  #askRules({ facts: { key, field } }: HearsayError): void {
+    try {
+      this.host.askRules();
+    } catch (error) {
+      const lacksField =
+        hasCode(error, ['WriteRefused']) && error.facts['key'] === key && !error.message.includes(`${String(field)}:`);
+      if (lacksField) error.message += ` Check the field ${String(field)}.`;
       throw error;
     }
   }
