@@ -62,7 +62,7 @@ export function bestFit(indexes: readonly Index[], plan: QueryPlan, wanted: 'row
     .sort((a, b) => b.merits.map((merit, i) => merit - a.merits[i]!).find((lead) => lead !== 0) ?? 0)[0]?.fit;
 }
 
-/** True if the fit reads only the rows with certain values of a reference or a unique field. */
+/** True if the fit reads only the rows with certain values of a reference or a unique group. */
 const isSelective = ({ fields, fixedCount, selective, runs }: Fit): boolean =>
   fields
     .slice(0, fixedCount)

@@ -45,7 +45,7 @@ export interface Index {
   readonly number: number;
   /** Up to the id, and then the cascading references that are not among those. */
   readonly fields: Sorts;
-  /** Its references and unique fields. Few rows share a value of those. */
+  /** Its references, and each field that completes a unique group. Few rows share a value of those. */
   readonly selective: readonly string[];
   /** The field that is a set, if any. */
   readonly set: string | undefined;
@@ -179,14 +179,17 @@ export class Layout {
   }
 }
 
-function indexOf({ columns, references, isOrdered }: Definition, declared: Sorts, number: number): Index {
+function indexOf({ columns, references, uniques, isOrdered }: Definition, declared: Sorts, number: number): Index {
   const sorts = withTies(declared, isOrdered);
   const names = sorts.map(([name]) => name);
   const parents = references.filter(({ column, onDelete }) => onDelete === 'cascade' && !names.includes(column.name));
+  const lastOfGroups = uniques
+    .filter((group) => group.every((name) => names.includes(name)))
+    .map((group) => names.findLast((name) => group.includes(name)));
   return {
     number,
     fields: [...sorts, ...parents.map(({ column }) => [column.name, 'asc'] as const)],
-    selective: names.filter((name) => columns.get(name)?.reference ?? columns.get(name)?.isUnique),
+    selective: names.filter((name) => columns.get(name)?.reference ?? lastOfGroups.includes(name)),
     set: names.find((name) => columns.get(name)?.type === 'set'),
   };
 }

@@ -131,6 +131,21 @@ test('a check sees the earlier writes of its batch, and does not read the rows t
   expect(await remote.duplicates()).toEqual([]);
 });
 
+test('a query prefers the index of a whole group to that of a reference, but not that of its first field', async () => {
+  const store = await openStore({ storage: 'memory' });
+  const shows = defineCollection('shows', { title: '' });
+  const withShow = { ...fields, show: ref(shows, { onDelete: 'clear' }) };
+  const cold = () => collection(store, defineCollection('seats', withShow, { unique: [['hall', 'seat']] }));
+  for (const id of ['early', 'late']) await collection(store, shows).insert({ id });
+  const { insert } = cold();
+  for (let seat = 0; seat < 50; seat++)
+    void insert({ id: `a${seat}`, hall: 'A', seat, show: seat === 0 ? 'early' : 'late' });
+  await indexed(store);
+  const find = (where: object) => reading(store, cold().query({ where }).ids.get);
+  expect(find({ hall: 'A', show: 'early' })).toEqual({ result: ['a0'], rowCount: 1 });
+  expect(find({ hall: 'A', seat: 7, show: 'late' })).toEqual({ result: ['a7'], rowCount: 1 });
+});
+
 test('duplicates stay visible and editable, and the lowest id wins', async () => {
   const { store, client } = await openNode();
   const rows = collection(store, seats);
