@@ -134,7 +134,7 @@ describe('after the leader has closed without answering', () => {
 
   test('no quorum confirms a write whose dots are unknown', async () => {
     const { follower, ofFollower } = await setUp();
-    ofFollower.lost = 'write';
+    ofFollower.lost = 'orders';
     const write = follower.register('a').set(1);
     // A leader of 0.2.0 answers a repeated order like this.
     const name = `orders ${count}`;
@@ -239,7 +239,7 @@ test.each([
     void (amount === amounts[0] ? follower : other).counter('n').add(amount);
     await until(() => leader.counter('n').get() === total);
   }
-  ofOther.lost = 'write';
+  ofOther.lost = 'orders';
   const resets = [follower, other].map((tab) => tab.counter('n').reset());
   ofFollower.release('incoming');
   await resets[0];
