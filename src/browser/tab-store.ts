@@ -26,6 +26,7 @@ export class TabStore implements StoreBackend {
     this.#tabs = tabs;
     tabs.work = new TabWork(name, () => [[config.space ?? '', tabs], ...(tabs.spaces?.work() ?? [])], config.space);
     tabs.unwritten.changed = tabs.work.update;
+    tabs.host.context.flushTab = tabs.work.flushHere;
   }
 
   /** Resolves when the store can be read and written. Throws the same errors as opening a store, and then closes it. */

@@ -26,7 +26,9 @@ const PROBE_MS = 10_000;
 export interface SpaceWork {
   readonly unwritten: Unwritten;
   readonly hasOrders: boolean;
+  readonly hasPending: boolean;
   flush(): Promise<void>;
+  limit(wait: Promise<void>): Promise<void>;
 }
 
 interface Report {
@@ -107,6 +109,19 @@ export class TabWork {
       this.#isReportDue = false;
       this.#report({});
     });
+  };
+
+  /**
+   * Makes this tab's writes to all spaces durable. Resolves with the number of spaces that had work which could not be written
+   * yet, such as a running `put`. Rejects if a storage stalls for long.
+   */
+  readonly flushHere = async (): Promise<number> => {
+    const spaces = this.#spaces().map(([, work]) => work);
+    for (const { unwritten } of spaces) unwritten.write();
+    const unwrittenCount = this.unwrittenHere.length;
+    // A space that has failed for good reports that itself, and waiting would save nothing.
+    await Promise.all(spaces.filter((work) => work.hasPending).map((work) => work.limit(work.flush().catch(() => {}))));
+    return unwrittenCount;
   };
 
   /** Resolves when `busy` has the work that any tab had at the time of the call. */

@@ -3,6 +3,8 @@ import 'fake-indexeddb/auto';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { filesOf } from '../../../src/app/files/index.ts';
+import { reloadApp } from '../../../src/app/live/index.ts';
+import { hostOf } from '../../../src/app/live/source.ts';
 import { open } from '../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -84,5 +86,38 @@ describe.each([true, false])('with Web Locks: %s', { timeout: 30_000 }, (hasLock
     await newTab({ appVersion: 2 });
     await write;
     expect(member.counter('n').get()).toBe(1);
+  });
+});
+
+describe.each(['leader', 'follower'])('reloadApp in a %s', { timeout: 30_000 }, (role) => {
+  async function outdatedTab() {
+    vi.stubGlobal('navigator', { locks: new FakeLocks() });
+    const { newTab } = await setUp(2);
+    if (role === 'follower') await newTab({ appVersion: 1 });
+    const tab = await newTab({ appVersion: 1 });
+    const team = await tab.space('team');
+    const events: string[] = [];
+    vi.stubGlobal('location', { reload: () => events.push('reloaded') });
+    later(() => void vi.stubGlobal('location', undefined));
+    return { tab, team, events };
+  }
+
+  test.each(['write', 'file'])('waits for a %s in a named space', async (kind) => {
+    const { tab, team, events } = await outdatedTab();
+    const work: PromiseLike<unknown> =
+      kind === 'file' ? filesOf(team).put('photo', Uint8Array.of(1)) : team.counter('n').add(1);
+    await Promise.all([work.then(() => events.push('durable')), reloadApp(tab)]);
+    expect(events).toEqual(['durable', 'reloaded']);
+  });
+
+  test('does not reload while work stays in memory', async () => {
+    const { tab, team, events } = await outdatedTab();
+    const now = performance.now.bind(performance);
+    const clock = vi.spyOn(performance, 'now');
+    later(() => clock.mockRestore());
+    const release = hostOf(team).context?.unwritten.hold(() => clock.mockImplementation(() => now() + 11_000));
+    await expect(reloadApp(tab)).rejects.toMatchObject({ code: 'WritesUnsent' });
+    release?.();
+    expect(events).toEqual([]);
   });
 });

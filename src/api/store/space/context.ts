@@ -91,6 +91,8 @@ export class SpaceContext {
   isDestroyed = false;
   /** In a page: true while this tab lacks data that the leader tab has reported as synced. */
   isBehindLeader: (() => boolean) | undefined;
+  /** In a store that tabs share: see `TabWork.flushHere`. */
+  flushTab: (() => Promise<number>) | undefined;
 
   constructor(notes: LeafBookkeeping) {
     this.notes = notes;
