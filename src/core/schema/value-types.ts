@@ -32,10 +32,14 @@ export const hasKind = (type: ValueType, kind: ValueKind): boolean =>
 export function misfitOf(type: ValueType, value: Value): string | undefined {
   if (type === 'any') return undefined;
   const kind = valueKindOf(value);
-  const candidates = type.filter((variant) => variant.kind === kind && fitsLimits(variant, value));
-  const misfits = candidates.map((variant) => misfitOfParts(variant, value));
-  if (misfits.includes(undefined)) return undefined;
-  return misfits[0] ?? `expected ${nameOfType(type)}`;
+  let firstMisfit: string | undefined;
+  for (const variant of type) {
+    if (variant.kind !== kind || !fitsLimits(variant, value)) continue;
+    const misfit = kind === 'array' || kind === 'object' ? misfitOfParts(variant, value) : undefined;
+    if (misfit === undefined) return undefined;
+    firstMisfit ??= misfit;
+  }
+  return firstMisfit ?? `expected ${nameOfType(type)}`;
 }
 
 function fitsLimits(variant: Variant, value: Value): boolean {

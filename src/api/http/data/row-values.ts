@@ -166,9 +166,13 @@ function describedEdit(row: CheckedRow, edit: FieldEdit): FieldEdit {
   if (type === 'register') row.registers.set(name, edit.value);
   if (op !== 'set' && op !== 'add') return edit;
   row.noteFieldWrite();
-  const { field, issue: ofType } = fieldFor(row.collection, name, type);
-  if (field?.description.storedName !== name) {
-    const message = field === undefined ? ofType : `the app reads it from the field ${field.description.storedName}`;
+  const field = row.collection.fields.find(
+    ({ description }) => description.storedName === name && description.type === type,
+  );
+  if (field === undefined) {
+    const { field: renamed, issue: ofType } = fieldFor(row.collection, name, type);
+    const message =
+      renamed === undefined ? ofType : `the app reads it from the field ${renamed.description.storedName}`;
     if (message !== undefined) row.warnings.push({ field: name, message });
     return edit;
   }
