@@ -551,6 +551,7 @@ export type ErrorCode =
   /** `verify` found corruption. Remedy: Run it with `--repair`. */
   | 'Damaged'
   /** `top`, or a prompt for the key, needs a terminal. Remedy: Use `top --json`, or set `HEARSAY_KEY`. */
+  | 'SchemaIncompatible'
   | 'NoTerminal'
   /** `lock` cannot start its command. The exit code is 126 or 127. Remedy: Check the program's path. */
   | 'CommandFailed'

@@ -12,6 +12,7 @@ import { SessionFile } from '../session-file.ts';
 import { type Source, sourceOf, type NodeOptions } from '../source.ts';
 import { typesOf } from '../types-at.ts';
 import { warnOfWildcards, wildcardHint } from '../wildcards.ts';
+import { storedNameHint } from './described-rows.ts';
 
 /** Quorum and session options. */
 interface AskingOptions {
@@ -125,7 +126,7 @@ export async function get(key: string, options: GetOptions): Promise<void> {
         options.json || options.type === 'list' || !isTooLarge(error) ? [] : await documentsOf(key, options);
       for (const document of documents) await print(valueText(documentText(document)));
       if (documents.length > 0) return { values: [] };
-      throw options.json || options.type !== undefined ? error : withHint(error, key);
+      throw options.json || options.type !== undefined ? error : await withHint(error, key, options);
     },
   );
   if (options.json) return printJson(answer);
@@ -177,10 +178,10 @@ async function documentsOf(key: string, options: PlaceOptions): Promise<readonly
 }
 
 /** Explains `NotFound`, which may surprise a user who has just disabled a flag or emptied a set. */
-function withHint(error: unknown, key: string): unknown {
+async function withHint(error: unknown, key: string, options: GetOptions): Promise<unknown> {
   const { code, message } = error as { code?: unknown; message: string };
   if (code !== 'NotFound') return error;
-  const hint = wildcardHint(key, 'hearsay ls') ?? NOTHING_HINT;
+  const hint = wildcardHint(key, 'hearsay ls') ?? (await storedNameHint(key, options)) ?? NOTHING_HINT;
   return new Failure(EXIT.failed, code, message, { hint, cause: error });
 }
 

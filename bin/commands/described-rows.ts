@@ -1,8 +1,12 @@
-/** What the writing commands take from the published schema. The node checks the writes themselves. */
+/** What the commands for keys take from the published schema. The node checks the writes themselves. */
 import { jsonText } from '../controls.ts';
+import { shellQuote } from '../format.ts';
 import { type Json, note } from '../output.ts';
-import { sourceOf } from '../source.ts';
-import type { PlaceOptions } from './data.ts';
+import { type SourceOptions, sourceOf } from '../source.ts';
+
+interface PlaceOptions extends SourceOptions {
+  readonly field?: readonly string[] | undefined;
+}
 
 /** The parts of `GET /v1/schema` that are used here. */
 interface Collection {
@@ -51,6 +55,15 @@ export async function asFieldValues(
   const kinds = new Set(field.accepts.map(({ kind }) => kind));
   if (!kinds.has('string')) return values;
   return values.map((value) => (isBare(value) && !kinds.has(typeof value) ? String(value) : value));
+}
+
+/** A write may use a field's name in the app, but a read shows what is stored. */
+export async function storedNameHint(key: string, options: PlaceOptions): Promise<string | undefined> {
+  if (options.field?.length !== 1 || !key.includes('/')) return undefined;
+  const [given] = options.field;
+  const field = collectionAt(await collectionsFor(options), key)?.fields.find(({ name }) => name === given);
+  if (field === undefined || field.storedName === given) return undefined;
+  return `The app stores this field under another name. Use --field ${shellQuote(field.storedName)}`;
 }
 
 /** Says once per collection what a delete without `--cascade` may have left. */

@@ -47,9 +47,9 @@ export async function exportCollection(name: string, prefix: string, options: Ex
         throw notReplaced(target, `The app shows no rows of ${quoted(name)}`);
     });
   report(frame);
-  const { end: rows, orphans, hidden } = frame.counts;
+  const { end: rows, orphans, hidden, invalid } = frame.counts;
   if (target === undefined) return;
-  if (json) await printJson({ file: out, collection: name, rows, orphans, hidden });
+  if (json) await printJson({ file: out, collection: name, rows, orphans, hidden, invalid });
   else note(`${out}: ${counted(rows, 'row')}`);
 }
 
@@ -94,5 +94,12 @@ function report({ columns, counts }: Frame): void {
   if (counts.orphans > 0) note(`Left out, as in the app: ${counted(counts.orphans, 'row')} whose parent is missing.`);
   if (counts.hidden > 0)
     note(`Left out, as in the app: ${counted(counts.hidden, 'row')} without a valid value in a required field.`);
+  if (counts.invalid !== undefined) {
+    const { count, id, field } = counts.invalid;
+    note(
+      `Replaced by the default, as in the app: ${counted(count, 'invalid value')}, such as ${quoted(field)} of row ${quoted(id)}.`,
+      'An export without --collection has the stored values.',
+    );
+  }
   reportMissing(counts);
 }

@@ -41,14 +41,14 @@ export async function push(file: string, options: PushOptions): Promise<void> {
   const pushed = all.filter(({ source }) => source === 'push');
   const ruled = all.filter(({ hasCode }) => hasCode);
   const partial = pushed.flatMap(({ name, fields }) =>
-    fields.filter(({ isPartial }) => isPartial).map((field) => `${name}.${field.name}`),
+    fields.filter(({ isPartial, shows }) => isPartial || shows !== undefined).map((field) => `${name}.${field.name}`),
   );
   if (pushed.length > 0) await print(`Published ${counted(pushed.length, 'collection')}: ${namesOf(pushed)}.`);
   if (ruled.length > 0)
     note(`The member's rules decide about ${namesOf(ruled)}. To change those, restart it with new rules.`);
   if (partial.length > 0)
     note(
-      `The validators of ${oneLine(partial.join(', '))} may run code, which only members with rules can. Others may confirm a value that the app rejects.`,
+      `The validators of ${oneLine(partial.join(', '))} may run code, which only members with rules can. Others may confirm a value that the app rejects or changes.`,
     );
 }
 

@@ -149,8 +149,10 @@ class RowUpload {
     }
     if (problems.length === 0) return counts;
     const more = problems.length > PROBLEMS_MAX ? `These are the first ${PROBLEMS_MAX} problems. ` : '';
-    throw new Failure(EXIT.failed, 'InvalidRow', problems.slice(0, PROBLEMS_MAX).join('\n'), {
-      hint: `${more}Nothing was written. Correct the file, and import it again.`,
+    // The message of a failure is one line.
+    const [first = '', ...others] = problems.slice(0, PROBLEMS_MAX);
+    throw new Failure(EXIT.failed, 'InvalidRow', first, {
+      hint: [...others, `${more}Nothing was written. Correct the file, and import it again.`].join('\n'),
     });
   }
 

@@ -51,6 +51,12 @@ export class CheckedRow implements ProposedRow {
     if (this.extent === 'removals') this.extent = 'fields';
   }
 
+  /** It may be a typing mistake, or a field of another version of the app. */
+  noteUnknownField(name: string): void {
+    if (name !== ID && !name.startsWith('~'))
+      this.warnings.push({ field: name, message: 'the schema has no such field, so the app does not show it' });
+  }
+
   /** Call for a write that replaces all fields, before its values are noted. */
   noteReplacement(): void {
     this.extent = 'row';

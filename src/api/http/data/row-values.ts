@@ -81,7 +81,10 @@ export function describedObject(target: RowTarget, given: Fields, { types, mode 
   };
   fields.forEach(take);
   defaults.forEach(take);
-  for (const name of others) values.set(name, given[name]!);
+  for (const name of others) {
+    values.set(name, given[name]!);
+    row.noteUnknownField(name);
+  }
   for (const [name, field] of twins) {
     const value =
       field === undefined ? given[name] : describedValue(target, field.description.storedName, field, given[name]!);

@@ -14,7 +14,14 @@ import { ID } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';
-import { fieldFor, fieldInput, formOfName, issuesOfId, valueInput } from '../../../core/schema/row-input.ts';
+import {
+  fieldFor,
+  fieldInput,
+  formOfName,
+  issuesOfId,
+  type RowIssue,
+  valueInput,
+} from '../../../core/schema/row-input.ts';
 import type { ApiPlaces, BatchingHost, Writes } from '../../types/api-store.ts';
 import { fromAnswer, fromJson, toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
@@ -106,13 +113,13 @@ export class Writer {
   }
 
   /** A rule's reason is for the app's users, and may not name the field that a script has to correct. */
-  #askRules({ facts: { key, field } }: HearsayError): void {
+  #askRules({ facts }: HearsayError): void {
+    const { field, message } = (facts['issues'] as readonly RowIssue[])[0]!;
     try {
       this.host.askRules();
     } catch (error) {
-      const lacksField =
-        hasCode(error, ['WriteRefused']) && error.facts['key'] === key && !error.message.includes(`${String(field)}:`);
-      if (lacksField) error.message += ` Check the field ${String(field)}.`;
+      const isOfRow = hasCode(error, ['WriteRefused']) && error.facts['key'] === facts['key'];
+      if (isOfRow && !error.message.includes(message)) error.message += ` Check the field ${field}: ${message}.`;
       throw error;
     }
   }
@@ -301,6 +308,7 @@ export class Writer {
   #fieldToWrite({ row }: RowTarget, name: string, type: AskedType | undefined): DescribedField | undefined {
     const { field, issue } = fieldFor(row.collection, name, type);
     if (issue !== undefined) row.issues.push({ field: name, message: issue });
+    else if (field === undefined) row.noteUnknownField(name);
     row.noteFieldWrite();
     return field;
   }

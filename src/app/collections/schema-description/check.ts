@@ -5,7 +5,7 @@
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { Client } from '../../../api/client/client.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
-import { Catalog } from '../../../core/schema/catalog.ts';
+import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { CollectionDescription, KnownCollection } from '../../../core/schema/description.ts';
 import { hasId } from '../remote-parents.ts';
 import { type Difference, differencesOf, removalOf } from './differences.ts';
@@ -104,8 +104,7 @@ class Comparison {
     // A change can harm an older app even if no space has rows yet. Each prefix stands for the spaces that it covers.
     for (const space of new Set([...this.#before, ...after].map(({ description }) => description.spaces))) {
       const next = new Catalog(after, space);
-      for (const old of new Catalog(this.#before, space).descriptions)
-        this.#addPair(old, next.collection(old.name)?.description);
+      for (const old of new Catalog(this.#before, space).descriptions) this.#addPair(old, next.collection(old.name));
     }
   }
 
@@ -115,7 +114,7 @@ class Comparison {
     const prober = new Prober(remote, signal);
     for await (const [name, rows] of pagesOf(remote, [old, next], signal)) {
       const [before, after] = [old.collection(name), next.collection(name)];
-      for (const tally of this.#addPair(before?.description, after?.description)) {
+      for (const tally of this.#addPair(before?.description, after)) {
         const { probe } = tally.difference;
         if (probe === undefined) continue;
         const found = after === undefined ? rows : await prober.find(probe, { rows, before, after });
@@ -139,11 +138,12 @@ class Comparison {
   }
 
   /** Returns the pair's tallies, which are new only the first time. One of the versions may be missing. */
-  #addPair(before: CollectionDescription | undefined, after: CollectionDescription | undefined): readonly Tally[] {
+  #addPair(before: CollectionDescription | undefined, next: DescribedCollection | undefined): readonly Tally[] {
+    const after = next?.description;
     const key = JSON.stringify([before?.name, before?.spaces, after?.name, after?.spaces]);
     const known = this.#tallies.get(key);
     if (known !== undefined) return known;
-    const differences = after === undefined ? [removalOf(before!)] : differencesOf(before, after);
+    const differences = next === undefined ? [removalOf(before!)] : differencesOf(before, next);
     const tallies = differences.map((difference) => ({ collection: (after ?? before)!.name, difference, rowCount: 0 }));
     this.#tallies.set(key, tallies);
     return tallies;

@@ -3,8 +3,10 @@
  * stored rows or values, members refuse what the old version writes, or the old version hides what the new one writes.
  * The last two follow from the descriptions. For the first, each difference says which rows to count.
  */
+import type { DescribedCollection } from '../../../core/schema/catalog.ts';
+import type { DescribedField } from '../../../core/schema/described-field.ts';
 import type { CollectionDescription, FieldDescription } from '../../../core/schema/description.ts';
-import { hasKind, nameOfType } from '../../../core/schema/value-types.ts';
+import { hasKind, misfitOf, nameOfType } from '../../../core/schema/value-types.ts';
 import { isSubtype } from './subtypes.ts';
 
 /** Which stored rows a difference concerns. */
@@ -29,9 +31,10 @@ export const removalOf = ({ isClosed }: CollectionDescription): Difference => ({
 });
 
 /** `before` is undefined if the collection is not published. It may have rows all the same. */
-export function differencesOf(before: CollectionDescription | undefined, after: CollectionDescription): Difference[] {
+export function differencesOf(before: CollectionDescription | undefined, next: DescribedCollection): Difference[] {
+  const after = next.description;
   return [
-    ...after.fields.flatMap((field) => ofField(before, field)),
+    ...next.fields.flatMap((field) => ofField(before, field)),
     ...after.uniques.flatMap((names) => ofUnique(before, after, names)),
     ...(before === undefined ? [] : ofRemovedParts(before, after)),
   ];
@@ -55,11 +58,12 @@ const isAlwaysWritten = (field: FieldDescription | undefined): boolean =>
 /** Clearing a field that has a default stores that default. */
 const storesNull = (field: FieldDescription): boolean => field.isClearable === true && !isAlwaysWritten(field);
 
-function ofField(before: CollectionDescription | undefined, field: FieldDescription): Difference[] {
+function ofField(before: CollectionDescription | undefined, coded: DescribedField): Difference[] {
+  const field = coded.description;
   const old = twinIn(before, field);
   const found = [
     ofRequirement(before !== undefined, old, field),
-    ofNarrowing(old, field),
+    ofRejectedSample(old, coded) ?? ofNarrowing(old, field),
     old && ofWidening(old, field),
     ofReference(old, field),
   ];
@@ -81,6 +85,23 @@ function ofRequirement(
     harm: isLeftOut ? 'breaking' : 'with rows',
     probe: { type: 'empty', field },
   };
+}
+
+const SAMPLES = ['some text', '', 0, -1, 0.5, true, false];
+
+/** No description shows what a new conversion or refinement rejects, so this tries some values that an older app may write. */
+function ofRejectedSample(old: FieldDescription | undefined, coded: DescribedField): Difference | undefined {
+  const field = coded.description;
+  if (old === undefined || old.isPartial || old.accepts === 'any' || !isSubtype(old.accepts, field.accepts))
+    return undefined;
+  const samples = [...old.accepts.flatMap(({ choices = [] }) => choices), ...SAMPLES];
+  const rejected = samples.find(
+    (each) => misfitOf(old.accepts, each) === undefined && coded.toShown(each).issue !== undefined,
+  );
+  if (rejected === undefined) return undefined;
+  const example = typeof rejected === 'string' ? JSON.stringify(rejected) : rejected;
+  const message = `It rejects values that an older app may write, such as ${example}. They are not shown, and rules refuse them.`;
+  return { message, harm: 'breaking', probe: { type: 'invalid', field } };
 }
 
 function ofNarrowing(old: FieldDescription | undefined, field: FieldDescription): Difference {

@@ -98,6 +98,7 @@ test('a file of several requests is checked as a whole, and each problem has its
     'Line 509, row "g", field "cents": the app would transform it',
   ])
     expect(err).toContain(problem);
+  expect(err).toContain('\nLine 509');
   expect((await load(start.replace('Last,,,', 'Last,,r0,'))).err).toContain('cannot be below itself');
   expect(jobs.query().get()).toHaveLength(1);
   await load(start);
@@ -176,4 +177,17 @@ test('a pushed schema serves a named space, and the commands say what only the c
   const args = ['export', '--collection', 'jobs', '--out', join(temporaryDir(), 'jobs.csv')];
   expect(JSON.parse((await hearsay([...args, '--space', 'team', '--json'])).out)).toMatchObject({ rows: 3 });
   expect((await hearsay(args)).err).toContain('was not replaced');
+});
+
+test('commands name an invalid stored value, a field that the schema lacks, and a stored name', async () => {
+  const { store, jobs, hearsay } = await member();
+  await jobs.insert({ id: 'a', title: 'Roof' });
+  await store.map('jobs/a').set('hours', 'a while');
+  expect((await hearsay(['export', '--collection', 'jobs'])).err).toContain(
+    '1 invalid value, such as "hours" of row "a"',
+  );
+  expect((await hearsay(['set', 'jobs/a', 'Tiles', '--field', 'titel'])).err).toContain(
+    'titel: the schema has no such field',
+  );
+  expect((await hearsay(['get', 'jobs/a', '--field', 'finished'])).err).toContain('--field done');
 });

@@ -355,6 +355,11 @@ describe('checkSchema', () => {
       [],
     ],
     ['the removal of a field with a default', { title, note, votes: 0, owner: '' }, ['warning size 3']],
+    [
+      'a conversion that rejects only values which are not stored yet',
+      { ...FIELDS, votes: converted({ stored: 0, shown: z.int(), toShown: Number, toStored: Number }) },
+      ['breaking votes 0'],
+    ],
     ['a new choice', { ...FIELDS, size: z.enum(['s', 'm', 'l']).default('s') }, ['warning size 0']],
     ['the removal of an optional field', { ...rest, title }, ['warning note 1']],
     ['a rename without storedAs', { ...rest, note, name: title }, ['breaking name 3', 'breaking title 3']],

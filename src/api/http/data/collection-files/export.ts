@@ -170,11 +170,26 @@ class RowExport {
       const { name, reference } = field.description;
       const shown = canShow(field) ? shownValue(field, row.value(field)) : undefined;
       const isCleared = reference !== undefined && isId(shown) && relations.isParentMissing(collection, field, shown);
+      if (hasInvalidValue(row, field)) this.#countInvalid(id, name);
       if (!isCleared) values[name] = shown;
       if (this.#withStoredForm.has(field)) values[name + STORED_SUFFIX] = validValue(row, field);
     }
     return toJson(values as Value) as JsonRow;
   }
+
+  #countInvalid(id: string, field: string): void {
+    this.#counts.invalid ??= { count: 0, id, field };
+    this.#counts.invalid.count++;
+  }
+}
+
+function hasInvalidValue(row: StoredRow, field: DescribedField): boolean {
+  const { type } = field.description;
+  const stored = type === 'register' || type === 'set' ? row.value(field) : undefined;
+  if (stored === undefined) return false;
+  return (type === 'set' ? (stored as readonly Value[]) : [stored]).some(
+    (each) => field.toShown(each).issue !== undefined,
+  );
 }
 
 const canShow = (field: DescribedField): boolean => field.hasCode || !hasTwoForms(field);
