@@ -550,8 +550,9 @@ export type ErrorCode =
   | 'OutputFailed'
   /** `verify` found corruption. Remedy: Run it with `--repair`. */
   | 'Damaged'
-  /** `top`, or a prompt for the key, needs a terminal. Remedy: Use `top --json`, or set `HEARSAY_KEY`. */
+  /** `schema check` found a breaking change. Remedy: [Change the schema safely](docs/apps/VERSIONS.md). */
   | 'SchemaIncompatible'
+  /** `top`, or a prompt for the key, needs a terminal. Remedy: Use `top --json`, or set `HEARSAY_KEY`. */
   | 'NoTerminal'
   /** `lock` cannot start its command. The exit code is 126 or 127. Remedy: Check the program's path. */
   | 'CommandFailed'

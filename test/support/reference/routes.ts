@@ -26,7 +26,7 @@ Each route lists its own [error codes](docs/reference/ERRORS.md). These are not 
 /** The sections, each with the first path segments after `/v1` of its routes. */
 const SECTIONS: Readonly<Record<string, string>> = {
   Keys: 'keys batch watch documents copies resolve',
-  Rows: 'rows index',
+  Rows: 'rows index schema collection',
   Stocks: 'stocks reclaim',
   Files: 'files',
   Spaces: 'spaces space-changes reauthorize placement',
