@@ -30,17 +30,20 @@ export class Failure extends Error {
   /** The stable error code of the library or the HTTP API, or else a code of the CLI. */
   readonly code: string;
   readonly hint: string | undefined;
+  /** Further lines of the message, which is one line itself. */
+  readonly details: readonly string[];
 
   constructor(
     exitCode: number,
     code: string,
     message: string,
-    { hint, cause }: { hint?: string; cause?: unknown } = {},
+    { hint, details = [], cause }: { hint?: string; details?: readonly string[]; cause?: unknown } = {},
   ) {
     super(message, cause === undefined ? undefined : { cause });
     this.exitCode = exitCode;
     this.code = code;
     this.hint = hint;
+    this.details = details;
   }
 }
 

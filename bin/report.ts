@@ -7,13 +7,14 @@ import { errorDetails, note, paint } from './output.ts';
 /** Prints the error to stderr and returns the exit code. Commander has already printed its own errors. */
 export function report(error: unknown, isJson: boolean, isDebug = false): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-  const { code, message, hint, exitCode, cause } = failureOf(error);
+  const { code, message, details, hint, exitCode, cause } = failureOf(error);
   if (isJson) {
-    process.stderr.write(jsonError(code, message, hint));
+    process.stderr.write(jsonError(code, [message, ...details].join('\n'), hint));
   } else {
     process.stderr.write(
       `${paint('error:', 'red', process.stderr)} ${harmlessLine(message)} ${paint(`[${code}]`, 'dim', process.stderr)}\n`,
     );
+    if (details.length > 0) note(...details);
     if (hint !== undefined) note(hint);
   }
   if (isDebug) process.stderr.write(`${errorDetails(cause ?? error)}\n`);

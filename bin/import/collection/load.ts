@@ -149,10 +149,10 @@ class RowUpload {
     }
     if (problems.length === 0) return counts;
     const more = problems.length > PROBLEMS_MAX ? `These are the first ${PROBLEMS_MAX} problems. ` : '';
-    // The message of a failure is one line.
-    const [first = '', ...others] = problems.slice(0, PROBLEMS_MAX);
+    const [first = '', ...details] = problems.slice(0, PROBLEMS_MAX);
     throw new Failure(EXIT.failed, 'InvalidRow', first, {
-      hint: [...others, `${more}Nothing was written. Correct the file, and import it again.`].join('\n'),
+      details,
+      hint: `${more}Nothing was written. Correct the file, and import it again.`,
     });
   }
 
