@@ -25,7 +25,9 @@ const entryPoints: Record<string, string> = Object.fromEntries(
 const COMMAND = pathOf('bin/hearsay.ts');
 const CLIENT = pathOf('src/api/client/index.ts');
 /** `import 'hearsay'`, and how the Vite plugin opens a store. */
-const STORE = ['src/index.ts', 'src/api/store/open.ts', 'src/app/vite/development-key.ts'].map(pathOf);
+const STORE = ['src/index.ts', 'src/api/store/open.ts'].map(pathOf);
+/** The Vite plugin loads it on demand. What it imports needs Node, and must stay out of the chunk `shared`. */
+const DEVELOPMENT_KEY = pathOf('src/app/vite/development-key.ts');
 const TESTING = pathOf('src/testing/index.ts');
 
 /**
@@ -37,7 +39,7 @@ const TESTING = pathOf('src/testing/index.ts');
  */
 function chunksOfStore(graph: ChunkingContext): Map<string, string> {
   const entries = Object.values(entryPoints);
-  const ends = new Set([...entries, ...STORE]);
+  const ends = new Set([...entries, ...STORE, DEVELOPMENT_KEY]);
   /** Does not go on from one entry point into another. */
   const reachedFrom = (roots: readonly string[], isFollowed: (dynamicImport: string) => boolean): Set<string> => {
     const reached = new Set(roots);

@@ -1,4 +1,4 @@
-/** The key of a development node that was given none. It needs Node's crypto, so the plugin loads it with the store (bundling/node.ts). */
+/** The key of a development node that was given none. It needs Node's crypto, so the plugin loads it on demand (bundling/node.ts). */
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ClusterKey, generateKey } from '../../platform/auth/key.ts';
