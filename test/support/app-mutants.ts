@@ -275,7 +275,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { hasScripts: true, hasRules: false, hasUndo: false },
     seed: 1,
     replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12],
-    patches: [['api/http/data/catalog', 'schemaOf(context.store)?.known.collections()', 'undefined']],
+    patches: [['api/http/data/catalog', 'schemaOf(context.store)?.known.lastReadable()', 'undefined']],
   },
 ];
 
