@@ -119,7 +119,8 @@ export class Writer {
       this.host.askRules();
     } catch (error) {
       const isOfRow = hasCode(error, ['WriteRefused']) && error.facts['key'] === facts['key'];
-      if (isOfRow && !error.message.includes(message)) error.message += ` Check the field ${field}: ${message}.`;
+      if (isOfRow && !error.message.includes(message.split('. ')[0]!))
+        error.message += ` Check the field ${field}: ${message}.`;
       throw error;
     }
   }
