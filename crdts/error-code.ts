@@ -14,6 +14,7 @@ export type ErrorCode =
   | 'ValueTooLarge'
   /**
    * The values do not fit the collection's schema. `facts.issues` lists each field and why.
+   * Over HTTP, `facts.key` and `facts.field` name the place.
    * Remedy: Correct the values.
    */
   | 'InvalidRow'
@@ -526,7 +527,7 @@ export type ErrorCode =
   | 'KeyRequired'
   /** This node has a cluster key and the peer has none. Remedy: Start the peer with the key. */
   | 'KeyUnexpected'
-  /** The nodes share no protocol version, or a tab is too old. Remedy: Upgrade the older node, or reload all tabs. */
+  /** The nodes share no protocol version, or a tab or app is too old. Remedy: Upgrade the older node, or reload all tabs. */
   | 'VersionMismatch'
   /** The handshake timed out. Remedy: Check the network if it persists. */
   | 'HandshakeTimeout'

@@ -22,6 +22,9 @@ interface Example {
   readonly output: readonly string[];
 }
 
+const SCHEMA = `import { defineCollection } from '${new URL('../../../dist/src/app/collections/index.js', import.meta.url).href}';
+export const chores = defineCollection('chores', { title: '' });`;
+
 const commands = Array.from(examplesByCommand(), ([name, text]) => ({ name, examples: examplesIn(text) }));
 
 function examplesIn(text: string): Example[] {
@@ -114,6 +117,7 @@ describe('its examples', () => {
     }
     if (name === 'token exchange')
       writeFileSync(join(scratch, 'old.token'), (await run(['token', 'create', 'old', '--url', nodes.ann.url])).out);
+    if (name === 'schema push') writeFileSync(join(scratch, 'schema.mjs'), SCHEMA);
     if (name === 'mirror') {
       // The cluster has no agreement yet, and a single member needs none.
       const [postgres, node] = await Promise.all([startPostgres(), startNode(['--dir', join(scratch, 'mirrored')])]);
