@@ -7,6 +7,7 @@
 import { hash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode, HearsayError } from '../../../../crdts/error.ts';
+import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';
 import { checkOperation } from '../../../core/protocol/agreement-check.ts';
@@ -61,8 +62,10 @@ export const CHANGE_CODES = [
   'ValueTooLarge',
 ];
 
-/** Returns the gateway to the request's space. Throws `StorageReadOnly` for a directory, and `NotPermitted` on a leaf. */
+/** Returns the gateway to the request's space. Throws `InvalidSpace`, `StorageReadOnly` for a directory, and `NotPermitted` on a leaf. */
 export async function gatewayOf({ store, space, caller }: Pick<Call, 'store'> & Partial<Call>): Promise<Gateway> {
+  // A stream uses the gateway only after its headers, when it can no longer answer with an error.
+  if (space !== undefined) checkSpaceName(space);
   const node = runningNodeOf(store);
   const gateway = space === undefined ? await node?.gateway?.() : node?.gatewayIn?.(space, caller?.token ?? undefined);
   if (gateway !== undefined) return gateway;

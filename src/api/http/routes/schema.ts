@@ -1,5 +1,6 @@
 /** The routes that read and publish the description of an app's schema (src/core/schema/description.ts). */
 import { HearsayError } from '../../../../crdts/error.ts';
+import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import { Catalog } from '../../../core/schema/catalog.ts';
 import type { CollectionDescription } from '../../../core/schema/description.ts';
 import type { SourcedCollection } from '../../../core/schema/known-schema.ts';
@@ -74,6 +75,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
 ];
 
 function listCollections({ context, space, caller }: Call): Answer {
+  if (space !== undefined) checkSpaceName(space);
   const all = schemaOf(context.store)?.known.collections() ?? [];
   const applying = new Set(new Catalog(all, space).descriptions);
   const seesAllSpaces = space === undefined && caller.prefixes === null;

@@ -11,6 +11,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
 import { Contract, type Document, type JsonSchema, type Operation } from '../../../support/contract.ts';
 import { type Components, namedValues, othersThan, resolved, valuesOf } from '../../../support/from-schema.ts';
+import { Client } from '../../../../src/api/client/index.ts';
+import { defineCollection, pushSchema } from '../../../../src/app/collections/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { nextSeed } from '../../../support/seeds.ts';
 
@@ -53,6 +55,7 @@ beforeAll(async () => {
     key: ['a', 'user:1', 'user:2'],
     prefix: ['', 'user:'],
     name: ['user:1'],
+    collection: ['notes'],
     type: ['counter', 'set'],
     'hearsay-session': ['new'],
     clock: [clock],
@@ -313,6 +316,9 @@ test('every response matches the OpenAPI document, and no request harms the node
     // Earlier requests would have overwritten the file.
     if (/^GET .*\/files\/\{key\}$/.test(nameOf(each)))
       for (const place of [store, await store.space('user:1')]) await filesOf(place).put('user:2', new Blob(['tea']));
+    // Earlier requests would have withdrawn the schema.
+    if (each.path.endsWith('/collection/import'))
+      await pushSchema(new Client(store.address ?? ''), defineCollection('notes', { text: '' }));
     // The key of a row needs a slash.
     const rowKeys = each.path.endsWith('/rows/{key}') && { key: ['tasks/1'] };
     const stockKeys = each.path.endsWith('/stocks/{key}') && { key: ['teapot'] };

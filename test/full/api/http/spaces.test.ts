@@ -68,6 +68,9 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /import', 200, { items: [{ key: 'c', type: 'register', value: 1 }] }],
   ['GET /usage', 200],
   ['GET /rights', 200],
+  ['GET /schema', 200],
+  ['POST /collection/import', 200, { collection: 'notes', rows: [{ id: 'a', values: {} }], isDryRun: true }],
+  ['POST /collection/import', 404, { collection: 'none', rows: [] }],
   ['GET /export', 200],
   ['GET /backup', 200],
   ['POST /backup', 200, {}],
@@ -107,6 +110,8 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
 test('every route of a space answers as the document says, on a holder and through another member', async () => {
   const [holder, other] = await openPair();
   await other.agreement.init({ voters: [idOf(other)] });
+  const notes = { name: 'notes', fields: [], uniques: [], documents: [], files: [] };
+  await clientOf(holder).request('PUT', '/v1/schema', { body: { collections: [notes] } });
   const contract = new Contract((await clientOf(holder).openapi()) as Document);
   const asked = new Set<string>();
   const ask = async (store: Store, method: string, path: string, status: number, body?: object): Promise<void> => {
@@ -136,7 +141,8 @@ test('every route of a space answers as the document says, on a holder and throu
   await ask(other, 'GET', '/v1/placement', 200);
   await ask(other, 'PUT', '/v1/placement', 200, { copies: 1 });
   await ask(other, 'POST', '/v1/reauthorize', 200, { user: 'ann' });
-  await ask(other, 'GET', '/v1/spaces/a%0Ab/keys', 400);
+  for (const route of ['keys', 'schema', 'agreement/wait?name=k', 'agreement/watch'])
+    await ask(other, 'GET', `/v1/spaces/a%0Ab/${route}`, 400);
   await ask(other, 'GET', '/v1/space-changes?since=1', 400);
   const routes = ROUTES.filter(({ path }) => /^\/v1\/(space|placement|reauthorize)/.test(path));
   expect([...asked].toSorted()).toEqual(routes.map(({ method, path }) => `${method} ${path}`).toSorted());
