@@ -21,7 +21,7 @@ export function defineSchemaCommands(program: Command): void {
   nodeCommand(commands, 'push', 'Publish the schema of an app without rules.')
     .argument('<file>', FILE)
     .option('--any-prefix', 'the app also uses the collections under prefixes, such as user:7/tasks')
-    .addHelpText('after', '\nIt replaces the previous push. Members with rules publish theirs when they start.')
+    .addHelpText('after', '\nIt replaces the previous push.\nMembers with rules publish theirs when they start.')
     .addHelpText('after', examples('hearsay schema push src/schema.ts'))
     .action(async (file: string, options: PushOptions) => (await schema()).push(file, options));
 

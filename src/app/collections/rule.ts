@@ -63,7 +63,10 @@ function issuesOf(
     const expected = [...columns.values()].find((each) => each.storedName === field)?.type;
     if (expected === 'stock') return [{ field, message: `it is a stock, not a ${type}. Add to it or take from it` }];
     if (isOfOtherVersion && !isStrict) return [];
-    const advice = expected === undefined ? '' : `. It is a ${expected}`;
+    const advice =
+      expected === 'counter' || expected === 'set'
+        ? `. It is a ${expected}: over HTTP, omit its type, or POST to the field with type=${expected}`
+        : '';
     return [{ field, message: `no such field of type ${type}${advice}` }];
   }
   const issues: Issue[] = [];
