@@ -152,3 +152,30 @@ test.skipIf(!hasChromium)(
   },
   120_000,
 );
+
+test.skipIf(!hasChromium)('a form that is altered after a lost response does not add to a counter twice', async () => {
+  const store = await openNode({ validate: [schemaRule(projects), schemaRule(tasks)] });
+  const rows = collection(store, tasks);
+  await collection(store, projects).insert({ id: 'home', name: 'At home' });
+  await rows.insert({ id: 'a', title: 'Rice', project: 'home' });
+  const page = await browser.open(store, {
+    hash: '#/data?view=table&prefix=tasks/',
+    expected: /Failed to load resource/,
+  });
+  const press = (name: string) => page.getByRole('button', { name, exact: true }).last().click();
+  await page.getByRole('link', { name: 'a', exact: true }).click();
+  await press('Edit row');
+  await page.route(/\/v1\/rows\//, async (route) => {
+    if (route.request().method() !== 'POST') return route.continue();
+    await route.fetch();
+    return route.abort();
+  });
+  await page.getByLabel('votes', { exact: true }).fill('5');
+  await press('Save');
+  await page.locator('form').getByRole('alert').waitFor();
+  await page.unrouteAll({ behavior: 'wait' });
+  await page.getByLabel('title', { exact: true }).fill('Tea');
+  await press('Save');
+  await page.getByText('An earlier try was saved').waitFor();
+  expect(rows.get('a')).toMatchObject({ title: 'Rice', votes: 5 });
+});

@@ -1,7 +1,7 @@
 /** The two forms of a described row: a dialog with all fields, and the editor of one cell. A failed save keeps what was typed. */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { type FieldEdit, isId } from '../../../../../crdts/row-layout.ts';
+import { isId } from '../../../../../crdts/row-layout.ts';
 import { ClientError, type Value } from '../../../../api/client/index.ts';
 import { newId } from '../../../../platform/system/row-ids.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
@@ -16,7 +16,7 @@ import { Name, useAction } from '../../parts.ts';
 import { cellAt, columnOf, type Row, valueAt } from '../rows.ts';
 import { CellChanged } from '../save.ts';
 import { FieldControl } from './field-control.ts';
-import { type FieldDraft, fieldDraftOf, jsonOf, sentenceOf, valueOfField } from './field-drafts.ts';
+import { type FieldDraft, fieldDraftOf, sentenceOf, valueOfField } from './field-drafts.ts';
 import { insertRow, updateRow } from './save-row.ts';
 
 interface FormProps {
@@ -30,6 +30,8 @@ interface FormProps {
 
 /** The messages to show, by the name of the field in the app. */
 type Issues = ReadonlyMap<string, string>;
+
+const SAVED_BEFORE = 'An earlier try was saved, without your later changes. Close this form, and edit the row again.';
 
 const NO_ROW: Row = { key: '', fields: [] };
 
@@ -49,12 +51,7 @@ export function RowForm({ collection, row = NO_ROW, only, onClose }: FormProps):
   const form = useRef<HTMLFormElement>(null);
   useLayoutEffect(() => focusIn(form.current as HTMLFormElement, only !== undefined), [issues]);
 
-  const keys = useMemo(() => new Map<string, string>(), []);
-  const keyOf = (edits: readonly FieldEdit[]): string => {
-    const text = jsonOf([id, edits] as Value);
-    if (!keys.has(text)) keys.set(text, newId());
-    return keys.get(text) as string;
-  };
+  const [idempotencyKey] = useState(newId);
   const mustWrite = (field: DescribedField, draft: FieldDraft): boolean =>
     draft.text !== first.get(field)?.text ||
     (field.description.isRequired === true && cellAt(row, columnOf(field)) === undefined) ||
@@ -65,11 +62,13 @@ export function RowForm({ collection, row = NO_ROW, only, onClose }: FormProps):
       if (!isId(id)) found.set('id', 'Enter an id without a slash.');
       setIssues(found);
       if (found.size > 0) return;
-      const edit = { row: isNew ? { key: `${collection.name}/${id}`, fields: [] } : row, values, keyOf };
+      const edit = { row: isNew ? { key: `${collection.name}/${id}`, fields: [] } : row, values, idempotencyKey };
       try {
         await (isNew ? insertRow(space, edit, [...first.keys()]) : updateRow(space, edit, seen));
         onClose(edit.row.key);
       } catch (thrown) {
+        if (thrown instanceof ClientError && thrown.code === 'IdempotencyKeyReused')
+          throw new Error(SAVED_BEFORE, { cause: thrown });
         const placed = issuesIn(thrown, [...first.keys()]);
         if (placed === undefined) throw thrown;
         setIssues(placed);
@@ -155,9 +154,10 @@ function issuesIn(error: unknown, fields: readonly DescribedField[]): Issues | u
   return issues.size === 0 ? undefined : issues;
 }
 
-/** Over HTTP, `InvalidRow` and the refusal of a schema's rule list their issues only as text: "…: title: too long; due: …." */
-function listedIn({ message }: ClientError): readonly RowIssue[] {
-  const text = /Invalid row (?:for .+?|".+?"): (.+)$/s.exec(message)?.[1];
+/** The refusal of a schema's rule lists its issues only as text: "…: title: too long; due: …." */
+function listedIn({ message, facts }: ClientError): readonly RowIssue[] {
+  if (Array.isArray(facts['issues'])) return facts['issues'] as readonly RowIssue[];
+  const text = /Invalid row for .+?: (.+)$/s.exec(message)?.[1];
   return (text?.split('; ') ?? []).map((part) => {
     const [field = '', ...rest] = part.split(': ');
     return { field, message: rest.join(': ') };

@@ -11,8 +11,8 @@ export interface RowEdit {
   readonly row: Row;
   /** Undefined removes the value of a register. */
   readonly values: ReadonlyMap<DescribedField, Value | undefined>;
-  /** Returns the same key for each try of the same edits, so that a counter is not added to twice. */
-  readonly keyOf: (edits: readonly FieldEdit[]) => string;
+  /** The same for all tries of a form, also altered ones. Each has the differences from `row`, so only one may be applied. */
+  readonly idempotencyKey: string;
 }
 
 function editsOf(row: Row, field: DescribedField, value: Value | undefined): FieldEdit[] {
@@ -31,7 +31,7 @@ function editsOf(row: Row, field: DescribedField, value: Value | undefined): Fie
 /** Throws the errors of the node, such as `RowExists` and `InvalidRow`. */
 export async function insertRow(
   space: RemoteSpace,
-  { row, values, keyOf }: RowEdit,
+  { row, values, idempotencyKey }: RowEdit,
   fields: readonly DescribedField[],
 ): Promise<void> {
   const edits = [...values].flatMap(([field, value]) => editsOf(row, field, value));
@@ -42,20 +42,24 @@ export async function insertRow(
     if (type === 'register' && value !== undefined && !values.has(field) && field.toShown(value).issue === undefined)
       edits.push({ field: storedName, type, op: 'set', value, isDefault: true });
   }
-  await space.rows.insert(row.key, edits, { idempotencyKey: keyOf(edits) });
+  await space.rows.insert(row.key, edits, { idempotencyKey });
 }
 
 /** Throws like `saveCell`. `seen` is the row whose registers the user has agreed to replace. */
-export async function updateRow(space: RemoteSpace, { row, values, keyOf }: RowEdit, seen: Row): Promise<void> {
+export async function updateRow(
+  space: RemoteSpace,
+  { row, values, idempotencyKey }: RowEdit,
+  seen: Row,
+): Promise<void> {
   const edits = [...values].flatMap(([field, value]) => editsOf(row, field, value));
   const [edit, ...others] = edits;
   if (edit === undefined) return;
   // The edit of a single register keeps its expiry time, as it does without a schema.
   if (edit.op === 'set' && others.length === 0)
-    return saveCell(space, { row: seen, column: edit, value: edit.value, operationId: keyOf(edits) });
+    return saveCell(space, { row: seen, column: edit, value: edit.value, operationId: idempotencyKey });
   const current = await readRow(space, row.key);
   if (current === undefined) throw rowDeleted();
   for (const [field, value] of values) checkUnchanged(seen, current, columnOf(field), value);
-  const { isMissing } = await space.rows.update(row.key, edits, { idempotencyKey: keyOf(edits) });
+  const { isMissing } = await space.rows.update(row.key, edits, { idempotencyKey });
   if (isMissing) throw rowDeleted();
 }
