@@ -4,6 +4,8 @@ import { expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { Client, toJson } from '../../../../src/api/client/index.ts';
 import {
+  backfill,
+  clearable,
   collection,
   converted,
   counter,
@@ -190,4 +192,13 @@ test('commands name an invalid stored value, a field that the schema lacks, and 
     'titel: the schema has no such field',
   );
   expect((await hearsay(['get', 'jobs/a', '--field', 'finished'])).err).toContain('--field done');
+});
+
+test('a backfill does not refill a field that an import has cleared', async () => {
+  const definition = defineCollection('jobs', { title: '', note: clearable(z.string().optional()) });
+  const { store, load } = await member({ storage: 'memory', validate: [schemaRule(definition)] });
+  await load('id,title,note\na,Roof,Urgent\n');
+  await load('id,title,note\na,Roof,\n', '--empty', 'clear');
+  await backfill(store, definition, { note: () => 'Filled' });
+  expect(collection(store, definition).get('a')).toEqual({ id: 'a', title: 'Roof' });
 });

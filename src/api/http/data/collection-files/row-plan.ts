@@ -106,7 +106,13 @@ export class RowPlan implements ProposedRow {
     const isShown = (value: Value | undefined): boolean => isSameValue(field, value, shownValue(field, before));
     if (shown === undefined && storedForm === undefined) {
       if (before === undefined || isShown(shownValue(field, undefined))) return;
-      if (empty === 'clear') this.#change(field, before, undefined);
+      // As in the app, null keeps a backfill from filling the field again.
+      if (empty === 'clear')
+        this.#change(
+          field,
+          before,
+          field.description.isClearable && !field.description.hasVaryingDefault ? null : undefined,
+        );
       else this.keptValues++;
       return;
     }
