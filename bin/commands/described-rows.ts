@@ -1,4 +1,5 @@
 /** What the commands for keys take from the published schema. The node checks the writes themselves. */
+import type { PublishedCollection } from '../../src/app/collections/index.ts';
 import { jsonText } from '../controls.ts';
 import { shellQuote } from '../format.ts';
 import { type Json, note } from '../output.ts';
@@ -8,30 +9,14 @@ interface PlaceOptions extends SourceOptions {
   readonly field?: readonly string[] | undefined;
 }
 
-/** The parts of `GET /v1/schema` that are used here. */
-interface Collection {
-  readonly name: string;
-  readonly spaces?: string;
-  readonly isUnderAnyPrefix?: true;
-  readonly documents: readonly string[];
-  readonly files: readonly string[];
-  readonly fields: readonly {
-    readonly name: string;
-    readonly storedName: string;
-    readonly accepts: 'any' | readonly { readonly kind: string }[];
-    readonly isConverted?: true;
-    readonly reference?: { readonly collection: string };
-  }[];
-}
-
 /** Returns none if the schema cannot be read. The node may be older, or the token may allow only the write. */
-async function collectionsFor(options: PlaceOptions): Promise<Collection[]> {
+async function collectionsFor(options: PlaceOptions): Promise<PublishedCollection[]> {
   await using source = await sourceOf(options);
-  const answer = await source.ask<{ collections: Collection[] }>('GET', '/v1/schema').catch(() => undefined);
+  const answer = await source.ask<{ collections: PublishedCollection[] }>('GET', '/v1/schema').catch(() => undefined);
   return (answer?.collections ?? []).filter(({ spaces }) => spaces === undefined || Boolean(options.space));
 }
 
-function collectionAt(all: readonly Collection[], key: string): Collection | undefined {
+function collectionAt(all: readonly PublishedCollection[], key: string): PublishedCollection | undefined {
   const path = key.slice(0, key.lastIndexOf('/'));
   return (
     all.find(({ name }) => name === path) ??
@@ -70,7 +55,7 @@ export async function storedNameHint(key: string, options: PlaceOptions): Promis
 export class LeftBehind {
   readonly #options: PlaceOptions;
   readonly #noted = new Set<string>();
-  #collections: Promise<Collection[]> | undefined;
+  #collections: Promise<PublishedCollection[]> | undefined;
 
   constructor(options: PlaceOptions) {
     this.#options = options;

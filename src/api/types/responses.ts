@@ -37,7 +37,7 @@ export interface Written {
   readonly acknowledged?: readonly string[];
   /** Whether the write relies on members that are not holders of its space. Present only if `sloppy` was set. */
   readonly isSloppy?: boolean;
-  /** The stored values that the app does not show, by row and field. Absent if there are none. */
+  /** Each warning names a row and a field that the app does not show. Omitted if there are no warnings. */
   readonly warnings?: readonly string[];
 }
 

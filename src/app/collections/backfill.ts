@@ -42,7 +42,7 @@ import type { Issue } from './validation.ts';
 
 /**
  * For each field, a synchronous function that returns its value, or undefined to leave it empty. `row` has the other
- * fields. `stored` has all as they are stored, also those that the schema no longer has.
+ * fields. `stored` has all stored fields, including those that are not in the schema.
  */
 export type Fills<F extends Fields, Names extends keyof F> = {
   readonly [Name in Names]: NoInfer<

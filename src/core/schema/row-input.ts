@@ -219,7 +219,7 @@ export function lackingFields(
   return issues;
 }
 
-/** Computes the defaults that a new row must store, such as the current time. Without code there are none. */
+/** Computes the defaults that a new row must store, such as the current time. Returns no defaults if this member lacks the validators. */
 export function varyingDefaults(
   { fields }: DescribedCollection,
   hasValue: (field: DescribedField) => boolean,

@@ -146,7 +146,7 @@ export class RowRelations {
       const others = [this.#claims.get(claim) ?? id, ...(this.candidates(collection, group, signature) ?? [])];
       if (!others.some(isRival)) continue;
       const names = group.map(({ description }) => description.name);
-      const message = `another row has this ${names.length === 1 ? 'value' : `combination of ${names.join(' and ')}`}`;
+      const message = `another row has ${names.length === 1 ? 'this value' : `the same ${names.join(' and ')}`}`;
       issues.push({ field: names[0]!, message });
     }
     if (issues.length === 0) for (const claim of claims) this.#claims.set(claim, id);

@@ -88,7 +88,7 @@ const READ_ANSWER: Schema = {
 
 export const WARNINGS: Schema = {
   ...list(TEXT),
-  description: 'The stored values that the app does not show, by row and field. At most 20.',
+  description: 'Up to 20 warnings. Each names a row and a field that the app does not show.',
 };
 
 const WRITTEN = object(

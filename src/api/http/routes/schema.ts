@@ -20,7 +20,8 @@ const READ_ROUTE: Route = {
   path: '/v1/schema',
   /**
    * Each item is a [description](docs/reference/FORMATS.md#schema-descriptions), with its `source` (`rules` or `push`), and
-   * `hasCode` if this member runs its validators. A token with key prefixes gets only the collections that it may read.
+   * `hasCode` if this member runs its validators. A token with key prefixes gets the collections that it may read,
+   * and those that apply under any prefix.
    */
   summary: 'Get the published schema',
   needs: 'read',

@@ -77,7 +77,7 @@ function shownIn(row: ListedRow, collection: DescribedCollection, name: string):
   return field.toShown(storedIn(row, field.description)).value;
 }
 
-/** A value that the published version rejects too is no effect of the change. */
+/** Skips values that the published version already rejects. */
 function newlyInvalid({ rows, before, after }: RowsToProbe, description: FieldDescription): ListedRow[] {
   if (description.type === 'counter' || description.type === 'stock') return [];
   const twin = twinIn(before?.description, description);

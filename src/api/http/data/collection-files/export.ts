@@ -23,7 +23,7 @@ import {
 import { toJson } from '../../json.ts';
 import { invalidRequest } from '../../request.ts';
 import type { Answer, Call } from '../../route.ts';
-import { checkKey } from '../../server/callers.ts';
+import { checkKey, mayRead } from '../../server/callers.ts';
 import { catalogOf } from '../catalog.ts';
 import { RowRelations } from '../row-relations.ts';
 import { readingHostOf } from '../store-host.ts';
@@ -140,8 +140,7 @@ class RowExport {
   }
 
   #relations(): RowRelations {
-    const { prefixes } = this.#call.caller;
-    return new RowRelations(this.#host, this.#catalog, (key) => prefixes?.some((each) => key.startsWith(each)) ?? true);
+    return new RowRelations(this.#host, this.#catalog, (key) => mayRead(this.#call.caller, key));
   }
 
   #readOrCount(id: string, relations: RowRelations): JsonRow | undefined {
@@ -168,9 +167,10 @@ class RowExport {
     const values: Record<string, Value | undefined> = { [ID]: id };
     for (const field of collection.fields) {
       const { name, reference } = field.description;
-      const shown = canShow(field) ? shownValue(field, row.value(field)) : undefined;
+      const stored = row.value(field);
+      const shown = canShow(field) ? shownValue(field, stored) : undefined;
       const isCleared = reference !== undefined && isId(shown) && relations.isParentMissing(collection, field, shown);
-      if (hasInvalidValue(row, field)) this.#countInvalid(id, name);
+      if (hasInvalidValue(field, stored)) this.#countInvalid(id, name);
       if (!isCleared) values[name] = shown;
       if (this.#withStoredForm.has(field)) values[name + STORED_SUFFIX] = validValue(row, field);
     }
@@ -183,10 +183,9 @@ class RowExport {
   }
 }
 
-function hasInvalidValue(row: StoredRow, field: DescribedField): boolean {
+function hasInvalidValue(field: DescribedField, stored: Value | undefined): boolean {
   const { type } = field.description;
-  const stored = type === 'register' || type === 'set' ? row.value(field) : undefined;
-  if (stored === undefined) return false;
+  if (stored === undefined || type === 'counter' || type === 'stock') return false;
   return (type === 'set' ? (stored as readonly Value[]) : [stored]).some(
     (each) => field.toShown(each).issue !== undefined,
   );
