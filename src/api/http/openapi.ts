@@ -184,7 +184,12 @@ function successOf(answer: AnswerShape, raw: Node, components: Components): Node
     case 'text':
       return {
         description: answer.description,
-        content: { [answer.media]: { schema: answer.type === 'text' ? TEXT : {} } },
+        content: Object.fromEntries(
+          [answer.media, ...(answer.otherMedia ?? [])].map((media) => [
+            media,
+            { schema: answer.type === 'text' ? TEXT : {} },
+          ]),
+        ),
       };
   }
 }

@@ -76,6 +76,8 @@ export type AnswerShape =
   | {
       readonly type: 'bytes' | 'text';
       readonly media: string;
+      /** The media types that a parameter can choose instead. */
+      readonly otherMedia?: readonly string[];
       readonly description: string;
       readonly hasRanges?: boolean;
     };

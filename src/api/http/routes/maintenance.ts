@@ -103,6 +103,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
     answer: {
       type: 'bytes',
       media: 'application/jsonl',
+      otherMedia: ['application/json', 'text/csv'],
       description: 'JSON Lines; see docs/inspect/IMPORT.md. The export is complete only if its last line says so.',
     },
     codes: ['InvalidValue', 'NotFound', 'PathTooLong', 'RecordDamaged'],
