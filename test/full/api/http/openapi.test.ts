@@ -246,7 +246,8 @@ describe('responses match the document', () => {
       });
       expect(response.status).toBe(200);
       const { content } = contract.operationOf(method, path).responses['200'] as { content: object };
-      expect(Object.keys(content)).toEqual([response.headers.get('content-type')]);
+      const others = path.startsWith('/v1/export') ? ['application/json', 'text/csv'] : [];
+      expect(Object.keys(content)).toEqual([response.headers.get('content-type'), ...others]);
       expect(Buffer.from(await response.arrayBuffer()).toString('latin1')).toMatch(/end\n$|"end":\d+\}\n$/);
     }
   });

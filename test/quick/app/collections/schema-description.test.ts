@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
+import { SYSTEM } from '../../../../crdts/path.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { publishedCollections } from '../../../../src/api/client/schema.ts';
@@ -30,6 +31,7 @@ import {
 import { describeCollection } from '../../../../src/app/collections/schema-description/describe.ts';
 import { isSubtype } from '../../../../src/app/collections/schema-description/subtypes.ts';
 import { DescribedField } from '../../../../src/core/schema/described-field.ts';
+import { SCHEMA_PATHS } from '../../../../src/core/schema/published.ts';
 import { misfitOf } from '../../../../src/core/schema/value-types.ts';
 import { isCollectionDescription } from '../../../../src/core/schema/well-formed.ts';
 import { generateKey, issueToken, type OpenOptions, openReadOnly, type Value } from '../../../../src/index.ts';
@@ -196,6 +198,32 @@ describe('a description', () => {
       { value: null },
       { issue: expect.stringContaining('cannot hold this value') },
     ]);
+  });
+
+  test('keeps its stored format', () => {
+    const stored = {
+      name: 'tasks',
+      spaces: 'team:',
+      uniques: [['title']],
+      documents: ['body'],
+      files: [],
+      fields: [
+        { name: 'title', storedName: 't', type: 'register', accepts: [{ kind: 'string' }], defaultValue: '' },
+        {
+          name: 'project',
+          storedName: 'project',
+          type: 'register',
+          isRequired: true,
+          accepts: [{ kind: 'string', min: 1, patterns: [{ source: '^[^/]*$', flags: '' }] }],
+          reference: { collection: 'projects', onDelete: 'cascade' },
+        },
+      ],
+    };
+    const fields = { title: storedAs('t', unique('')), project: ref(projects, { onDelete: 'cascade' }) };
+    const tasks = defineCollection('tasks', fields, { documents: ['body'] });
+    expect(describeCollection(tasks, { spaces: 'team:' }).description).toEqual(stored);
+    expect(isCollectionDescription({ ...stored, ofLaterRelease: 1 })).toBe(true);
+    expect(SCHEMA_PATHS).toEqual({ rules: `${SYSTEM}Wdr`, push: `${SYSTEM}Wdp` });
   });
 
   test('has constant defaults, and only a mark for those that vary', () => {
