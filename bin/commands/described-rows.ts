@@ -37,7 +37,7 @@ export async function asFieldValues(
   const fields = collectionAt(await collectionsFor(options), key)?.fields ?? [];
   const field = fields.find(({ storedName }) => storedName === given) ?? fields.find(({ name }) => name === given);
   if (field === undefined || field.isConverted || field.accepts === 'any') return values;
-  const kinds = new Set(field.accepts.map(({ kind }) => kind));
+  const kinds = new Set<string>(field.accepts.map(({ kind }) => kind));
   if (!kinds.has('string')) return values;
   return values.map((value) => (isBare(value) && !kinds.has(typeof value) ? String(value) : value));
 }
