@@ -198,6 +198,22 @@ test('over the quota, tabs open, read, drop a space and sign out', async () => {
   expect(await databases()).toEqual([]);
 });
 
+test('a full page resumes although the browser notices free room only after a commit', async () => {
+  const { member, newTab } = await setUp();
+  const tab = await newTab();
+  await tab.device.saved();
+  const fault = FAULTS.StorageFull();
+  const write = tab.counter('n').add(1);
+  await until(() => tab.status().failure?.code === 'StorageFull');
+  const remove = Reflect.get(IDBObjectStore.prototype, 'delete');
+  vi.spyOn(IDBObjectStore.prototype, 'delete').mockImplementation(function (this: IDBObjectStore, query) {
+    this.transaction.addEventListener('complete', () => fault.mockRestore());
+    return remove.call(this, query);
+  });
+  await Promise.all([write, tab.device.saved()]);
+  expect(member.counter('n').get()).toBe(1);
+});
+
 test.each([0, 1])('saved() in tab %i covers the write, disconnected document and file of the other', async (index) => {
   const { member, newTab } = await setUp();
   const tabs = [await newTab(), await newTab()];

@@ -59,6 +59,8 @@ const OWNER = 'owner';
 /** Another object store would need an upgrade. The segments have the numeric keys of this one. */
 const SEGMENTS = OWNER;
 const STORE_ID_KEY = 'birth';
+/** A key that no frame has. */
+const NO_FRAME = -1;
 
 /** Chromium stores each value over 64 KiB in a separate file, which takes twice as long and uses the page's thread. */
 const PIECE_BYTES_MAX = 60_000;
@@ -219,11 +221,22 @@ export class Database {
     try {
       await this.again(() => this.#writeOnce(next, change));
     } catch (error) {
+      if (isFull(error)) await this.#refreshUsage().catch(() => {});
       // Browsers close connections without warning, in background pages or when their storage process exits.
       if (error instanceof HearsayError || isFull(error) || this.#isClosed) throw error;
       this.#disconnect();
       await this.again(() => this.#writeOnce(next, change));
     }
+  }
+
+  /**
+   * Chromium frees the room of a deleted database in the background, and measures the site again only after a commit. Over
+   * the quota every write fails, so the site could stay full for good. A transaction that only deletes commits even then.
+   */
+  async #refreshUsage(): Promise<void> {
+    const transaction = this.#begin(await this.#connected(), [FRAMES], 'readwrite');
+    transaction.objectStore(FRAMES).delete(NO_FRAME);
+    await completed(transaction);
   }
 
   async #writeOnce(next: number, change: (transaction: IDBTransaction) => void): Promise<void> {

@@ -15,6 +15,9 @@ declare const app: { readonly open: typeof open; store: Store };
 const command = findWholeBrowser();
 test.skipIf(command === undefined)(
   'over the quota, a page opens, reads, keeps an edit across a reload, drops a space and signs out',
+  // On a busy machine, Chromium keeps the room of about one dropped space in fifteen ("Known faults" in CONSISTENCY.md).
+  // Without `freeRoom`, it keeps it every time.
+  { timeout: 60_000, retry: 3 },
   async () => {
     const root = temporaryDir();
     writeFileSync(join(root, 'index.html'), '<!doctype html><script type=module src=/main.js></script>');
@@ -70,5 +73,4 @@ test.skipIf(command === undefined)(
     await page.evaluate(() => app.store.destroy());
     expect(await page.evaluate(() => indexedDB.databases())).toEqual([]);
   },
-  60_000,
 );
