@@ -14,6 +14,8 @@ import type { Value } from './value.ts';
 export const ID = 'id';
 export const EDITED = '~edited';
 export const ORDER = '~order';
+export const TRASHED = '~trashed';
+export const PURGED = '~purged';
 
 export const isId = (id: unknown): id is string => typeof id === 'string' && id !== '' && !id.includes('/');
 
@@ -24,6 +26,11 @@ export const suffixOf = (name: string, type: TypeName | 'stock'): Path =>
 export const ID_SUFFIX = suffixOf(ID, 'register');
 export const EDITED_SUFFIX = suffixOf(EDITED, 'flag');
 export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
+export const TRASHED_SUFFIX = suffixOf(TRASHED, 'register');
+export const PURGED_SUFFIX = suffixOf(PURGED, 'flag');
+
+/** A value of `~trashed` that puts its row in the trash: the wall clock time of the delete. A restore writes false. */
+export const isTrashMark = (value: unknown): value is number => typeof value === 'number';
 
 /** A change to one field of a row. `field` is the stored name. */
 export type FieldEdit = {

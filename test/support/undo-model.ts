@@ -25,6 +25,10 @@ interface Batch {
   readonly isDoomed: boolean;
   /** The fields that were absent both before and after its turn. The other user cannot know that it wrote them. */
   unseen?: readonly string[];
+  /** It is refused whatever came before it. */
+  readonly isCause: boolean;
+  /** Its own undo or redo was refused twice. */
+  isGivenUp?: boolean;
   isJudged: boolean;
   isSkipped: boolean;
 }
@@ -61,6 +65,9 @@ export class UndoModel {
     const before = fieldsAfter(this.#batches.filter(({ isJudged }) => isJudged));
     const turn = this.#all.filter(({ isJudged }) => !isJudged);
     for (const batch of turn) batch.isJudged = true;
+    for (const { reverts: step } of turn)
+      if (step && this.#all.filter(({ reverts, isCause }) => reverts === step && isCause).length > 1)
+        step.isSkipped = step.isGivenUp = true;
     const rows = [before, fieldsAfter(this.#batches)].filter(({ id }) => id);
     for (const batch of turn)
       batch.unseen = Object.keys(batch.writes).filter((name) => !rows.some((row) => name in row));
@@ -84,7 +91,7 @@ export class UndoModel {
     const add = (effect: Effect, reverts?: Batch): boolean => {
       const buildsOnRefusal = reverts !== undefined && this.#batches.some(({ isDoomed }) => isDoomed);
       const isDoomed = isBad || buildsOnRefusal;
-      this.#all.push({ user, verb, ...effect, reverts, isDoomed, isJudged: false, isSkipped: false });
+      this.#all.push({ user, verb, ...effect, reverts, isDoomed, isCause: isBad && !buildsOnRefusal, isJudged: false, isSkipped: false });
       return true;
     };
     const values = { title: n, [`tag ${n}`]: n };
@@ -108,7 +115,7 @@ export class UndoModel {
     const at = batches.indexOf(step);
     const [before, after] = [fieldsAfter(batches.slice(0, at)), fieldsAfter(batches.slice(0, at + 1))];
     const later = batches.slice(at + 1);
-    const theirs = later.filter(({ user }) => user !== step.user);
+    const theirs = later.filter(({ user, isGivenUp, verb }) => user !== step.user || (isGivenUp && verb !== 'undo'));
     const isReplaced = (name: string): boolean =>
       theirs.some(({ writes, unseen }) => name in writes && !unseen?.includes(name));
     // An own insert that had to stay has made it another row.

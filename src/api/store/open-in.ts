@@ -6,6 +6,7 @@ import { LEAF_SPACE_KEY, savedName } from '../../core/cluster/identity.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
 import { Retention } from '../../core/feed/retention.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
+import type { KnownSchema } from '../../core/schema/known-schema.ts';
 import { createToken } from '../../platform/auth/issuer.ts';
 import { nodePrimitives } from '../../platform/auth/node-primitives.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
@@ -53,6 +54,7 @@ import {
   type SpacesParts,
   splitSpaces,
 } from './features/spaces.ts';
+import { attachTrash, type TrashParts } from './features/trash.ts';
 import type * as Leaf from './leaf-features.ts';
 import { openLocalStore, type StoreParts } from './local-store.ts';
 import type { NodeWarnings } from './node-warnings.ts';
@@ -81,6 +83,7 @@ export interface Environment {
   readonly preloadSpaces: typeof preloadSpaces;
   readonly loadAgreement: () => Promise<typeof runAgreement>;
   readonly loadLeaf: () => Promise<typeof Leaf>;
+  readonly loadPurge: TrashParts['loadPurge'];
   readonly roleWith: typeof roleInNodeWith;
   /** Absent in a simulation, which has no real disk or port to warn of. */
   readonly loadWarnings?: () => Promise<typeof NodeWarnings>;
@@ -101,6 +104,7 @@ export const NODE: Environment = {
   preloadSpaces,
   loadAgreement: async () => (await import('./features/running-agreement.ts')).runAgreement,
   loadLeaf: () => import('./leaf-features.ts'),
+  loadPurge: async () => (await import('./features/trash-purge.ts')).Purge,
   roleWith: roleInNodeWith,
   loadWarnings: async () => (await import('./node-warnings.ts')).NodeWarnings,
 };
@@ -194,11 +198,15 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
   };
 
+  let schema: KnownSchema | undefined;
+  const trash: TrashParts = { loadPurge: environment.loadPurge, known: () => schema?.collections() ?? [] };
+
   const equip: StoreParts['equip'] = (space, signIn) => {
     defaultSpace = space;
     let features: StoreFeatures;
     if (leafCode === undefined) {
       space.attach(lastSync(space));
+      attachTrash(space, trash);
       const files = memberFiles(space);
       const agreement = (voting = memberAgreement(space, {
         vote,
@@ -208,7 +216,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       }));
       const { callsIn } = agreement;
       const parts = { platform, limits, rights, files, preloaded, retention, callsIn, peers: () => peers.status() };
-      const spaces: MemberSpacesFeature = memberSpaces(space, parts);
+      const spaces: MemberSpacesFeature = memberSpaces(space, { ...parts, trash });
       features = member = {
         files,
         agreement,
@@ -229,7 +237,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       features,
       network: (parts) => (peers = new Peers(parts, dial, { lanes, channels, spaces: running })),
       serve: async (parts) => {
-        if (member) startSchema(parts.store, space, rules);
+        if (member) schema = startSchema(parts.store, space, rules);
         exchange = oidc && startExchange(oidc, space, home);
         served = await listen(environment, parts, {
           space,
@@ -283,7 +291,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       await store.close();
       throw error;
     });
-    if (member && served === undefined) startSchema(store, space, rules);
+    if (member && served === undefined) schema = startSchema(store, space, rules);
     if (member?.backups) await member.backups.start();
     warningsWith(Warnings)?.startLogging();
     space.context.opened();

@@ -1,5 +1,5 @@
 /** Describes records that were not saved in the app's terms: as changes to rows, documents and files. */
-import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
+import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/row-layout.ts';
 import { isStockField } from '../../../crdts/stock-path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Notice } from '../../core/cluster/notices.ts';
@@ -24,8 +24,8 @@ export interface UnsavedRow {
   /** What precedes that name in the row's key, as given to `under`. Otherwise ''. */
   readonly prefix: string;
   readonly id: string;
-  /** `move` changed only the row's place in the manual order. */
-  readonly kind: 'insert' | 'update' | 'delete' | 'move';
+  /** `move` changed only the row's place in the manual order. `restore` took it out of the trash. */
+  readonly kind: 'insert' | 'update' | 'delete' | 'move' | 'restore';
   /** What the user entered, in the shape of the argument of `insert` or `update`. Empty for a delete and a move. */
   readonly values: { readonly [name: string]: unknown };
 }
@@ -80,6 +80,8 @@ interface Draft extends UnsavedRow {
   kind: UnsavedRow['kind'];
   readonly values: Record<string, unknown>;
   isMoved?: true;
+  /** What the write did to the mark of the trash. */
+  trashKind?: 'delete' | 'restore';
 }
 
 /** What the app has declared. */
@@ -212,6 +214,8 @@ function addTo(
   }
   if (fields.length !== 1) return false;
   if (field === ORDER) return (row.isMoved = true);
+  if (field === TRASHED) row.trashKind = isTrashMark(value) ? 'delete' : 'restore';
+  if (field === TRASHED || field === PURGED) return true;
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
   if (column === undefined && field !== ID && field !== EDITED) return false;
   if (field === ID) row.kind = value === undefined && isTooLarge !== true ? 'delete' : 'insert';
@@ -237,7 +241,8 @@ class Change {
   }
 }
 
-function finished({ kind, values, isMoved, ...row }: Draft): UnsavedRow {
+function finished({ kind: written, trashKind, values, isMoved, ...row }: Draft): UnsavedRow {
+  const kind = written === 'update' && Object.keys(values).length === 0 ? (trashKind ?? written) : written;
   const entries = Object.entries(kind === 'delete' ? {} : values).map(([name, value]) => [
     name,
     value instanceof Change ? (kind === 'insert' ? value.parts.add : value.parts) : value,

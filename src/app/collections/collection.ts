@@ -58,8 +58,9 @@ import {
 } from './query-plan.ts';
 import { Readings } from './readings.ts';
 import { isRemote, type Remote, RemoteCollection } from './remote-collection.ts';
-import type { Problem } from './rows.ts';
+import type { Problem, TrashedRow } from './rows.ts';
 import type { Table } from './table.ts';
+import { checkIdIsFree, liveTrash, purgeRow, restoreRow, trashRow } from './trash.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
 import { type Duplicate, holdersOf, liveDuplicates } from './unique.ts';
 
@@ -215,7 +216,7 @@ export class Collection<F extends Fields> {
     const read = (): unknown => {
       const row = this.get(id);
       if (column.type !== 'register') return row?.[name];
-      if (!this.#table.exists(id)) return undefined;
+      if (!this.#table.exists(id) || this.#table.current(id)?.isHidden) return undefined;
       const { stored, shown } = registerOf(this.targetOf(id), column);
       return shown === undefined ? stored : editableOf(column, shown);
     };
@@ -265,6 +266,14 @@ export class Collection<F extends Fields> {
     return this.#values.get('duplicates', () => liveDuplicates(this.#parts)) as Live<readonly Duplicate<Row<F>>[]>;
   }
 
+  /**
+   * The rows in the trash, the latest delete first. It leaves out the rows that are hidden with them, and a trashed row
+   * whose parent is missing or trashed too. Throws `InvalidOption` if the collection has no trash.
+   */
+  get trashed(): Live<readonly TrashedRow<Row<F>>[]> {
+    return this.#values.get('trashed', () => liveTrash(this.#parts)) as Live<readonly TrashedRow<Row<F>>[]>;
+  }
+
   /** Calls `listener` with all rows at once, and then with the rows that each step changes. Returns a function that stops it. */
   readonly onChange = (listener: (changes: readonly RowChange<Row<F>>[]) => void): (() => void) =>
     onChange(this.#table, listener as (changes: readonly RowChange<unknown>[]) => void);
@@ -286,6 +295,7 @@ export class Collection<F extends Fields> {
     const removals = mayBeUsed ? removalsUnder(this.#host, map) : [];
     // The view may still show a row that is deleted in the store.
     const mayExist = removals.length > 0 || (mayBeUsed && this.#table.exists(id));
+    if (mayExist) checkIdIsFree(this.#table, id);
     if (mayExist && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
     checkEdits(this.#parts, 'insert', id, fields);
@@ -335,8 +345,25 @@ export class Collection<F extends Fields> {
    * Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. The
    * same batch deletes the row's declared documents and files, and cascades or clears the references to it. Throws
    * `BatchTooLarge` if those are too many, and the errors of any write.
+   *
+   * If the collection has a trash, it only marks the row. That hides it with all that cascades from it, however much that is.
    */
-  readonly delete = (id: string): Write => (isId(id) ? deleteRow(this.#host, this.#parts, id) : this.#host.write([]));
+  readonly delete = (id: string): Write => {
+    if (!isId(id)) return this.#host.write([]);
+    return (this.definition.trash === undefined ? deleteRow : trashRow)(this.#host, this.#parts, id);
+  };
+
+  /**
+   * Takes a row out of the trash, which also shows what was hidden with it. Does nothing if the row is not in the trash. Throws
+   * `NotFound` if it was purged or never existed, `InvalidOption` if the collection has no trash, and the errors of any write.
+   */
+  readonly restore = (id: string): Write => restoreRow(this.#host, this.#parts, id);
+
+  /**
+   * Deletes a row of the trash for good, with its documents and files. Members then remove its children. It cannot be undone, and
+   * does nothing if the row is not in the trash. Throws `InvalidOption` inside a batch or without a trash, and the errors of any write.
+   */
+  readonly purge = (id: string): Write => purgeRow(this.#host, this.#parts, id);
 
   /** Internal. */
   targetOf(id: string): Target {
@@ -359,7 +386,7 @@ export class Collection<F extends Fields> {
     const stocks = fields.filter(isStockEdit);
     if (stocks.length === 0) {
       this.#noteSkipped(target, given, edits);
-      return this.#edit(id, edits);
+      return this.#parts.moves.around(id, edits, () => this.#edit(id, edits));
     }
     const compose = (): void => {
       this.#noteSkipped(target, given, edits);
@@ -367,7 +394,7 @@ export class Collection<F extends Fields> {
       this.#changeStocks(map, stocks);
       if (fields.some(marksRow)) void this.#host.write([...edits, turnOn(map + EDITED_SUFFIX, 0)]);
     };
-    const attempt = (): Write => this.#host.batch(compose);
+    const attempt = (): Write => this.#parts.moves.around(id, edits, () => this.#host.batch(compose));
     return this.#host.taking?.(attempt) ?? attempt();
   }
 

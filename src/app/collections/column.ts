@@ -27,9 +27,15 @@ export interface Conversion {
   readonly toStored: (shown: unknown) => unknown;
 }
 
+export interface TrashOptions {
+  /** How long members keep a deleted row, from the time at which they learn of the delete. */
+  readonly retentionMs: number;
+}
+
 /** The result of `defineCollection`. */
 export interface Shape<F extends Fields = Fields> {
   readonly name: string;
   readonly fields: F;
   readonly columns: ReadonlyMap<string, Column>;
+  readonly trash?: TrashOptions | undefined;
 }

@@ -23,7 +23,8 @@ export function liveConflicts(table: Table, id: string): Live<Conflicts<Fields>>
   const cursor = table.cursor(String(id));
   let conflicts: Conflicts<Fields> | undefined;
   const read = (): Conflicts<Fields> => {
-    const columns = table.get(id) === undefined ? [] : [...table.definition.columns.values()];
+    const stored = table.get(id);
+    const columns = stored === undefined || stored.isHidden ? [] : [...table.definition.columns.values()];
     return Object.fromEntries(
       columns.flatMap((column) => {
         const rivals = rivalsOf(table, id, column);

@@ -4,7 +4,7 @@ import { invalidRow } from './edits.ts';
 import { parentsOf } from './parents.ts';
 import type { Parts } from './parts.ts';
 import { closesCycle, CYCLIC } from './relations.ts';
-import { isOrphan } from './rows.ts';
+import { isOrphan, type StoredRow } from './rows.ts';
 import { type Group, isClaim, takenIssue, type Values, writtenIn, writtenValues } from './unique-groups.ts';
 import type { Issue } from './validation.ts';
 
@@ -25,19 +25,20 @@ export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, 
     const written = writtenValues(definition, group, kind, edits);
     const [field] = Object.keys(written);
     if (field === undefined || issues.some((issue) => issue.field === field)) continue;
-    if (isTaken(parts, group, id, written)) issues.push(takenIssue(group, field));
+    const holder = holderOf(parts, group, id, written);
+    if (holder !== undefined) issues.push(takenIssue(group, field, holder.isHidden));
   }
   if (issues.length > 0 && (kind === 'insert' || parts.table.exists(id))) throw invalidRow(definition, issues);
 }
 
-function isTaken({ table, indexes }: Parts, group: Group, id: string, written: Values): boolean {
+/** Returns another row that has the values. */
+function holderOf({ table, indexes }: Parts, group: Group, id: string, written: Values): StoredRow | undefined {
   const lookup = indexes.lookupOfGroup(group);
   const isWhole = group.every((name) => Object.hasOwn(written, name));
   const values = isWhole ? written : { ...lookup.valuesOf(id), ...written };
-  // An orphan keeps its values, because its parent may return.
-  const isOther = (other: string): boolean => {
-    const stored = other === id ? undefined : table.current(other);
-    return stored !== undefined && (stored.row !== undefined || isOrphan(stored));
-  };
-  return isClaim(group, values) && lookup.idsMatching([values]).some(isOther);
+  const others = isClaim(group, values) ? lookup.idsMatching([values]).filter((other) => other !== id) : [];
+  // An orphan and a row in the trash keep their values, because they may return.
+  return others
+    .flatMap((other) => table.current(other) ?? [])
+    .find((stored) => stored.row !== undefined || stored.isHidden === true || isOrphan(stored));
 }

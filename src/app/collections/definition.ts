@@ -1,11 +1,13 @@
 /**
  * The definition of a collection: its name and schema. It belongs to no store, so a module can export it as a constant.
  *
- * A row is the map under the key `<name>/<id>`, with one map field per field of the schema and these three:
+ * A row is the map under the key `<name>/<id>`, with one map field per field of the schema and these:
  *
  *     id        a register. The row exists while it is set. Only `insert` writes it, so a delete beats an edit
  *     ~edited   a flag that each update enables. Without `id`, it proves that the other fields are leftovers
  *     ~order    a register with the row's position in the manual order (crdts/positions.ts)
+ *     ~trashed  a register with the time of the delete while the row is in the trash, and false after a restore (trash.ts)
+ *     ~purged   a flag that stays in place of a purged row until members have removed its children
  *
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.
  */
@@ -13,7 +15,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { ID, isId } from '../../../crdts/row-layout.ts';
 import type { KeySet } from '../../core/feed/change.ts';
 import { WeakCache } from '../live/weak-cache.ts';
-import type { Column } from './column.ts';
+import type { Column, TrashOptions } from './column.ts';
 import { conversionOf } from './conversion.ts';
 import { decodeRow } from './decode-row.ts';
 import { isDevelopment } from './development.ts';
@@ -51,6 +53,8 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   readonly documents?: readonly string[] | undefined;
   /** The names of each row's folders of files. `files` stands for the keys under `<name>/<id>/files/`. They are deleted with the row. */
   readonly files?: readonly string[] | undefined;
+  /** With a trash, `delete` only hides a row and its children, and `restore` brings them back. Default: no trash. */
+  readonly trash?: TrashOptions | undefined;
 }
 
 export type { Column };
@@ -80,6 +84,7 @@ export class Definition<F extends Fields = Fields> {
   readonly isOrdered: boolean;
   readonly documents: readonly string[];
   readonly files: readonly string[];
+  readonly trash: TrashOptions | undefined;
   /** Internal. */
   readonly columns: ReadonlyMap<string, Column>;
   /** Internal. The declared indexes, and one for each reference or unique group that none of those begins with, and for the manual order. */
@@ -113,6 +118,7 @@ export class Definition<F extends Fields = Fields> {
       throw invalid(`The documents and files of ${name} must be arrays of names without a slash.`);
     this.documents = [...documents];
     this.files = [...files];
+    this.trash = checkedTrash(name, options.trash);
     this.columns = new Map(Object.entries(fields).map(([name, field]) => [name, columnOf(name, name, field)]));
     const stored = new Set<string>();
     for (const { name, storedName, type } of this.columns.values()) {
@@ -135,7 +141,8 @@ export class Definition<F extends Fields = Fields> {
     this.indexes = this.#withImplied(indexes.map((index: OrderBy<Fields>) => this.#checkedIndex(index)));
     if (this.indexes.length > INDEXES_MAX + +isOrdered)
       throw invalid(`${name} can have at most ${INDEXES_MAX} indexes, with those of references and unique fields.`);
-    this.#options = { isOrdered, indexes: this.indexes, indexVersion, unique, search: this.search, documents, files };
+    const checked = { indexes: this.indexes, unique, search: this.search, trash: this.trash };
+    this.#options = { isOrdered, indexVersion, documents, files, ...checked };
     this.#origin = origin;
     this.references = [...this.columns.values()].flatMap((column) => this.#referenceOf(column) ?? []);
     for (const each of origin === undefined ? this.references : [])
@@ -230,9 +237,16 @@ export function defineCollection<F extends Fields>(
   return definition;
 }
 
-const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'unique', 'search', 'documents', 'files'];
+const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'unique', 'search', 'documents', 'files', 'trash'];
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
+
+function checkedTrash(name: string, trash: TrashOptions | undefined): TrashOptions | undefined {
+  if (trash === undefined) return undefined;
+  const retentionMs = trash?.retentionMs;
+  if (Number.isSafeInteger(retentionMs) && retentionMs >= 0) return Object.freeze({ retentionMs });
+  throw invalid(`The trash of ${name} needs a whole number of ms, as in trash: { retentionMs: 30 * 86_400_000 }.`);
+}
 
 const INTEGER: Validator = schemaOf((value = 0) =>
   Number.isSafeInteger(value) ? { value } : { issues: [{ message: 'expected an integer' }] },

@@ -5,6 +5,7 @@ export { queryAcross, type RowInSpace, type RowsAcross } from './across.ts';
 export { backfill, type BackfillOptions, type BackfillProgress, type Fills } from './backfill.ts';
 export type { RowChange } from './changes.ts';
 export { type Collection, collection } from './collection.ts';
+export type { TrashOptions } from './column.ts';
 export type { Range } from './conditions.ts';
 export type { Conflicts } from './conflicts.ts';
 export { converted, type ConvertedOptions } from './conversion.ts';
@@ -34,7 +35,7 @@ export type { Placement } from './order.ts';
 export type { Page } from './page-cursor.ts';
 export type { Query } from './query.ts';
 export type { CountOptions, PageOptions, QueryOptions } from './query-plan.ts';
-export { type ReadRows, readRows, type RowFilter } from './read-rows.ts';
+export { type ReadRows, readRows, type ReadRowsOptions, type RowFilter } from './read-rows.ts';
 export type { RemoteCollection } from './remote-collection.ts';
 export {
   type Changed,
@@ -47,7 +48,7 @@ export {
   type RowRulesOptions,
   type RowUpdate,
 } from './row-rules.ts';
-export type { Problem } from './rows.ts';
+export type { Problem, TrashedRow } from './rows.ts';
 export { schemaRule, type SchemaRuleOptions } from './rule.ts';
 export { defineSchema, type Schema, type SchemaEntries, type SchemaEntry, type SchemaOptions } from './schema.ts';
 export {

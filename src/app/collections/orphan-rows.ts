@@ -4,12 +4,13 @@
  *
  * A row is removed only if this leaf has inserted it under a parent that is gone. A moved or restored row may hold other
  * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan are not lost while
- * it is there, so they are not listed.
+ * it is there, so they are not listed. Neither is a row that was saved before its parent was deleted (saved-references.ts), or
+ * one that a trash hides.
  */
 import { Clock } from '../../../crdts/clock.ts';
 import { isPresent, removalsUnder } from '../../../crdts/host.ts';
 import { endOfName, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
-import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../../crdts/record.ts';
 import { EDITED, ID_SUFFIX, ORDER } from '../../../crdts/row-layout.ts';
 import { isEntered } from '../../../crdts/timestamp.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
@@ -20,6 +21,7 @@ import { savedIdentity } from '../../core/cluster/identity.ts';
 import { pathOfNode, recordOf } from '../../core/cluster/node-record.ts';
 import { idOf } from '../../core/cluster/notices.ts';
 import { hostOf } from '../live/source.ts';
+import type { Reference } from './definition.ts';
 import type { Orphan, OrphanFinder, OrphanRecord } from './orphans.ts';
 import { decidesExistence, parentsOf } from './parents.ts';
 import {
@@ -28,10 +30,12 @@ import {
   HIDDEN_REASON,
   isCascading,
   isOrphanReason,
+  mapOf,
   ORPHAN_REASON,
   parentIdOf,
   suffixOfReference,
 } from './relations.ts';
+import { SavedReferences } from './saved-references.ts';
 import type { Table } from './table.ts';
 
 /** The work of one turn of the event loop. */
@@ -44,10 +48,15 @@ export class OrphanRows implements OrphanFinder {
   #own = new Clock();
   /** Those that are still to be searched for references. */
   #unsearched = new Clock();
+  readonly #saved: SavedReferences;
+  /** By the id of the row: this leaf's references that lead to no row and are not saved. */
+  readonly #unsaved = new Map<string, Entry[]>();
+  hasNews = false;
 
   constructor(table: Table) {
     this.#table = table;
     this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
+    this.#saved = new SavedReferences(this.#refusals, table.definition.name);
   }
 
   get isSearching(): boolean {
@@ -60,6 +69,7 @@ export class OrphanRows implements OrphanFinder {
 
   search(observed: Observed): Path[] {
     this.#own = ownEventsOf(observed);
+    this.#saved.load();
     return observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
   }
 
@@ -78,31 +88,61 @@ export class OrphanRows implements OrphanFinder {
   }
 
   /** Returns undefined also if a member has refused the write. */
-  find(id: string): Orphan | undefined {
+  find(id: string, wasFound: boolean): Orphan | undefined {
     const table = this.#table;
     const { records } = parentsOf(table.hub);
+    let orphan: Orphan | undefined;
+    this.#unsaved.delete(id);
     for (const reference of table.definition.references.filter(isCascading)) {
-      const path = table.pathOf(id) + suffixOfReference(reference);
-      const [entry] = rivals(records.entries(path), Date.now());
+      const [entry] = rivals(records.entries(table.pathOf(id) + suffixOfReference(reference)), Date.now());
       if (entry === undefined || !this.#own.has(entry.actor, entry.n) || this.#refusals.dots.has(entry.actor, entry.n))
         continue;
       const parent = parentIdOf(records, reference, id);
-      if (parent === undefined || !table.isMissing(reference.column, parent) || !table.exists(id)) continue;
+      if (parent === undefined || !table.exists(id)) continue;
+      const isSaved = this.#saved.events.has(entry.actor, entry.n);
+      if (!table.isMissing(reference.column, parent) || table.isInTrash(reference.column, parent)) {
+        this.hasNews ||= !isSaved;
+        continue;
+      }
+      if (!isSaved) this.#unsaved.set(id, [...(this.#unsaved.get(id) ?? []), entry]);
       if (hasId(records, reference.parent, parent)) continue;
-      // On a leaf, the events of a batch share their timestamp.
-      const isWithIt = ({ actor, time }: Entry): boolean => actor === entry.actor && time === entry.time;
-      const isInsert = isEntered(entry) && rivals(records.entries(table.pathOf(id) + ID_SUFFIX), 0).every(isWithIt);
-      const name = idOf(entry.time, entry);
-      if (!isInsert) return { name, reason: HIDDEN_REASON, records: () => this.#recordsUnder(path) };
-      const prefixes = [table.pathOf(id), ...belongingsOf(table.definition, id)];
-      return {
-        name,
-        reason: ORPHAN_REASON,
-        records: () => this.#recordsUnder(table.pathOf(id)),
-        removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)),
-      };
+      if (!isSaved || wasFound || this.#wasDeletedBefore(reference, parent, entry))
+        orphan ??= this.#orphanOf(reference, id, entry);
     }
-    return undefined;
+    return orphan;
+  }
+
+  /** A device that was offline may deliver its delete long after the row was saved. Its user has never seen the row. */
+  #wasDeletedBefore({ parent }: Reference, parentId: string, entry: Entry): boolean {
+    const tombstones = ofKind(this.#table.hub.source.entries(mapOf(parent, parentId) + ID_SUFFIX), 'ghost');
+    return isEntered(entry) && tombstones.some(({ time }) => time < entry.time);
+  }
+
+  /** `entry` is the value of the reference. Returns undefined if an undo has restored the row, because that has entered nothing. */
+  #orphanOf(reference: Reference, id: string, entry: Entry): Orphan | undefined {
+    const table = this.#table;
+    const map = table.pathOf(id);
+    const ids = rivals(table.hub.source.entries(map + ID_SUFFIX), 0);
+    if (!isEntered(entry) && !ids.some(isEntered)) return undefined;
+    // On a leaf, the events of a batch share their timestamp.
+    const isInsert = isEntered(entry) && ids.every(({ actor, time }) => actor === entry.actor && time === entry.time);
+    const name = idOf(entry.time, entry);
+    if (!isInsert)
+      return { name, reason: HIDDEN_REASON, records: () => this.#recordsUnder(map + suffixOfReference(reference)) };
+    const prefixes = [map, ...belongingsOf(table.definition, id)];
+    return {
+      name,
+      reason: ORPHAN_REASON,
+      records: () => this.#recordsUnder(map),
+      removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)),
+    };
+  }
+
+  noteInSync(): void {
+    const events = this.#own.clone();
+    for (const { actor, n } of [...this.#unsaved.values()].flat()) events.remove(actor, n, n);
+    this.#saved.add(events);
+    this.hasNews = false;
   }
 
   /** What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that. */

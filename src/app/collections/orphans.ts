@@ -63,6 +63,10 @@ export interface OrphanFinder {
   readonly undecided?: ReadonlySet<string>;
   /** Whether an item stays although `find` no longer returns its orphan. */
   staysListed(id: string): boolean;
+  /** True while it waits for `noteInSync`. */
+  readonly hasNews?: boolean;
+  /** Called when every suspect has been examined, members have all writes, and this leaf has all of theirs. */
+  noteInSync?(): void;
 }
 
 export class Orphans {
@@ -138,6 +142,13 @@ export class Orphans {
       this.#undecidedTimer = idle(setTimeout(this.#recheckUndecided, UNDECIDED_MS));
     if (this.#suspects.size > 0 || this.#finder.isSearching) this.#schedule('soon');
     else if (this.#waiting.size > 0) this.#schedule(isDecided() ? 'soon' : 'later');
+    else if (this.#finder.hasNews === true) this.#awaitSync();
+  }
+
+  #awaitSync(): void {
+    const { sync, leaf } = this.#source.store.status();
+    if (sync === 'in sync' && leaf?.onlyHere === 0) this.#finder.noteInSync?.();
+    else this.#schedule('later');
   }
 
   readonly #recheckUndecided = (): void => {

@@ -6,17 +6,19 @@
  * has found missing before.
  */
 import { endOfName, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../crdts/path.ts';
-import { ID_SUFFIX } from '../../../crdts/row-layout.ts';
+import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
 import type { Hub } from '../live/hub.ts';
 import { hostOf } from '../live/source.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition, Reference } from './definition.ts';
 import {
   isCascading,
+  isInTrash,
   isMissing,
   type Known,
   mapOf,
   nothingKnown,
+  parentIdOf,
   type RelationSource,
   suffixOfReference,
 } from './relations.ts';
@@ -45,6 +47,8 @@ export class Parents {
   readonly #hub: Hub;
   /** By the name of the referenced collection. */
   readonly #dependents = new WeakCache<Set<Dependent>>();
+  /** The collections in use that have references, by name. */
+  readonly #children = new WeakCache<Definition>();
   /** The keys of the rows that were found missing. Null if there were too many. */
   #missed: Set<string> | null = new Set();
   /** The records with the answers since the last step. */
@@ -62,6 +66,7 @@ export class Parents {
     };
     hub.withDependents = (paths) => this.#withDependents(paths);
     hub.referencesTo = (row) => this.#referencesTo(nameAt(row, 0));
+    hub.leadingToNoRow = (paths, entries) => this.#leadingToNoRow(paths, entries);
   }
 
   get #interests(): readonly string[] | null {
@@ -69,10 +74,19 @@ export class Parents {
   }
 
   isMissing(definition: Definition, id: string): boolean {
-    if (this.#hub.source.isWriting) return isMissing(this.records, definition, id, this.#noteMissed);
+    return isMissing(this.#current, definition, id, this.#noteMissed);
+  }
+
+  /** The row must be missing. */
+  isInTrash(definition: Definition, id: string): boolean {
+    return isInTrash(this.#current, definition, id);
+  }
+
+  get #current(): RelationSource {
+    if (this.#hub.source.isWriting) return this.records;
     if (this.#snapshot === undefined || this.#snapshot.known.missing.size > KNOWN_MAX)
       this.#snapshot = { ...this.records, known: nothingKnown() };
-    return isMissing(this.#snapshot, definition, id, this.#noteMissed);
+    return this.#snapshot;
   }
 
   readonly #noteMissed = (key: string): void => {
@@ -81,6 +95,8 @@ export class Parents {
 
   /** The dependent is followed for as long as the caller holds the result. */
   add(dependent: Dependent): object {
+    const { child } = dependent.reference;
+    this.#children.get(child.name, () => child);
     return this.#dependents.get(dependent.reference.parent.name, () => new Set<Dependent>()).add(dependent);
   }
 
@@ -104,7 +120,7 @@ export class Parents {
   #childrenOf(paths: readonly Path[]): Path[] {
     const parents = new Map<Dependent, Set<string>>();
     for (const path of paths) {
-      if (path[0] === SYSTEM || !path.endsWith(TYPE_BYTES.register)) continue;
+      if (path[0] === SYSTEM || !(path.endsWith(TYPE_BYTES.register) || path.endsWith(PURGED_SUFFIX))) continue;
       const key = nameAt(path, 0);
       const slash = key.lastIndexOf('/');
       for (const dependent of this.#dependents.find(key.slice(0, slash)) ?? []) {
@@ -116,6 +132,20 @@ export class Parents {
       }
     }
     return [...parents].flatMap(([dependent, ids]) => pathsOf(dependent, [...ids]));
+  }
+
+  #leadingToNoRow(paths: readonly Path[], entries: RelationSource['entries']): Path[] {
+    const records = { ...this.records, entries, known: nothingKnown() };
+    return paths.filter((path) => {
+      const key = nameAt(path, 0);
+      const slash = key.lastIndexOf('/');
+      const id = key.slice(slash + 1);
+      const reference = this.#children
+        .find(key.slice(0, slash))
+        ?.references.find((each) => isCascading(each) && path === mapOf(each.child, id) + suffixOfReference(each));
+      const parent = reference && parentIdOf(records, reference, id);
+      return parent !== undefined && isMissing(records, reference!.parent, parent);
+    });
   }
 
   #referencesTo(key: string): Path[] {
@@ -130,4 +160,5 @@ const pathsOf = ({ reference, childrenOf }: Dependent, parents: readonly string[
   childrenOf(parents).map((id) => mapOf(reference.child, id) + suffixOfReference(reference));
 
 export const decidesExistence = ({ references }: Definition, suffix: Path): boolean =>
-  suffix === ID_SUFFIX || references.some((each) => isCascading(each) && suffix === suffixOfReference(each));
+  [ID_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX].includes(suffix) ||
+  references.some((each) => isCascading(each) && suffix === suffixOfReference(each));

@@ -1,5 +1,6 @@
 /** What all users of one collection in one store share. Using a collection also starts those that it is related to. */
 import type { Hub } from '../live/hub.ts';
+import { hostOf } from '../live/source.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition } from './definition.ts';
 import { Indexes } from './indexes/finder.ts';
@@ -9,12 +10,15 @@ import { OrphanRows } from './orphan-rows.ts';
 import { Orphans } from './orphans.ts';
 import { parentsOf } from './parents.ts';
 import { isCascading } from './relations.ts';
+import { outlineOf } from './schema-description/outline.ts';
 import { Table } from './table.ts';
+import { UnsentMoves } from './unsent-moves.ts';
 
 export interface Parts {
   readonly table: Table;
   readonly indexes: Indexes;
   readonly order: ManualOrder;
+  readonly moves: UnsentMoves;
   /** The live values, so that asking twice gives the same one. */
   readonly values: WeakCache<object>;
   /** What has to live as long as the collection. */
@@ -29,7 +33,8 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (known !== undefined) return known;
   const table = new Table(hub, definition);
   const indexes = new Indexes(table);
-  const parts: Parts = { table, indexes, order: new ManualOrder(table, indexes), values: new WeakCache(), held: [] };
+  const [order, moves] = [new ManualOrder(table, indexes), new UnsentMoves(table)];
+  const parts: Parts = { table, indexes, order, moves, values: new WeakCache(), held: [] };
   all.get(hub)!.set(definition, parts);
   for (const reference of definition.references) {
     const lookup = indexes.lookupOf(reference.column);
@@ -40,5 +45,13 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (hub.source.isLeaf && definition.references.some(isCascading))
     parts.held.push(new Orphans(table, new OrphanRows(table)));
   if (hub.source.isLeaf && definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
+  if (mayBePurged(definition)) hostOf(hub.source.store).context?.trash?.use({ description: outlineOf(definition) });
   return parts;
+}
+
+/** True if the collection has a trash, or refers to one that has, also through others. */
+function mayBePurged(definition: Definition): boolean {
+  const reached = new Set([definition]);
+  for (const { references } of reached) for (const { parent } of references) reached.add(parent);
+  return [...reached].some(({ trash }) => trash !== undefined);
 }

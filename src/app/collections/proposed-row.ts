@@ -4,7 +4,7 @@ import { isPresent } from '../../../crdts/host.ts';
 import { keyPrefix, nameAt, parsePath, type Path, typed, typeOf } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import type { SpaceReader, PathEntries } from '../../core/replica/rules/reader.ts';
 import type { Change, RestoreOf } from '../../core/replica/rules/rule.ts';
@@ -113,7 +113,10 @@ export class ProposedRow {
   }
 
   #namesOf(changes: readonly Change[]): string[] {
-    const paths = changes.map(({ path }) => path).filter((path) => path !== this.#map + EDITED_SUFFIX);
+    const marks = (this.definition.trash ? [EDITED_SUFFIX, TRASHED_SUFFIX] : [EDITED_SUFFIX]).map(
+      (each) => this.#map + each,
+    );
+    const paths = changes.map(({ path }) => path).filter((path) => !marks.includes(path));
     return [...new Set(paths.map((path) => this.#nameOf(path)))];
   }
 

@@ -21,7 +21,7 @@ import { bestFit, type Fit, rangeOf } from './indexes/fit.ts';
 import { idOfName, nameOfId } from './indexes/layout.ts';
 import { isCorruptIndex, type MemberIndexes, type Usable } from './indexes/member-indexes.ts';
 import { planOf, type QueryPlan } from './query-plan.ts';
-import { isMissing, missingFor, snapshotOf } from './relations.ts';
+import { isErased, isMissing, missingFor, snapshotOf } from './relations.ts';
 import { RowBuckets } from './row-buckets.ts';
 import { rowOfRecords } from './row-records.ts';
 import { type AnyRow, RowReader } from './rows.ts';
@@ -40,7 +40,7 @@ export type RowFilter<F extends Fields> =
   | { readonly [N in keyof Row<F>]?: Match<Row<F>[N]> }
   | ((row: Row<F>) => boolean);
 
-/** Like a `Collection`, it leaves out orphans, and an invalid row that defaults cannot repair. */
+/** Like a `Collection`, it leaves out orphans, what a trash hides, and an invalid row that defaults cannot repair. */
 export interface ReadRows<F extends Fields> {
   /** Returns undefined if there is no such row. It reads only that row's records. */
   get(id: string | null | undefined): Row<F> | undefined;
@@ -52,15 +52,24 @@ export interface ReadRows<F extends Fields> {
   filter(where: RowFilter<F>): Row<F>[];
 }
 
+export interface ReadRowsOptions {
+  /** Also returns the rows that a trash hides, so that a rule can judge an edit which has met a delete. Default: false. */
+  readonly includesTrash?: boolean | undefined;
+}
+
 /**
  * Returns the rows of a collection in the space that a rule judges. Throws `InvalidOption`.
  *
  *     readRows(reader, projects).get(after.project)?.owner === user
  */
-export function readRows<F extends Fields>(reader: SpaceReader, definition: Definition<F>): ReadRows<F> {
+export function readRows<F extends Fields>(
+  reader: SpaceReader,
+  definition: Definition<F>,
+  options?: ReadRowsOptions,
+): ReadRows<F> {
   if (reader?.records === undefined || !(definition?.columns instanceof Map))
     throw new HearsayError('InvalidOption', "readRows() takes a rule's reader and the result of defineCollection().");
-  const rows = judgedRows(reader, definition, 'shown');
+  const rows = judgedRows(reader, definition, options?.includesTrash === true ? 'restorable' : 'shown');
   const matching = (where: RowFilter<F>): Iterable<Row<F>> =>
     (typeof where === 'function'
       ? rows.matching([], where as (row: AnyRow) => boolean)
@@ -77,7 +86,7 @@ export function readRows<F extends Fields>(reader: SpaceReader, definition: Defi
   };
 }
 
-/** Like `filter`, but it also returns orphans. */
+/** Like `filter`, but it also returns orphans and what a trash hides. */
 export const storedRowsWith = (reader: SpaceReader, definition: Definition, where: object): AnyRow[] => [
   ...judgedRows(reader, definition, 'stored').matching(conditionsIn(definition, where)),
 ];
@@ -96,10 +105,10 @@ function conditionsIn(definition: Definition, where: object): Condition[] {
   });
 }
 
-/** With 'stored', orphans are rows too, and references are as they are stored. */
-type Shows = 'shown' | 'stored';
+/** With 'restorable', every trash is ignored. With 'stored', orphans are rows too, and references are as they are stored. */
+type Shows = 'shown' | 'restorable' | 'stored';
 
-const judged = { shown: new WeakMap(), stored: new WeakMap() } as Record<
+const judged = { shown: new WeakMap(), restorable: new WeakMap(), stored: new WeakMap() } as Record<
   Shows,
   WeakMap<SpaceReader, Map<Definition, JudgedRows>>
 >;
@@ -134,8 +143,10 @@ class JudgedRows {
     this.#reader = reader;
     this.#definition = definition;
     this.#prefix = keysPrefix(`${definition.name}/`);
-    const test = missingFor(definition, (parent, id) => isMissing(snapshotOf(reader.records), parent, id));
-    this.#decoder = new RowReader(definition, undefined, shows === 'shown' ? test : undefined);
+    const isAbsent = shows === 'shown' ? isMissing : isErased;
+    const test = missingFor(definition, (parent, id) => isAbsent(snapshotOf(reader.records), parent, id));
+    const shape = shows === 'shown' ? definition : { columns: definition.columns };
+    this.#decoder = new RowReader(shape, undefined, shows === 'stored' ? undefined : test);
   }
 
   get(id: unknown): AnyRow | undefined {

@@ -3,12 +3,20 @@
  *
  * Whoever may delete a row may also delete its children and clear the references to it, and whoever brings it back may
  * bring those back. So the parent's rules judge a cascade and its undo, and the child's functions are not asked.
+ *
+ * A refusal takes the whole batch, so the undo of a large delete must not fail for one row:
+ *
+ *     the row's other parent was deleted meanwhile     it returns as an orphan, and shows if that parent returns
+ *     somebody else had deleted the row first          unless its own rules allow it, the member discards it
  */
-import { keysPrefix, type Path } from '../../../crdts/path.ts';
+import { keysPrefix, nameAt, type Path } from '../../../crdts/path.ts';
+import { ofKind } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, isId } from '../../../crdts/row-layout.ts';
+import { stockRecordAt } from '../../../crdts/stock-path.ts';
+import { isEntered } from '../../../crdts/timestamp.ts';
 import { decodeValue, rivals } from '../../../crdts/types/register.ts';
 import type { SpaceReader } from '../../core/replica/rules/reader.ts';
-import type { Change, ProposedBatch } from '../../core/replica/rules/rule.ts';
+import { type Change, isCounter, type ProposedBatch } from '../../core/replica/rules/rule.ts';
 import { except } from '../../core/replica/rules/values.ts';
 import type { Definition, Reference } from './definition.ts';
 import { isSame } from './equality.ts';
@@ -17,7 +25,10 @@ import { storedRowsWith } from './read-rows.ts';
 import {
   closesCycle,
   CYCLIC,
+  hasId,
+  isBelow,
   isCascading,
+  isErased,
   isMissing,
   leadsToCycle,
   mapOf,
@@ -36,23 +47,88 @@ const MOVED = 'Somebody has moved a part of this elsewhere meanwhile. Delete it 
 export function followsParent(row: ProposedRow, batch: ProposedBatch, allowsInexactRestores: boolean): boolean {
   if (row.definition.references.length === 0) return false;
   if (row.changes.every(isRemoval)) return row.existsAfter ? isCleared(row, batch) : isCascaded(row, batch);
-  return (isRestored(row, batch, allowsInexactRestores) || isRefilled(row, batch)) && isWhole(row, batch);
+  return (isRestored(row, batch, allowsInexactRestores) || isRefilled(row, batch)) && isUnique(row, batch);
 }
 
 /** Anybody may remove an orphan: no replica shows it, and a second delete of its parent must not be refused for it. */
 function isCascaded(row: ProposedRow, { reader }: ProposedBatch): boolean {
-  return parentsIn(reader, row).some(([{ parent }, id]) => isMissingAfter(reader, parent, id));
+  return parentsIn(reader, row).some(([{ parent }, id]) => isErasedAfter(reader, parent, id));
 }
 
-/** Returns the reason for a refused delete that may be a cascade, if the row has got another parent concurrently. */
-export function reasonIfMoved({ definition, id }: ProposedRow, { reader, changes }: ProposedBatch): string | undefined {
-  const isMoved = (reference: Reference): boolean => {
-    const [prefix, own] = [keysPrefix(`${reference.parent.name}/`), mapOf(definition, id)];
-    const isOfParent = ({ path }: Change): boolean =>
-      path.startsWith(prefix) && path.endsWith(ID_SUFFIX) && !path.startsWith(own);
-    return parentIdOf(reader.after.records, reference, id) !== undefined && changes.some(isOfParent);
+/**
+ * Refuses the delete of a row that may be part of a cascade, if the row has left its parent concurrently. The user has meant to
+ * delete that parent, and not a row that is saved elsewhere. Call it only if `followsParent` is false.
+ */
+export function checkNotMoved(row: ProposedRow, batch: ProposedBatch): true | string {
+  const moved = row.definition.references.filter((each) => isCascading(each) && hasLeft(row, each, batch.reader));
+  return !moved.some(({ parent }) => deletesRowOf(parent, row, batch)) || MOVED;
+}
+
+/** True if the delete has seen a value of the reference that somebody has replaced or emptied since. */
+function hasLeft(row: ProposedRow, reference: Reference, { after }: SpaceReader): boolean {
+  const change = changeOf(row, reference);
+  if (change === undefined) return false;
+  if (parentIdOf(after.records, reference, row.id) !== undefined) return true;
+  // A leaf also repeats its own removals (row-delete.ts). Only a concurrent edit leaves the flag.
+  return rivals(change.before, 0).length === 0 && isEdited(after, row);
+}
+
+/** True if the batch deletes a row of `definition` other than `row` and its own children. */
+function deletesRowOf(definition: Definition, row: ProposedRow, { reader, changes }: ProposedBatch): boolean {
+  const prefix = keysPrefix(`${definition.name}/`);
+  const goesWithRow = isBelow(reader.records, `${row.definition.name}/${row.id}`);
+  return changes
+    .filter((change) => change.path.startsWith(prefix) && change.path.endsWith(ID_SUFFIX) && isRemoval(change))
+    .some(({ path }) => !goesWithRow(definition, nameAt(path, 0).slice(definition.name.length + 1)));
+}
+
+const changeOf = ({ definition, id, changes }: ProposedRow, reference: Reference): Change | undefined =>
+  changes.find(({ path }) => path === mapOf(definition, id) + suffixOfReference(reference));
+
+export const isEdited = ({ records }: SpaceReader, { definition, id }: ProposedRow): boolean =>
+  ofKind(records.entries(mapOf(definition, id) + EDITED_SUFFIX), 'live').length > 0;
+
+/**
+ * Call for a row that is refused. If the batch undoes the delete of the row's parent, and that delete has removed nothing of the
+ * row here, then this has the member discard the row's values and returns true. Somebody else's delete or edit came first, and stands.
+ */
+export function discardsWithRestore(row: ProposedRow, batch: ProposedBatch): boolean {
+  const { definition, id } = row;
+  const { reader, restoreOf, discard } = batch;
+  if (discard === undefined || restoreOf === undefined || restoreOf.wasDeletedByUser(mapOf(definition, id)))
+    return false;
+  const { restored, hasVerified } = restoredRowsIn(batch);
+  const isToRestored = (reference: Reference): boolean => {
+    const added = ofKind(changeOf(row, reference)?.added ?? [], 'live');
+    const parents = added.filter((entry) => !isEntered(entry)).map(({ body }) => decodeValue(body));
+    return parents.some((parent) => isId(parent) && restored.has(`${reference.parent.name}/${parent}`));
   };
-  return definition.references.filter(isCascading).some(isMoved) ? MOVED : undefined;
+  // Removing what such a change has added leaves the record as it was.
+  const onlyAdds = ({ path, before, after }: Change): boolean =>
+    ofKind(isCounter(path) ? before : except(before, after), 'live').length === 0 && stockRecordAt(path) === null;
+  if (!hasVerified || !definition.references.some(isToRestored) || !valuesOf(row).every(onlyAdds)) return false;
+  discard(isEdited(reader, row) ? valuesOf(row) : row.changes);
+  return true;
+}
+
+interface RestoredRows {
+  /** The keys of the rows whose id has the rank of a restored value. A device chooses that. */
+  readonly restored: ReadonlySet<string>;
+  /** True if the member has verified that this user has deleted one of them. */
+  readonly hasVerified: boolean;
+}
+
+const restoredRows = new WeakMap<ProposedBatch, RestoredRows>();
+
+function restoredRowsIn(batch: ProposedBatch): RestoredRows {
+  if (!restoredRows.has(batch)) {
+    const ids = batch.changes.filter(
+      ({ path, added }) => path.endsWith(ID_SUFFIX) && ofKind(added, 'live').some((entry) => !isEntered(entry)),
+    );
+    const hasVerified = ids.some(({ path }) => batch.restoreOf?.(path) !== undefined);
+    restoredRows.set(batch, { restored: new Set(ids.map(({ path }) => nameAt(path, 0))), hasVerified });
+  }
+  return restoredRows.get(batch)!;
 }
 
 /** A removal also takes the values that have lost a conflict. It takes none if the reference was replaced concurrently. */
@@ -61,7 +137,7 @@ function isCleared(row: ProposedRow, { reader }: ProposedBatch): boolean {
     const reference = clearingAt(row, path);
     const [first] = rivals(except(before, after), 0);
     const parent = first && decodeValue(first.body);
-    return reference !== undefined && (!isId(parent) || isMissingAfter(reader, reference.parent, parent));
+    return reference !== undefined && (!isId(parent) || isErasedAfter(reader, reference.parent, parent));
   });
 }
 
@@ -70,9 +146,9 @@ function isRestored(row: ProposedRow, { reader, restoreOf }: ProposedBatch, allo
   const changes = valuesOf(row);
   if (restoreOf === undefined || changes.length === 0) return false;
   return parentsIn(reader.after, row).some(([{ parent }, id]) => {
-    const restores = isMissingAfter(reader, parent, id)
-      ? [undefined]
-      : changes.map(({ path }) => restoreOf(path, mapOf(parent, id)));
+    const restores = hasId(reader.after.records, parent, id)
+      ? changes.map(({ path }) => restoreOf(path, mapOf(parent, id)))
+      : [undefined];
     return restores.every((restore) => restore !== undefined && (restore.isExact || allowsInexact));
   });
 }
@@ -83,7 +159,8 @@ function isRefilled(row: ProposedRow, { reader, restoreOf }: ProposedBatch): boo
     const { path, before } = change;
     const reference = clearingAt(row, path);
     const id = reference && parentIdOf(reader.after.records, reference, row.id);
-    if (id === undefined || rivals(before, 0).length > 0 || isMissingAfter(reader, reference!.parent, id)) return false;
+    if (id === undefined || rivals(before, 0).length > 0 || !hasId(reader.after.records, reference!.parent, id))
+      return false;
     return restoreOf?.wasClearedWith(change, mapOf(reference!.parent, id)) === true;
   };
   const changes = valuesOf(row);
@@ -96,11 +173,9 @@ const valuesOf = ({ definition, id, changes }: ProposedRow): Change[] =>
 const clearingAt = ({ definition, id }: ProposedRow, path: Path): Reference | undefined =>
   definition.references.find((each) => !isCascading(each) && path === mapOf(definition, id) + suffixOfReference(each));
 
-/** A restored row may have another parent that is gone, or a unique value that was taken meanwhile. */
-const isWhole = (row: ProposedRow, batch: ProposedBatch): boolean =>
-  [...row.outcomes()].every(
-    ({ row: after }) => checkParents(row, after, batch) === true && checkUnique(row, after, batch) === true,
-  );
+/** A restored row may have a unique value that was taken meanwhile. */
+const isUnique = (row: ProposedRow, batch: ProposedBatch): boolean =>
+  [...row.outcomes()].every(({ row: after }) => checkUnique(row, after, batch) === true);
 
 /** Returns the cascading parents. In a cycle it returns none: the rows would answer for each other, and no function would be asked. */
 function parentsIn({ records }: SpaceReader, { definition, id }: ProposedRow): (readonly [Reference, string])[] {
@@ -111,22 +186,27 @@ function parentsIn({ records }: SpaceReader, { definition, id }: ProposedRow): (
   });
 }
 
-const isMissingAfter = ({ after }: SpaceReader, definition: Definition, id: string): boolean =>
-  isMissing(snapshotOf(after.records), definition, id);
+/** A trash does not count. It must not take a row's protection, or refuse the edits that have met the delete. */
+const isErasedAfter = ({ after }: SpaceReader, definition: Definition, id: string): boolean =>
+  isErased(snapshotOf(after.records), definition, id);
 
 /** Refuses a value in an orphan, which nobody would see, and a move that closes a cycle. A clearing reference to a missing row does no harm. */
-export function checkParents(row: ProposedRow, after: AnyRow, { reader }: ProposedBatch): true | string {
+export function checkParents(row: ProposedRow, after: AnyRow, { reader, restoreOf }: ProposedBatch): true | string {
   const { definition, id, before } = row;
+  if (before === null && restoreOf?.(mapOf(definition, id) + ID_SUFFIX) !== undefined) return true;
   for (const reference of row.changes.every(isRemoval) ? [] : definition.references.filter(isCascading)) {
     const { name: field } = reference.column;
     const parent = after[field] as string | undefined;
     if (parent === undefined) continue;
-    if (isMissingAfter(reader, reference.parent, parent)) return ORPHAN_REASON;
+    if (isErasedAfter(reader, reference.parent, parent)) return ORPHAN_REASON;
     if (before !== null && before.row[field] !== parent && closesCycle(reader.after.records, reference, id, parent))
       return `Invalid row for ${definition.name}: ${describe([{ field, message: CYCLIC }])}.`;
   }
   return true;
 }
+
+const isHiddenByTrash = (reader: SpaceReader, definition: Definition, id: string): boolean =>
+  isMissing(snapshotOf(reader.after.records), definition, id) && !isErasedAfter(reader, definition, id);
 
 /** A row that has a duplicate already may keep its value. An orphan's value is taken, because its parent may return. */
 export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: ProposedBatch): true | string {
@@ -135,7 +215,8 @@ export function checkUnique(row: ProposedRow, after: AnyRow, { reader }: Propose
     const changed = group.find((name) => before === null || !isSame(before.row[name], after[name]));
     if (changed === undefined || !isClaim(group, after)) return [];
     const holders = storedRowsWith(reader.after, definition, valuesIn(group, after));
-    return holders.some(({ id }) => id !== row.id) ? [takenIssue(group, changed)] : [];
+    const holder = holders.find(({ id }) => id !== row.id);
+    return holder ? [takenIssue(group, changed, isHiddenByTrash(reader, definition, holder.id))] : [];
   });
   return issues.length === 0 || `Invalid row for ${definition.name}: ${describe(issues)}.`;
 }

@@ -5,13 +5,16 @@
  * missing row. A stored row with such a reference is an *orphan*, and reads leave it out. A clearing reference to a
  * missing row shows as empty.
  *
+ * A row in the trash is missing too (trash.ts). The rows below it are hidden, but they are no orphans: nobody hands them
+ * back, and rules still protect them. For rules, only a row without `id` and the rows below it are *erased*.
+ *
  * Invariant: this depends only on the stored records, and changes none. So replicas agree, nobody has to tell a deleted
  * row from one that has not arrived, and a row that arrives or returns brings its children back.
  */
 import { hasCode } from '../../../crdts/error.ts';
 import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typed } from '../../../crdts/path.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
-import { ID_SUFFIX, isId, suffixOf } from '../../../crdts/row-layout.ts';
+import { ID_SUFFIX, isId, isTrashMark, PURGED_SUFFIX, suffixOf, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import type { Definition, Reference } from './definition.ts';
 import type { IsMissing } from './rows.ts';
@@ -25,9 +28,14 @@ export interface RelationSource {
   readonly known?: Known | undefined;
 }
 
-export type Known = Readonly<Record<'missing' | 'cyclic', Map<string, boolean>>>;
+export type Known = Readonly<Record<'missing' | 'erased' | 'lost' | 'cyclic', Map<string, boolean>>>;
 
-export const nothingKnown = (): Known => ({ missing: new Map(), cyclic: new Map() });
+export const nothingKnown = (): Known => ({
+  missing: new Map(),
+  erased: new Map(),
+  lost: new Map(),
+  cyclic: new Map(),
+});
 
 const snapshots = new WeakMap<RelationSource, RelationSource>();
 
@@ -68,12 +76,21 @@ export const isCascading = ({ onDelete }: Reference): boolean => onDelete === 'c
 
 /** Returns the id that the row `id` has stored in a reference. */
 export function parentIdOf(source: RelationSource, reference: Reference, id: string): string | undefined {
+  const stored = registerIn(source, reference.child, id, suffixOfReference(reference));
+  return isId(stored) ? stored : undefined;
+}
+
+/** True if the row itself has the mark of the trash. It may lack its `id`. */
+export const isTrashed = (source: RelationSource, definition: Definition, id: string): boolean =>
+  definition.trash !== undefined && isTrashMark(registerIn(source, definition, id, TRASHED_SUFFIX));
+
+/** True while members have yet to remove the children of a purged row. */
+export const isPurged = (source: RelationSource, definition: Definition, id: string): boolean =>
+  hasRecord(source, definition, id, PURGED_SUFFIX);
+
+function registerIn(source: RelationSource, definition: Definition, id: string, suffix: Path): unknown {
   try {
-    const stored = registerValue(
-      source.entries(mapOf(reference.child, id) + suffixOfReference(reference)),
-      source.nowMs(),
-    );
-    return isId(stored) ? stored : undefined;
+    return registerValue(source.entries(mapOf(definition, id) + suffix), source.nowMs());
   } catch (error) {
     if (hasCode(error, ['PathTooLong', 'RecordDamaged', 'Malformed'])) return undefined;
     throw error;
@@ -88,8 +105,27 @@ export function isMissing(
   onMissing?: (key: string) => void,
 ): boolean {
   const isAbsent = ({ key, definition, id }: Ancestor): boolean =>
-    source.holds?.(key) !== false && !hasId(source, definition, id);
+    source.holds?.(key) !== false && (!hasId(source, definition, id) || isTrashed(source, definition, id));
   return leadsTo(source, ancestorOf(definition, id), source.known?.missing ?? new Map(), isAbsent, onMissing);
+}
+
+/** For a missing row: true if only a trash hides it, or a purge that is under way. */
+export function isInTrash(source: RelationSource, definition: Definition, id: string): boolean {
+  const isLost = ({ key, definition, id }: Ancestor): boolean =>
+    source.holds?.(key) !== false && !hasId(source, definition, id) && !isPurged(source, definition, id);
+  return !leadsTo(source, ancestorOf(definition, id), source.known?.lost ?? new Map(), isLost);
+}
+
+/** True if the row, or one that it cascades from, has no `id`. The source must hold every key. */
+export function isErased(source: RelationSource, definition: Definition, id: string): boolean {
+  const lacksId = (row: Ancestor): boolean => !hasId(source, row.definition, row.id);
+  return leadsTo(source, ancestorOf(definition, id), source.known?.erased ?? new Map(), lacksId);
+}
+
+/** Returns a test of whether a row is the one with this key, or cascades from it. It remembers its answers. */
+export function isBelow(source: RelationSource, key: string): (definition: Definition, id: string) => boolean {
+  const known = new Map<string, boolean>();
+  return (definition, id) => leadsTo(source, ancestorOf(definition, id), known, (row) => row.key === key);
 }
 
 /** True if the row, or one that it cascades from, also cascades from itself. */
@@ -100,12 +136,7 @@ export const leadsToCycle = (source: RelationSource, definition: Definition, id:
 export const closesCycle = (source: RelationSource, reference: Reference, id: string, parent: string): boolean =>
   isCascading(reference) &&
   reference.parent === reference.child &&
-  leadsTo(
-    source,
-    ancestorOf(reference.parent, parent),
-    new Map(),
-    (row) => row.key === `${reference.child.name}/${id}`,
-  );
+  isBelow(source, `${reference.child.name}/${id}`)(reference.parent, parent);
 
 interface Ancestor {
   readonly key: string;
@@ -155,10 +186,13 @@ function leadsTo(
   return false;
 }
 
+export const hasId = (source: RelationSource, definition: Definition, id: string): boolean =>
+  hasRecord(source, definition, id, ID_SUFFIX);
+
 /** A corrupt record is never mistaken for a deleted one. */
-export function hasId(source: RelationSource, definition: Definition, id: string): boolean {
+function hasRecord(source: RelationSource, definition: Definition, id: string, suffix: Path): boolean {
   try {
-    return liveEntries(source.entries(mapOf(definition, id) + ID_SUFFIX), source.nowMs()).length > 0;
+    return liveEntries(source.entries(mapOf(definition, id) + suffix), source.nowMs()).length > 0;
   } catch (error) {
     if (hasCode(error, ['PathTooLong', 'RecordDamaged', 'Malformed'])) return !hasCode(error, ['PathTooLong']);
     throw error;

@@ -3,7 +3,10 @@
  *
  * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
  * that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
+ * It also depends on the device's earlier moves out of the row (unsent-moves.ts).
  */
+import type { Dot } from '../../../crdts/dot.ts';
+import { removalsUnder } from '../../../crdts/host.ts';
 import { endOfPrefix, type Path, typeOf } from '../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
@@ -15,27 +18,53 @@ import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import { unclaimedIn } from '../../core/replica/outcomes/lost-rows.ts';
 import { BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
 import type { Write } from '../../runtime/node/write.ts';
+import type { Definition } from './definition.ts';
+import { parentsOf } from './parents.ts';
 import { type Parts, partsOf } from './parts.ts';
-import { belongingsOf } from './relations.ts';
+import { belongingsOf, isBelow, isCascading } from './relations.ts';
+import type { Table } from './table.ts';
+
+/** True if other keys may belong to a row. */
+export const hasDependents = ({ referrers, documents, files }: Definition): boolean =>
+  referrers.length + documents.length + files.length > 0;
 
 /** Also deletes the row's documents, files and cascading children, and clears the other references to them all. */
 export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
   const { definition, hub } = parts.table;
-  if (definition.referrers.length + definition.documents.length + definition.files.length === 0)
-    return deleteMap(host, parts.table.pathOf(id), hub.source.isLeaf);
+  if (!hasDependents(definition)) return deleteMap(host, parts.table.pathOf(id), hub.source.isLeaf);
   return host.batch(() => {
     const { deleted, cleared } = cascadeOf(parts, id);
+    const dependsOn = movesOutOf(parts, id);
     // A clearing does not mark its row as edited. It leaves nothing behind if it meets the delete of that row.
     void host.write(cleared.map(removeRecord));
-    for (const [map, row] of deleted) {
-      const { table } = row.parts;
-      const { name, documents } = table.definition;
-      // The files of a row that is gone already are handed back, and stay until they are dismissed (orphan-files.ts).
-      const declared = table.exists(row.id) ? table.definition : { name, documents, files: [] };
-      void deleteMap(host, map, hub.source.isLeaf);
-      for (const prefix of belongingsOf(declared, row.id)) void host.removeUnder(prefix);
-    }
+    for (const [at, row] of [...deleted.values()].entries())
+      eraseRow(host, row.parts.table, row.id, at === 0 ? dependsOn : []);
   });
+}
+
+/** Deletes one row with its documents and files. It must run inside a batch. */
+export function eraseRow(host: WritingHost, table: Table, id: string, dependsOn: readonly Dot[]): void {
+  const { name, documents } = table.definition;
+  // The files of a row that is gone already are handed back, and stay until they are dismissed (orphan-files.ts).
+  const declared = table.exists(id) ? table.definition : { name, documents, files: [] };
+  void deleteMap(host, table.pathOf(id), table.hub.source.isLeaf, dependsOn);
+  for (const prefix of belongingsOf(declared, id)) void host.removeUnder(prefix);
+}
+
+/** Returns the events of this leaf's unjudged moves out of a row, and out of the rows that cascade from it. */
+export function movesOutOf({ table: { definition, hub } }: Parts, id: string): Dot[] {
+  if (!hub.source.isLeaf) return [];
+  const isDeleted = isBelow(parentsOf(hub).records, `${definition.name}/${id}`);
+  const dots: Dot[] = [];
+  const parents = new Set([definition]);
+  for (const parent of parents) {
+    for (const reference of parent.referrers.filter(isCascading)) {
+      parents.add(reference.child);
+      for (const dot of partsOf(hub, reference.child).moves.outOf(reference, (each) => isDeleted(parent, each)))
+        dots.push(dot);
+    }
+  }
+  return dots;
 }
 
 interface Cascade {
@@ -63,16 +92,17 @@ function cascadeOf(root: Parts, rootId: string): Cascade {
   return { deleted, cleared: cleared.filter(({ map }) => !deleted.has(map)).map(({ map, suffix }) => map + suffix) };
 }
 
-function deleteMap(host: WritingHost, map: Path, isLeaf: boolean): Write {
+function deleteMap(host: WritingHost, map: Path, isLeaf: boolean, dependsOn: readonly Dot[] = []): Write {
   // The row is deleted already, and this delete has not seen the edits that it hides.
   if (unclaimedIn(host, map).length > 0) return host.write([writeTombstone(map + ID_SUFFIX)]);
-  return isLeaf ? deleteOnLeaf(host, map) : host.removeUnder(map);
-}
-
-function deleteOnLeaf(host: WritingHost, map: Path): Write {
+  if (!isLeaf) return host.removeUnder(map);
+  const remove = (): Write =>
+    dependsOn.length === 0
+      ? host.removeUnder(map)
+      : host.write(removalsUnder(host, map).map((edit, at) => (at === 0 ? { ...edit, dependsOn } : edit)));
   const paths = ownRemovals(host, map);
-  if (paths.length === 0 || ofKind(host.entries(map + ID_SUFFIX), 'live').length === 0) return host.removeUnder(map);
-  return host.batch(() => [host.removeUnder(map), host.write(paths.map(writeTombstone))]);
+  if (paths.length === 0 || ofKind(host.entries(map + ID_SUFFIX), 'live').length === 0) return remove();
+  return host.batch(() => [remove(), host.write(paths.map(writeTombstone))]);
 }
 
 /** Returns none for a row that is too large for one batch. */

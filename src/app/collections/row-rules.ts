@@ -14,7 +14,7 @@
  *
  * `restore` is asked first about a row that returns (src/core/replica/rules/restores.ts). It can only allow more.
  *
- * relation-rules.ts adds what references and unique fields need.
+ * relation-rules.ts adds what references and unique fields need, and trash-rules.ts what a trash does.
  *
  * Known limit: a member judges against its own copy. Batches that two members accept at the same time are both kept.
  */
@@ -29,7 +29,8 @@ import type { Fields, Row } from './fields.ts';
 import { keepIndexes } from './indexes/member-indexes.ts';
 import { describeCollection } from './schema-description/describe.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
-import { checkParents, checkUnique, followsParent, reasonIfMoved } from './relation-rules.ts';
+import { checkNotMoved, checkParents, checkUnique, discardsWithRestore, followsParent } from './relation-rules.ts';
+import { checkPurge, isTrashRemains, onlyMarks, PURGED_REASON, trashActionsOf } from './trash-rules.ts';
 import { describe, type Issue } from './validation.ts';
 
 export interface RowRequest {
@@ -59,9 +60,14 @@ export interface RowRestore<F extends Fields> extends RowInsert<F> {
 export interface RowDelete<F extends Fields> extends RowRequest {
   /** If the stored row does not fit the schema, an invalid field has its default, or is undefined. */
   readonly before: Row<F>;
+  /**
+   * Only for a collection with a trash: the row goes to the trash, leaves it, or is removed for good. That is a purge, the
+   * undo of an insert, or the delete of its key.
+   */
+  readonly action?: 'trash' | 'restore' | 'erase';
 }
 
-export interface RowUpdate<F extends Fields> extends RowInsert<F>, RowDelete<F> {
+export interface RowUpdate<F extends Fields> extends RowInsert<F>, Omit<RowDelete<F>, 'action'> {
   /**
    * What the batch writes: the names of fields, `~order` for a move, `/body` for the key `<row>/body`, and `/` for a
    * file or document at the row's own key.
@@ -164,7 +170,7 @@ class RowChecker {
         if (carried.get(row.prefix)?.push(row) === undefined) carried.set(row.prefix, [row]);
         continue;
       }
-      yield questionAbout(row, () => this.#check(row));
+      yield questionAbout(row, () => this.#checkOrDiscard(row));
       if (row.changed.includes(ORDER) && row.existsAfter) placedPrefixes.add(row.prefix);
     }
     for (const [prefix, group] of carried)
@@ -180,10 +186,19 @@ class RowChecker {
     return answer;
   }
 
+  #checkOrDiscard(row: ProposedRow): unknown {
+    const answer = this.#check(row);
+    return (isRefusal(answer) && discardsWithRestore(row, this.#batch)) || answer;
+  }
+
   #check(row: ProposedRow): unknown {
     const { name } = this.#definition;
     const { before, existsAfter, idChange } = row;
-    if (!existsAfter && !row.changes.every((change) => isRemoval(change) || isTake(change))) {
+    if (
+      !existsAfter &&
+      !row.changes.every((change) => isRemoval(change) || isTake(change) || isTrashRemains(row, change))
+    ) {
+      if (trashActionsOf(row).includes('restore')) return PURGED_REASON;
       const reason = `${name} has no such row. It may have been deleted, or its insert may have been refused.`;
       // Apps show the reason for a collection's update, or for a row's document or file, to their users.
       const isUpdate = row.changes.some(({ path }) => path.endsWith(EDITED_SUFFIX));
@@ -194,15 +209,28 @@ class RowChecker {
     // When the value expired, the row would change without any rule being asked.
     if (row.hasTtl) return `The rows of ${name} cannot have a time to live.`;
     if (followsParent(row, this.#batch, this.#allowsInexactRestores)) return true;
+    const asPurge = checkPurge(row, this.#batch);
+    if (asPurge !== true) return asPurge;
     if (before !== null && idChange !== undefined && isRemoval(idChange)) {
-      const answer = this.#ask('delete', row, { before: before.row });
-      if (answer !== true) return (isRefusal(answer) && reasonIfMoved(row, this.#batch)) || answer;
+      const asCascade = checkNotMoved(row, this.#batch);
+      const answer = asCascade === true ? this.#askDelete(row, before, 'erase') : asCascade;
+      if (answer !== true) return answer;
     }
+    const actions = before !== null && existsAfter ? trashActionsOf(row) : [];
+    for (const action of actions) {
+      const answer = this.#askDelete(row, before!, action);
+      if (answer !== true) return answer;
+    }
+    if (actions.length > 0 && onlyMarks(row)) return true;
     for (const after of existsAfter ? row.outcomes() : []) {
       const answer = this.#checkOutcome(row, after);
       if (answer !== true) return answer;
     }
     return true;
+  }
+
+  #askDelete(row: ProposedRow, before: RowState, action: NonNullable<RowDelete<Fields>['action']>): unknown {
+    return this.#ask('delete', row, { before: before.row, ...(this.#definition.trash && { action }) });
   }
 
   #checkOutcome(row: ProposedRow, after: RowState): unknown {
@@ -246,7 +274,7 @@ class RowChecker {
   }
 }
 
-type AnyRequest = RowUpdate<Fields> & RowRestore<Fields>;
+type AnyRequest = RowUpdate<Fields> & RowRestore<Fields> & RowDelete<Fields>;
 
 /** A sale that has met the delete of its product stays, with its order. It spends only the writer's own share. */
 const isTake = ({ path }: Change): boolean => stockRecordAt(path)?.line?.sign === '-';

@@ -3,7 +3,16 @@ import { readStored } from '../../../crdts/corruption.ts';
 import type { Path } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import type { RowRecords } from '../../../crdts/row-access.ts';
-import { EDITED_SUFFIX, ID, ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../crdts/row-layout.ts';
+import {
+  EDITED_SUFFIX,
+  ID,
+  ID_SUFFIX,
+  isTrashMark,
+  ORDER_SUFFIX,
+  PURGED_SUFFIX,
+  suffixOf,
+  TRASHED_SUFFIX,
+} from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
 import type { Column, Shape } from './column.ts';
@@ -31,11 +40,22 @@ export function warnOfProblem({ name }: Shape, { id, issues }: Problem): void {
 /** What a key holds. Immutable. */
 export interface StoredRow {
   readonly id: string;
-  /** Undefined if the row is invalid and defaults cannot repair it. */
+  /** Undefined if the row is an orphan, is hidden by a trash, or is invalid and defaults cannot repair it. */
   readonly row: AnyRow | undefined;
   readonly problem: Problem | undefined;
   /** The position in the manual order, or '' if the row has none. */
   readonly position: string;
+  /** Set if the row is in the trash, or a row that it cascades from is. That is no problem. */
+  readonly isHidden?: true;
+  /** Set if the row is in the trash, and a restore would show it. */
+  readonly trashed?: TrashedRow<AnyRow>;
+}
+
+/** A row in the trash. */
+export interface TrashedRow<R> {
+  readonly row: R;
+  /** The wall clock time of the delete, on the device that made it. */
+  readonly trashedMs: number;
 }
 
 /** The issue of a counter or set field that a writer without the schema has filled. */
@@ -50,6 +70,9 @@ export const isOrphan = ({ problem }: StoredRow): boolean =>
 /** Says whether the row that a reference names is missing. */
 export type IsMissing = (column: Column, id: string) => boolean;
 
+/** In a map without `id`, each of these proves that the row was there. */
+const REMAINS = [EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX];
+
 export class RowReader {
   /** For each counter, stock and set: its suffix, that of a register with its name, and the column. */
   readonly #twins: readonly (readonly [Path, Path, Column])[];
@@ -57,12 +80,21 @@ export class RowReader {
   readonly #references: readonly Column[];
   readonly #readings: Readings | undefined;
   readonly #isMissing: IsMissing | undefined;
+  readonly #isInTrash: IsMissing | undefined;
+  readonly #hasTrash: boolean;
 
   /**
    * With `readings`, a field shows the same output while its stored value is the same. Without `isMissing`, references
-   * show as they are stored.
+   * show as they are stored. `isInTrash` tells the missing rows that only a trash hides.
    */
-  constructor({ columns }: Pick<Shape, 'columns'>, readings?: Readings, isMissing?: IsMissing) {
+  constructor(
+    { columns, trash }: Pick<Shape, 'columns' | 'trash'>,
+    readings?: Readings,
+    isMissing?: IsMissing,
+    isInTrash?: IsMissing,
+  ) {
+    this.#hasTrash = trash !== undefined;
+    this.#isInTrash = isInTrash;
     this.#readings = readings;
     this.#isMissing = isMissing;
     this.#columns = Array.from(columns.values(), (column) => [suffixOf(column.storedName, column.type), column]);
@@ -74,7 +106,7 @@ export class RowReader {
 
   /**
    * Decodes `records`, which are all those of a map. Returns `previous` itself if the result equals it, undefined if
-   * there is nothing, and 'leftovers' for the remains of an edit that met a delete.
+   * there is nothing, and 'leftovers' for the remains of an edit that met a delete, and of a purge.
    */
   read(id: string, records: RowRecords, previous: StoredRow | undefined): StoredRow | 'leftovers' | undefined {
     try {
@@ -92,7 +124,7 @@ export class RowReader {
   /** Like `read`, for fields that come from anywhere. The result is not frozen. */
   decode(id: string, fields: FieldValues): StoredRow | 'leftovers' {
     const exists = fields.has(ID_SUFFIX);
-    if (!exists && (fields.has(EDITED_SUFFIX) || this.#hasOnlyRemains(fields))) return 'leftovers';
+    if (!exists && (REMAINS.some((suffix) => fields.has(suffix)) || this.#hasOnlyRemains(fields))) return 'leftovers';
     const issues: Issue[] = exists ? [] : [{ field: ID, message: 'a row needs this field, set to its id' }];
     const row: { id: string; [name: string]: unknown } = { id };
     let isUsable = exists;
@@ -108,12 +140,15 @@ export class RowReader {
         else isUsable = false;
       }
     }
+    let isHidden = false;
     for (const column of this.#references) {
       const { name, reference } = column;
-      if (row[name] === undefined || this.#isMissing?.(column, row[name] as string) !== true) continue;
+      const parent = row[name] as string | undefined;
+      if (parent === undefined || this.#isMissing?.(column, parent) !== true) continue;
       row[name] = undefined;
       if (reference?.onDelete === 'clear') continue;
-      issues.push({ field: name, message: ORPHANED });
+      if (this.#isInTrash?.(column, parent) === true) isHidden = true;
+      else issues.push({ field: name, message: ORPHANED });
       isUsable = false;
     }
     for (const [suffix, twin, { name, type }] of this.#twins) {
@@ -121,12 +156,18 @@ export class RowReader {
       const value = fields.register(twin);
       if (Array.isArray(value) ? value.length > 0 : value) issues.push({ field: name, message: STORED_AS_REGISTER });
     }
-    const position = fields.register(ORDER_SUFFIX);
+    const stored = fields.register(ORDER_SUFFIX);
+    const position = typeof stored === 'string' && isPosition(stored) ? stored : '';
+    const mark = this.#hasTrash ? fields.register(TRASHED_SUFFIX) : undefined;
+    if (isHidden || isTrashMark(mark)) {
+      const trashed = isUsable && isTrashMark(mark) && { trashed: { row, trashedMs: mark } };
+      return { id, row: undefined, problem: undefined, position, isHidden: true, ...trashed };
+    }
     return {
       id,
       row: isUsable ? row : undefined,
       problem: issues.length === 0 ? undefined : { id, issues, stored: fields.all() },
-      position: typeof position === 'string' && isPosition(position) ? position : '',
+      position,
     };
   }
 
@@ -148,7 +189,7 @@ export class RowReader {
 
 /** Like `share`. Nobody else refers to a row that was just decoded, so a first version needs no copy. */
 function shared(previous: StoredRow | undefined, next: StoredRow): StoredRow {
-  if (previous !== undefined || next.problem !== undefined) return share(previous, next);
+  if (previous !== undefined || next.problem !== undefined || next.isHidden) return share(previous, next);
   const row = next.row as Record<string, unknown>;
   for (const name of Object.keys(row)) if (typeof row[name] === 'object') row[name] = share(undefined, row[name]);
   Object.freeze(row);

@@ -1,7 +1,7 @@
 /** Turns the schema of a collection into a write rule for members. */
 import type { ProposedWrite, Rule } from '../../core/replica/rules/rule.ts';
 import { isPosition } from '../../../crdts/positions.ts';
-import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
+import { EDITED, ID, ORDER, PURGED, TRASHED } from '../../../crdts/row-layout.ts';
 import type { Definition } from './definition.ts';
 import { describeCollection } from './schema-description/describe.ts';
 import { describe, type Issue, validate } from './validation.ts';
@@ -44,7 +44,7 @@ export function schemaRule(
 }
 
 function issuesOf(
-  { columns }: Definition,
+  { columns, trash }: Definition,
   id: string,
   { fields, type, element, newValue }: ProposedWrite,
   isStrict: boolean,
@@ -57,6 +57,9 @@ function issuesOf(
   if (field === ID) return unless(type === 'register' && newValue === id, 'expected the id of the row');
   if (field === EDITED) return unless(type === 'flag', 'expected a flag');
   if (field === ORDER) return unless(typeof newValue === 'string' && isPosition(newValue), 'expected a position');
+  if (field === PURGED && trash !== undefined) return unless(type === 'flag', 'expected a flag');
+  if (field === TRASHED && trash !== undefined)
+    return unless(type === 'register' && (newValue === false || Number.isFinite(newValue)), 'expected a time or false');
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
   if (column === undefined) {
     const isOfOtherVersion = !field.startsWith('~') && ['register', 'counter', 'stock', 'set'].includes(type);

@@ -38,6 +38,7 @@ export class Table {
   readonly readings = new Readings();
   readonly prefix: Path;
   readonly isMissing: IsMissing;
+  readonly isInTrash: IsMissing;
   readonly #cursor: Cursor;
   readonly #reader: RowReader;
   readonly #leftovers: Leftovers;
@@ -62,7 +63,8 @@ export class Table {
     this.prefix = keysPrefix(`${definition.name}/`);
     this.#cursor = new Cursor(hub, this.prefix);
     this.isMissing = missingFor(definition, (parent, id) => parentsOf(hub).isMissing(parent, id));
-    this.#reader = new RowReader(definition, this.readings, this.isMissing);
+    this.isInTrash = missingFor(definition, (parent, id) => parentsOf(hub).isInTrash(parent, id));
+    this.#reader = new RowReader(definition, this.readings, this.isMissing, this.isInTrash);
     this.#leftovers = new Leftovers(hub.source);
     declareCollection(hub.source, definition.name);
   }
@@ -192,7 +194,8 @@ export class Table {
   #addLent(stored: StoredRow): void {
     this.#lent.set(stored.id, new WeakRef(stored));
     this.#collected.register(stored, stored.id);
-    if (stored.row !== undefined) owners.set(stored.row, stored);
+    const row = stored.row ?? stored.trashed?.row;
+    if (row !== undefined) owners.set(row, stored);
   }
 
   #read(id: string, previous: StoredRow | undefined): StoredRow | undefined {

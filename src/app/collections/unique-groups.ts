@@ -28,10 +28,10 @@ export const valuesIn = (group: Group, row: Values): Values =>
   Object.fromEntries(group.map((name) => [name, row[name]]));
 
 /** `field` is one that the refused write changes, so that a form can show the issue at that input. */
-export const takenIssue = (group: Group, field: string): Issue => ({
-  field,
-  message: group.length === 1 ? 'another row has this value' : `another row has the same ${group.join(' and ')}`,
-});
+export function takenIssue(group: Group, field: string, isInTrash = false): Issue {
+  const holder = isInTrash ? 'a row in the trash' : 'another row';
+  return { field, message: `${holder} has ${group.length === 1 ? 'this value' : `the same ${group.join(' and ')}`}` };
+}
 
 /** Returns what a register shows after the edits, if they write it. */
 export function writtenIn(edits: readonly FieldEdit[], column: Column): { readonly value: unknown } | undefined {

@@ -5,6 +5,7 @@
  * Invariant: every value knows of a step before any listener runs, so a listener never sees two values disagree.
  */
 import type { Path } from '../../../crdts/path.ts';
+import type { Entry } from '../../../crdts/record.ts';
 import { PrefixIndex } from '../../core/sync/prefix-index.ts';
 import { reportErrors } from './live.ts';
 import { type Source, sourceOf } from './source.ts';
@@ -30,6 +31,8 @@ export class Hub {
   withDependents: ((paths: readonly Path[] | null) => readonly Path[] | null) | undefined;
   /** Returns the paths of the references to a row, given the path of its map. */
   referencesTo: ((row: Path) => readonly Path[]) | undefined;
+  /** Returns those of `paths` that are cascading references to a missing row, if the records were as `entries` has them. */
+  leadingToNoRow: ((paths: readonly Path[], entries: (path: Path) => readonly Entry[]) => Path[]) | undefined;
   readonly #index = new PrefixIndex<Cursor>();
   readonly #held = new Set<Cursor>();
   readonly #due = new Set<() => void>();

@@ -5,6 +5,7 @@
  *     others have since deleted it, or inserted the row         it stays as it is
  *     the step created it, and others have since changed it     it stays as it is
  *     the step deleted a row                                    it returns whole, with the edits that met the delete
+ *     the step moved a row, and its former parent is missing    it stays where it is
  *
  * Others also change a row by adding a key under its own, such as an attachment in `tasks/7/files/`, or a reference to it.
  *
@@ -20,7 +21,7 @@ import { isPosition } from '../../../crdts/positions.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
 import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../crdts/restore.ts';
-import { EDITED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { EDITED_SUFFIX, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { generationAt } from '../../../crdts/stock-records.ts';
 import { isEntered, justBefore } from '../../../crdts/timestamp.ts';
 import { addToCounter, counterValue, isCounterPresent, isSummary } from '../../../crdts/types/counter.ts';
@@ -115,6 +116,7 @@ export class Plan {
       staying = [...spared.filter(({ prefix }) => !isKept(prefix)), ...this.#stillReferenced(units)];
     } while (staying.length > 0);
     this.#planMoves(units);
+    this.#spareMovedRows(units);
     const isWhole =
       effective.every(({ trace }) => this.#outcomes.has(trace.path)) &&
       ![...this.#documentEdits.values()].includes(null);
@@ -180,6 +182,15 @@ export class Plan {
     return [...staying];
   }
 
+  /** A row that went back under a deleted parent would disappear, although nobody has deleted it. */
+  #spareMovedRows(units: readonly Unit[]): void {
+    const edited = units.filter((unit) => unit.isRow && this.#existed(unit).every(Boolean));
+    const paths = edited.flatMap((unit) => [...unit.paths]).filter((path) => this.#outcomes.get(path)?.value);
+    const planned = (path: Path): readonly Entry[] =>
+      this.#outcomes.has(path) ? [this.#outcomes.get(path)!.value ?? []].flat() : this.#entries(path);
+    for (const path of hubOf(this.#source.store).leadingToNoRow?.(paths, planned) ?? []) this.#outcomes.delete(path);
+  }
+
   /** True if the redo of a delete keeps this row, but would delete its children or clear the references to it. */
   #splitsCascade(unit: Unit, step: Step): boolean {
     return this.#isDeletedAgain(unit, step) && this.#referencesTo(unit).some((path) => this.#outcomes.has(path));
@@ -216,8 +227,9 @@ export class Plan {
       if (value === undefined && amount === 0n) return { value, edits: [] };
       return { value, edits: isReset(change) ? restoring(change, -amount, this.#isRefused) : subtracting(change) };
     }
-    // Taking back a write uncovers those that were concurrent with it.
-    const foreign = unlessOutranked(trace.foreign(entries, this.#nowMs), before);
+    // Taking back a write uncovers those that were concurrent with it. The mark of a trash is the exception: if two users have
+    // deleted a row at once, each undo would otherwise leave it in the trash for the other.
+    const foreign = path.endsWith(TRASHED_SUFFIX) ? [] : unlessOutranked(trace.foreign(entries, this.#nowMs), before);
     const value = foreign.length > 0 ? visible(path, foreign, this.#nowMs) : valueIn(path, before, this.#nowMs);
     const isThere =
       isSame(value, visible(path, entries, this.#nowMs)) &&

@@ -4,17 +4,21 @@
  *
  *     do, undo                       the undo is on the redo stack
  *     do, undo (refused)             the step is on the undo stack again
+ *     do, undo (refused) twice       the step is given up, so that undo gets to the steps before it
  *     do (refused), type on          the step stays, with its second batch
  *
  * Batches that only a refusal would make relevant are *spare*. A leaf forgets them first at a limit.
  */
 import type { Dot } from '../../../crdts/dot.ts';
 import { nameAt, type Path } from '../../../crdts/path.ts';
-import { type Batch, bytesOf, hasEffect, type Step, typesOn, unrefused } from './undo-step.ts';
-import { type Lookups, newTrace, type Trace, type Writer } from './undo-trace.ts';
+import { type Batch, bytesOf, changesOf, hasEffect, isEffective, type Step, typesOn, unrefused } from './undo-step.ts';
+import { isCounter, isReset, type Lookups, newTrace, type Trace, type Writer } from './undo-trace.ts';
 
 /** About an hour of typing without a connection. */
 const SPARE_BATCHES_MAX = 10_000;
+
+/** After the first refusal, the user may remove its cause, such as a name that is taken. */
+const REFUSALS_MAX = 2;
 
 export interface Limits {
   readonly stepsMax: number;
@@ -96,19 +100,31 @@ export class Stacks {
     this.#rebuild();
   }
 
-  /** Marks the batches that were refused, and returns those that are new. */
-  refuse(isRefused: (writer: Writer) => boolean): Batch[] {
+  /** Marks the batches that were refused, and returns those that are new. `isCause`: one was refused for its own sake. */
+  refuse(isRefused: (writer: Writer) => boolean, isCause = (_: Writer): boolean => false): Batch[] {
     const refused = [...this.#batches.keys()].filter(({ writer }) => !writer.isRefused && isRefused(writer));
     for (const { writer, changes } of refused) {
       writer.isRefused = true;
       for (const change of changes) change.trace.refuse(change);
     }
-    if (refused.length > 0) this.#rebuild();
+    if (refused.length === 0) return refused;
+    const causes = new Set(refused.map(({ writer }) => writer).filter(isCause));
+    for (const step of new Set(this.#batches.values()))
+      if (step.revertedBy !== undefined && causes.has(step.revertedBy)) this.#countRefusal(step);
+    this.#rebuild();
     return refused;
   }
 
+  #countRefusal(step: Step): void {
+    if (++step.refusalCount < REFUSALS_MAX) return;
+    step.isSkipped = true;
+    // Earlier steps cannot be undone from underneath a change that stays. Additions commute.
+    for (const change of step.isUndo ? [] : changesOf(step).values())
+      if (isEffective(change) && (!isCounter(change.trace.path) || isReset(change))) change.trace.overtake(change);
+  }
+
   #begin(batch: Batch, isUndo: boolean, reverts: Writer | undefined): void {
-    const step = { batches: [], number: batch.writer.number, isUndo, reverts };
+    const step = { batches: [], number: batch.writer.number, isUndo, reverts, refusalCount: 0 };
     this.#keep(batch, step);
     this.#place(step);
   }

@@ -44,7 +44,9 @@ export interface Step {
   revertedBy?: Writer;
   /** The write that this undo or redo has reverted. */
   readonly reverts: Writer | undefined;
-  /** Undo has found nothing to revert. */
+  /** How many of its undos or redos members have refused for what they write. */
+  refusalCount: number;
+  /** Undo has found nothing to revert, or has given up. */
   isSkipped?: true;
 }
 

@@ -37,6 +37,8 @@ export interface Writer {
   readonly write: Write | undefined;
   /** True for an undo or redo. */
   readonly isReversal: boolean;
+  /** For an undo or redo on a leaf: the earlier events whose refusal would refuse it too. */
+  readonly dependsOn: readonly Dot[];
   isRefused: boolean;
 }
 

@@ -6,7 +6,7 @@
  * 2. It skips a record that another writer has since replaced, and a whole row that another writer has since deleted,
  *    inserted or, if the step created it, changed (undo-plan.ts). Its result lists them.
  * 3. The batch depends on the step, and on this history's unjudged writes to the same keys. If one is refused, the undo
- *    is refused too. It is never corrected afterwards.
+ *    is refused too. It is never corrected afterwards. A step whose own undo is refused twice is given up.
  *
  * The history is in memory and ends with the page. Edits inside documents are not recorded: editors undo those.
  */
@@ -58,6 +58,14 @@ export interface UndoWrite extends Write {
   readonly skipped: readonly string[];
 }
 
+interface Reverting {
+  readonly step: Step;
+  readonly plan: Plan;
+  /** What the write does to files. */
+  readonly files: readonly FileChange[];
+  readonly dependsOn: readonly Dot[];
+}
+
 type Records = ReadonlyMap<Path, readonly Entry[]>;
 
 /** Starts recording the writes to `store`, which may be a view or a session. Throws `InvalidOption`. */
@@ -80,8 +88,8 @@ export class UndoHistory {
   #refused: Clock | undefined;
   /** The monotonic time until which a write may join the last step. */
   #groupEndMs = 0;
-  /** Set while the write of an undo or redo is being made. `files` is what that does to files. */
-  #reverting: { readonly step: Step; readonly plan: Plan; readonly files: readonly FileChange[] } | null = null;
+  /** Set while the write of an undo or redo is being made. */
+  #reverting: Reverting | null = null;
   /** In a follower tab: the takes that the leader may yet reject. */
   readonly #undecided = new Set<Write>();
   #batchCount = 0;
@@ -191,7 +199,7 @@ export class UndoHistory {
     const batch = edits.map((edit, index) =>
       earlier && index === 0 ? { ...edit, dependsOn: earlier.concat(edit.dependsOn ?? []) } : edit,
     );
-    this.#reverting = { step, plan, files: changes };
+    this.#reverting = { step, plan, files: changes, dependsOn: batch.flatMap(({ dependsOn = [] }) => dependsOn) };
     // Other histories of this store treat the write as somebody else's.
     const write = unrecorded(this.#source, () => this.#host.write(batch));
     const restored = start();
@@ -228,7 +236,7 @@ export class UndoHistory {
     const paths = [...records.keys(), ...pathsOf(contents)];
     if (reverting === null && !this.#isRecorded(paths)) return;
     if (records.size > BATCH_OPERATIONS_MAX) return this.clear();
-    const batch = this.#batchOf(records, contents, write, reverting !== null);
+    const batch = this.#batchOf(records, contents, write, reverting);
     if (reverting === null) {
       const monoMs = performance.now();
       this.#stacks.add(batch, monoMs < this.#groupEndMs);
@@ -258,8 +266,9 @@ export class UndoHistory {
     write.then(decided, decided);
   }
 
-  #batchOf(records: Records, contents: Contents, write: Write | undefined, isReversal: boolean): Batch {
-    const writer = { number: ++this.#batchCount, write, isReversal, isRefused: false };
+  #batchOf(records: Records, contents: Contents, write: Write | undefined, reverting: Reverting | null): Batch {
+    const [isReversal, dependsOn] = [reverting !== null, reverting?.dependsOn ?? []];
+    const writer = { number: ++this.#batchCount, write, isReversal, dependsOn, isRefused: false };
     const units = unitsOf(this.#source, records);
     for (const { isRow, prefix, existedBefore, existedAfter, paths } of units) {
       if (!isRow || existedBefore === existedAfter) continue;
@@ -294,7 +303,10 @@ export class UndoHistory {
     const refused = this.#refusals?.dots;
     if (refused === undefined || refused.isEmpty || refused === this.#refused) return;
     this.#refused = refused;
-    const batches = this.#stacks.refuse(({ write }) => isRefused(write?.currentDots ?? [], refused));
+    const batches = this.#stacks.refuse(
+      ({ write }) => isRefused(write?.currentDots ?? [], refused),
+      ({ dependsOn }) => !dependsOn.some(({ actor, n }) => refused.has(actor, n)),
+    );
     for (const { trace } of batches.flatMap(({ changes }) => changes))
       trace.observe(earlier?.get(trace.path) ?? this.#host.entries(trace.path), this.#host.nowMs());
     if (batches.length > 0) this.#wake();

@@ -47,6 +47,7 @@ import type { AnyRule } from './rules/rule.ts';
 import { INQUIRY_REQUEST } from './rules/inquiries.ts';
 import { Rules } from './rules/rules.ts';
 import { TableFetch } from './members/table-fetch.ts';
+import { TrashNotes } from './data/trash-notes.ts';
 import { Vouching } from './leaves/vouching.ts';
 import { WallClock } from './checks/wall-clock.ts';
 import { WriterIds } from './leaves/writer-ids.ts';
@@ -55,6 +56,7 @@ export class MemberRole implements RoleHooks {
   readonly rules: Rules;
   readonly founding: Founding;
   readonly duplicates: Duplicates;
+  readonly trashNotes: TrashNotes;
   readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
   readonly wallClock: WallClock;
@@ -88,6 +90,7 @@ export class MemberRole implements RoleHooks {
       isRemoving: () => !parts.replica.removals.isIdle,
       write: (edits) => writing.applyWhole(edits),
     });
+    this.trashNotes = new TrashNotes(core, now);
     this.expiryTurns = new ExpiryTurns(core);
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
@@ -238,6 +241,7 @@ export class MemberRole implements RoleHooks {
     this.#authors.changed(path);
     this.#baseMaker.changed(path);
     this.duplicates.changed(path, after);
+    this.trashNotes.changed(path, before.entries, after.entries);
     this.rules.changed(path, before, after);
   }
 

@@ -41,6 +41,7 @@ import type { Outcomes } from './outcomes/outcomes.ts';
 import { Progress } from './progress.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
 import type { Removals } from './data/removals.ts';
+import type { TrashNotes } from './data/trash-notes.ts';
 import type { Duplicates } from './retries/duplicates.ts';
 import type { Rules } from './rules/rules.ts';
 import { holdersOf, seenHere, sessionClock } from './members/seen.ts';
@@ -65,6 +66,8 @@ export class Replica implements ReplicaCore {
   readonly history: History | null;
   readonly stocks: Keeper;
   readonly duplicates: Duplicates | undefined;
+  /** Undefined on a leaf. */
+  readonly trashNotes: TrashNotes | undefined;
   /** Undefined in the default space. */
   readonly space: SpaceHooks | undefined;
   readonly spaceName: string | undefined;
@@ -91,6 +94,7 @@ export class Replica implements ReplicaCore {
     this.history = parts.history;
     this.stocks = parts.stocks;
     this.duplicates = parts.roleHooks.duplicates;
+    this.trashNotes = parts.roleHooks.trashNotes;
     this.wallClock = parts.roleHooks.wallClock;
     this.writerIds = parts.roleHooks.writerIds;
     this.spaceName = options.space?.name;

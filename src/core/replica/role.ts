@@ -28,6 +28,7 @@ import type { Monitor, MonitorParts } from './members/monitor.ts';
 import type { Outcomes } from './outcomes/outcomes.ts';
 import type { Peer } from './links/peer.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
+import type { TrashNotes } from './data/trash-notes.ts';
 import type { Duplicates } from './retries/duplicates.ts';
 import type { Roster } from './members/roster.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
@@ -79,6 +80,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly founding?: Founding;
   /** Undefined on a leaf. */
   readonly duplicates?: Duplicates;
+  /** Members only. */
+  readonly trashNotes?: TrashNotes;
   /** Null on a member. */
   readonly refusals: RefusalInbox | null;
   /** Absent on a member. */

@@ -84,6 +84,8 @@ export type CollectionDescription = {
   /** Its rules come from `defineRules`, which refuses the keys that the schema lacks. */
   readonly isClosed?: true;
   readonly isOrdered?: true;
+  /** A delete moves a row to the trash, and members purge it after this time. */
+  readonly trash?: { readonly retentionMs: number };
   readonly fields: readonly FieldDescription[];
   /** Each item lists fields whose values no two rows share, by their names in the app. */
   readonly uniques: readonly (readonly string[])[];

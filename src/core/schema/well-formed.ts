@@ -82,6 +82,7 @@ const hasCollectionShape: Check = objectOf({
   isStrict: isMark,
   isClosed: isMark,
   isOrdered: isMark,
+  trash: optional(objectOf({ retentionMs: (ms) => Number.isSafeInteger(ms) && (ms as number) >= 0 })),
   fields: listOf(isField, FIELDS_MAX),
   uniques: listOf(listOf(isText)),
   documents: listOf(isText),

@@ -12,6 +12,7 @@ import { ClockBases } from '../../core/sync/clock-bases.ts';
 import { scopeOf } from './pieces.ts';
 import type { Alive, BackupClocks, BackupEnd } from './format.ts';
 import { stockRecordAt } from '../../../crdts/stock-path.ts';
+import { noteRestoredMark } from '../../core/replica/data/trash-notes.ts';
 import { EVERY_STOCK, StockIndex } from '../../core/replica/stock/stock-index.ts';
 
 export class Refill {
@@ -42,6 +43,7 @@ export class Refill {
     this.engine.restore(path, row);
     const stock = stockRecordAt(path);
     if (stock?.line) (this.#stocks ??= new StockIndex(this.engine.store)).add(stock.map);
+    noteRestoredMark(this.engine.store, path);
     this.#sum.change(path, before, row);
     this.dots += row.entries.length - before.entries.length;
   }

@@ -58,33 +58,49 @@ export function cascadeOf(scope: CascadeScope, root: RowName): Cascade {
   return { deleted, cleared: cleared.filter(({ key }) => !deleted.has(key)) };
 }
 
-function* childrenOf(scope: CascadeScope, { child, field }: Referrer, parentId: string): Generator<RowName> {
-  const { host, catalog, caller, written } = scope;
+function childrenOf({ host, catalog, caller, written }: CascadeScope, referrer: Referrer, parentId: string): RowName[] {
+  const { storedName } = referrer.field.description;
+  const drafted = written.filter(({ registers }) => registers.get(storedName) === parentId).map(({ id }) => id);
+  return [...storedChildren(host, catalog, referrer, parentId, drafted)].filter((row) => mayRead(caller, keyOf(row)));
+}
+
+/** Yields the rows that refer to a parent. It also tests the ids in `drafted`. Throws `BatchTooLarge`, `indexNotReady`. */
+export function* storedChildren(
+  host: RowHost,
+  catalog: Catalog,
+  { child, field }: Referrer,
+  parentId: string,
+  drafted: readonly string[] = [],
+): Generator<RowName, void> {
   const { storedName } = field.description;
   const stored = new RowRelations(host, catalog).candidates(child, [field], signatureOf([field], () => parentId)!);
   if (stored === undefined)
     throw overLimit('BatchTooLarge', `The number of rows in ${child.name}`, ENTRIES_MAX, "use the collection's delete");
-  const drafted = written.filter(({ registers }) => registers.get(storedName) === parentId).map(({ id }) => id);
   for (const id of new Set([...stored, ...drafted])) {
     const row = { collection: child, id };
     const key = keyOf(row);
-    if (mayRead(caller, key) && registerAt(host, key, storedName) === parentId && exists(host, key)) yield row;
+    if (registerAt(host, key, storedName) === parentId && exists(host, key)) yield row;
   }
 }
 
 /** It must run inside a batch. */
 export function writeCascade(host: RowHost, { deleted, cleared }: Cascade): void {
   host.write(cleared.map(({ key, storedName }) => removeRecord(mapOf(key) + suffixOf(storedName, 'register'))));
-  for (const [key, { collection }] of deleted) {
-    const { documents, files } = collection.description;
-    const belongings = (names: readonly string[], end: string): string[] =>
-      names.map((name) => `${key}/${name}${end}`).filter((each) => keysPrefix(each).length < PATH_BYTES_MAX);
+  for (const [key, row] of deleted) {
+    const { documents, files } = belongingsOf(row);
     // In a row that is gone already, files and edits stay until their devices have got them back.
-    for (const each of exists(host, key) ? belongings(files, '/') : []) removeUnder(host, keysPrefix(each));
-    for (const each of belongings(documents, '')) removeUnder(host, keyPrefix(each));
+    for (const prefix of exists(host, key) ? [...files, ...documents] : documents) removeUnder(host, prefix);
     if (unclaimedIn(host, mapOf(key)).length > 0) host.write([writeTombstone(mapOf(key) + ID_SUFFIX)]);
     else removeUnder(host, mapOf(key));
   }
+}
+
+/** Returns the paths under which a row has its documents and its files. */
+export function belongingsOf(row: RowName): Readonly<Record<'documents' | 'files', Path[]>> {
+  const { documents, files } = row.collection.description;
+  const keysOf = (names: readonly string[], end: string): string[] =>
+    names.map((name) => `${keyOf(row)}/${name}${end}`).filter((key) => keysPrefix(key).length < PATH_BYTES_MAX);
+  return { documents: keysOf(documents, '').map(keyPrefix), files: keysOf(files, '/').map(keysPrefix) };
 }
 
 const mapOf = (key: string): Path => typed(keyPrefix(key), 'map');

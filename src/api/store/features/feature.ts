@@ -10,6 +10,7 @@
 import type { Path } from '../../../../crdts/path.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
 import type { RuleIndexes } from '../../../core/replica/rules/reader.ts';
+import type { KnownCollection } from '../../../core/schema/description.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';
 import type { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
@@ -88,6 +89,12 @@ export interface AgreementFeature extends Feature, AgreementCalls {
 
 /** Keeps the indexes of the collections that a member's rules name. */
 export interface IndexesFeature extends Feature, RuleIndexes, ApiIndexes {}
+
+/** Purges the trash of one space on a member. */
+export interface TrashFeature extends Feature {
+  /** Tells it of a collection that the member's program uses, which the schema may lack. */
+  use(collection: KnownCollection): void;
+}
 
 /** The features that code outside the store uses. A space lacks those that do not work in it. */
 export interface SpaceFeatures {

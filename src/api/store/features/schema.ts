@@ -10,18 +10,19 @@ import type { ApiStore } from '../../types/api-store.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 
 /** Call once for the default space, before the member listens. */
-export function startSchema(store: ApiStore, space: LocalSpace, rules: readonly AnyRule[]): void {
+export function startSchema(store: ApiStore, space: LocalSpace, rules: readonly AnyRule[]): KnownSchema {
   const known = new KnownSchema(
     space.replica.engine,
     rules.flatMap((rule) => rule.describe?.() ?? []) as KnownCollection[],
   );
   setSchema(store, { known, publish: (source, collections) => space.node.write([publish(source, collections)]) });
   // A member without such rules leaves the record alone. It may be a command that has opened the directory.
-  if (known.own.length === 0) return;
+  if (known.own.length === 0) return known;
   // A member must start even on a full disk, and its own requests do not need the record.
   publishRules(space, known).catch((cause: unknown) =>
     space.config.logger.warn({ cause }, 'cannot publish the schema of the rules; the next start tries again'),
   );
+  return known;
 }
 
 async function publishRules({ node, replica }: LocalSpace, known: KnownSchema): Promise<void> {

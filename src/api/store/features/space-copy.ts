@@ -32,6 +32,7 @@ import { SpaceApi } from '../space/space-api.ts';
 import type { Platform } from '../platform.ts';
 import { closedError, type SharedCopy, SpaceHandle } from './space-handle.ts';
 import { SpaceReadiness } from './space-readiness.ts';
+import { attachTrash, type TrashParts } from './trash.ts';
 import type { StoreHost } from '../space/store-host.ts';
 
 /** What all copies of a member have in common. */
@@ -48,6 +49,7 @@ export interface CopySetting {
   readonly isConnected: (node: string) => boolean;
   /** Creates the files feature of a copy. */
   readonly files: (site: FileSite) => FilesFeature;
+  readonly trash: TrashParts;
   /** Called after each turn in which something happened in a copy. */
   readonly moved: (copy: SpaceCopy) => void;
   /** Throws if a write through this host must be refused. */
@@ -111,6 +113,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
         },
       });
       context.features = { files };
+      attachTrash(this.space, setting.trash);
     } catch (cause) {
       logFailure(cause);
       this.#storage.isLoading = false;

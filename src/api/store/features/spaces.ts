@@ -39,7 +39,7 @@ export interface MemberSpacesFeature extends SpacesFeature {
   stock(): MemberStockStatus | undefined;
 }
 
-export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 'peers' | 'retention'> {
+export interface SpacesParts extends Pick<CopySetting, 'callsIn' | 'platform' | 'peers' | 'retention' | 'trash'> {
   readonly rights: RightsSettings;
   readonly limits: DriverLimits;
   readonly files: MemberFiles;

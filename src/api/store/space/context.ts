@@ -12,7 +12,7 @@ import type { IndexSets } from '../../../core/replica/data/index-sets.ts';
 import type { StoredRefusal } from '../../../core/replica/outcomes/stored-refusals.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import type { ApiIndexes } from '../../types/api-indexes.ts';
-import type { SpaceFeatures } from '../features/feature.ts';
+import type { SpaceFeatures, TrashFeature } from '../features/feature.ts';
 import { attachImported } from '../features/imported.ts';
 import { Skipped } from './relied-on.ts';
 import type { UndoLineage } from './undo-lineage.ts';
@@ -85,6 +85,8 @@ export class SpaceContext {
   observer: Observer | undefined;
   /** For the HTTP API. Undefined unless this is a member whose rules name collections. */
   indexes: ApiIndexes | undefined;
+  /** Undefined on a leaf. */
+  trash: TrashFeature | undefined;
   /** Changes when the store moves to another tab. Undefined once it is destroyed. */
   observed: Observed | undefined;
   /** If true, every read finds nothing. */

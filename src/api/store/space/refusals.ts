@@ -104,6 +104,13 @@ export class Refusals {
     return store === undefined ? [] : [...refusalsIn(store, UNLISTED, `${UNLISTED}~`)];
   }
 
+  /** Returns one record of `unlisted`. */
+  unlistedWith(id: string): StoredRefusal | undefined {
+    const store = this.#store;
+    const [found] = store === undefined ? [] : refusalsIn(store, id, `${id}\0`);
+    return found;
+  }
+
   /** Deletes the records with these ids, and stores `added`. Resolves when that is durable. Throws `StorageClosed`. */
   async change(removed: readonly string[], added: readonly StoredRefusal[] = []): Promise<void> {
     await this.#context?.notes.changeRefusals(removed, added);

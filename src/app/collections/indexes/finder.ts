@@ -17,11 +17,15 @@ import { Reader } from '../../../../crdts/bytes.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import type { HearsayError } from '../../../../crdts/error.ts';
 import type { Path } from '../../../../crdts/path.ts';
+import { TRASHED } from '../../../../crdts/row-layout.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
 import type { Column } from '../column.ts';
+import type { Reference } from '../definition.ts';
 import { type Finder, isSelected } from '../query.ts';
 import { dependsOnEmpty, type QueryPlan } from '../query-plan.ts';
+import { isCascading } from '../relations.ts';
 import { type ValidRow, valueIn } from '../row-list.ts';
 import type { AnyRow, StoredRow } from '../rows.ts';
 import type { Table, TableCursor } from '../table.ts';
@@ -29,6 +33,7 @@ import { canLookUp, type Group } from '../unique-groups.ts';
 import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit } from './fit.ts';
 import { hasSameDefaults } from './keeper.ts';
+import { PartReader } from './keys.ts';
 import { entriesIn, idOfName, Layout, nameOfId } from './layout.ts';
 import { Lookup, type WithEntries } from './lookup.ts';
 import { wayOf } from './search.ts';
@@ -65,7 +70,8 @@ export class Indexes {
     this.#table = table;
     // It also runs for a collection without indexes, to delete those that the app had before.
     this.#upkeep = upkeepOf(table.hub.source);
-    if (table.definition.indexes.length + table.definition.search.length === 0) return;
+    const { indexes, search, trash } = table.definition;
+    if (indexes.length + search.length === 0 && trash === undefined) return;
     this.#layout = new Layout(table.definition);
     this.#upkeep.add(this.#layout);
   }
@@ -93,6 +99,17 @@ export class Indexes {
     const withEntries: WithEntries = (read) =>
       this.#withSet((observed, stored) => read(stored, () => this.#staleIds(observed, stored)));
     return new Lookup(this.#table, group, this.#layout!.indexes[number]!, withEntries);
+  }
+
+  /** Returns the ids of all rows in the trash, and maybe others. The collection must have a trash. */
+  trashedIds(): string[] {
+    const indexed = this.#withIndex(({ stored, exceptions }) => {
+      const prefix = stored.prefixOf(this.#layout!.trash!.number);
+      const entries = stored.entries(prefix, endOfKeys(prefix), {});
+      const ids = entries.map(([key]) => new PartReader(key, prefix.length).value('asc', '') as string);
+      return [...ids, ...exceptions.keys()];
+    });
+    return indexed ?? [...this.#table.allForNow().keys()];
   }
 
   /** Returns undefined if the query names no ids, has no search, and fits no index. */
@@ -212,11 +229,12 @@ export class Indexes {
       return firstOf(found, plan, after, count);
     }
     const { coversOrder } = way.fit;
+    const isHidden = this.#hiddenTest();
     for (const each of coversOrder
       ? sortedCandidates(stored, way.fit, plan, after)
       : allCandidates(stored, way.fit, plan)) {
       const { id } = each.values;
-      if (exceptions.has(id) || way.among?.has(id) === false) continue;
+      if (exceptions.has(id) || way.among?.has(id) === false || isHidden(each.values.row)) continue;
       const row = this.#table.lend(id);
       found.push(row);
       const isFound = this.#isInPlace(usable, way.fit, each, row) && isSelected(plan, row, after);
@@ -230,18 +248,24 @@ export class Indexes {
       return this.#rows(usable, fit && { ...fit, coversOrder: false }, plan, undefined, Infinity).map(({ row }) => row);
     const exceptions = this.#withCleared(usable.exceptions, fit, plan);
     const found = allOf(exceptions.values(), plan);
-    const hasParents = this.#parentTest();
+    const [isHidden, hasParents] = [this.#hiddenTest(), this.#parentTest(this.#table.definition.references)];
     for (const { values } of allCandidates(usable.stored, fit, plan)) {
-      if (exceptions.has(values.id)) continue;
+      if (exceptions.has(values.id) || isHidden(values.row)) continue;
       const stored = hasParents(values.row) ? values : this.#table.lend(values.id);
       if (stored === values || isSelected(plan, stored, undefined)) found.push(stored.row!);
     }
     return found;
   }
 
-  /** Returns a test of whether all references of an entry lead to rows. It looks for each of those once. */
-  #parentTest(): (row: AnyRow) => boolean {
-    const tests = this.#table.definition.references.map(({ column }) => {
+  /** Returns a test of whether an entry is that of a trashed row or an orphan. A trash may hide thousands, which are not read. */
+  #hiddenTest(): (row: AnyRow) => boolean {
+    const hasParents = this.#parentTest(this.#table.definition.references.filter(isCascading));
+    return (row) => row[TRASHED] !== undefined || !hasParents(row);
+  }
+
+  /** Returns a test of whether these references of an entry lead to rows. It looks for each of those once. */
+  #parentTest(references: readonly Reference[]): (row: AnyRow) => boolean {
+    const tests = references.map(({ column }) => {
       const known = new Map<string | undefined, boolean>([[undefined, true]]);
       return (row: AnyRow): boolean => {
         const id = row[column.name] as string;

@@ -165,7 +165,7 @@ export class Keeper {
       for (const name of names) {
         const contents = this.#layout.contentsOf(this.#engine, name, accept);
         const { entries, searched } = contents ?? NO_CONTENTS;
-        if (this.#layout.indexes.length > 0) stored.setEntries(name, entries);
+        if (this.#layout.indexes.length > 0 || this.#layout.trash) stored.setEntries(name, entries);
         this.#words?.update(name, searched, budget);
         const isMarked = contents === null;
         if (isMarked === this.#marked.has(name)) continue;

@@ -6,7 +6,8 @@
  * follows the others, and has an entry for each word of the `search` fields (word-keeper.ts).
  *
  * Entries do not depend on other rows, so an orphan has them too (relations.ts). They end with the row's cascading
- * references, by which a count leaves orphans out without reading rows.
+ * references, by which a count leaves orphans out without reading rows. With a trash, they also end with the row's mark,
+ * and a further index has only the trashed rows.
  *
  * A row is *irregular* if entries cannot describe it: a field that matters expires or is corrupt, an indexed value is an
  * object or too long for a key, a set is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
@@ -18,7 +19,14 @@ import { isPresent } from '../../../../crdts/host.ts';
 import { endOfPrefix, keysPrefix, nameAt, parsePath, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
 import { isPosition } from '../../../../crdts/positions.ts';
 import { EMPTY_RECORD, type Entry, expiryOf } from '../../../../crdts/record.ts';
-import { ID_SUFFIX, ORDER_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
+import {
+  ID_SUFFIX,
+  isTrashMark,
+  ORDER_SUFFIX,
+  suffixOf,
+  TRASHED,
+  TRASHED_SUFFIX,
+} from '../../../../crdts/row-layout.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
@@ -43,7 +51,7 @@ export const isSearchableId = (part: string): boolean => part.length <= PARTS_BY
 export interface Index {
   /** Its place in the definition. */
   readonly number: number;
-  /** Up to the id, and then the cascading references that are not among those. */
+  /** Up to the id, and then the cascading references that are not among those, and the mark of the trash. */
   readonly fields: Sorts;
   /** Its references, and each field that completes a unique group. Few rows share a value of those. */
   readonly selective: readonly string[];
@@ -70,6 +78,8 @@ export const idOfName = (name: string): string => nameAt(`0${name}\0`, 0);
 
 export class Layout {
   readonly indexes: readonly Index[];
+  /** The index of the trashed rows, by id. No query uses it. Its number follows that of the words. */
+  readonly trash: Index | undefined;
   readonly prefix: Path;
   readonly signature: string;
   /** It leaves out the version of words, so that clients and members of different releases share the other indexes. */
@@ -81,6 +91,8 @@ export class Layout {
   constructor(definition: Definition) {
     this.#definition = definition;
     this.indexes = definition.indexes.map((sorts, number) => indexOf(definition, sorts, number));
+    const number = this.indexes.length + 1;
+    this.trash = definition.trash && { number, fields: [['id', 'asc']], selective: [], set: undefined };
     this.prefix = keysPrefix(`${definition.name}/`);
     const indexed = new Set(this.indexes.flatMap(({ fields }) => fields.map(([name]) => name)));
     for (const name of definition.search) indexed.add(name);
@@ -116,6 +128,11 @@ export class Layout {
       if (!entries.every((each) => each !== undefined)) return null;
       const all = entries.map((each) => each[0]!);
       for (const each of entries) for (let at = 1; at < each.length; at++) all.push(each[at]!);
+      if (values.has(TRASHED)) {
+        const trashed = entryOf(this.trash!, (field) => values.get(field));
+        if (trashed === undefined) return null;
+        all.push(trashed);
+      }
       return { entries: all, searched: this.#definition.search.map((field) => values.get(field)) };
     } catch (error) {
       if (['RecordDamaged', 'Malformed'].includes((error as HearsayError).code)) return null;
@@ -175,20 +192,23 @@ export class Layout {
       const position = registerValue(read(ORDER_SUFFIX), 0);
       values.set(POSITION, typeof position === 'string' && isPosition(position) ? position : '');
     }
+    if (this.trash !== undefined && isTrashMark(registerValue(read(TRASHED_SUFFIX), 0))) values.set(TRASHED, true);
     return isExpiring ? IRREGULAR : values;
   }
 }
 
-function indexOf({ columns, references, uniques, isOrdered }: Definition, declared: Sorts, number: number): Index {
+function indexOf(definition: Definition, declared: Sorts, number: number): Index {
+  const { columns, references, uniques, isOrdered, trash } = definition;
   const sorts = withTies(declared, isOrdered);
   const names = sorts.map(([name]) => name);
   const parents = references.filter(({ column, onDelete }) => onDelete === 'cascade' && !names.includes(column.name));
   const lastOfGroups = uniques
     .filter((group) => group.every((name) => names.includes(name)))
     .map((group) => names.findLast((name) => group.includes(name)));
+  const tail = [...parents.map(({ column }) => column.name), ...(trash ? [TRASHED] : [])];
   return {
     number,
-    fields: [...sorts, ...parents.map(({ column }) => [column.name, 'asc'] as const)],
+    fields: [...sorts, ...tail.map((name) => [name, 'asc'] as const)],
     selective: names.filter((name) => columns.get(name)?.reference ?? lastOfGroups.includes(name)),
     set: names.find((name) => columns.get(name)?.type === 'set'),
   };

@@ -1,7 +1,7 @@
 /**
  * Decides what counts as a changed index. Stored entries are used only by a definition with the same *signature*.
  *
- * The signature covers the indexes, references, `search`, `isOrdered`, `indexVersion`, and the fields that decide a row's entries:
+ * The signature covers the indexes, references, `search`, `isOrdered`, whether there is a trash, `indexVersion`, and the fields that decide a row's entries:
  * those in an index, and those without a default, which hide a row when they are invalid. Of each it covers the name,
  * the stored name, the type and the validator. Defaults are compared separately (stored-set.ts).
  *
@@ -32,8 +32,10 @@ export function signatureOf(definition: Definition, columns: readonly Column[]):
   const fields = columns.map((column) => [column.name, column.storedName, column.type, describeValidator(column)]);
   // A definition without these keeps the signature that earlier releases gave it.
   const later = [search, references.map(({ column, onDelete }) => [column.name, onDelete])];
-  const parts = [LAYOUT_VERSION, indexes, isOrdered, String(indexVersion), fields];
-  const text = JSON.stringify(later.flat().length === 0 ? parts : [...parts, ...later]);
+  const parts: unknown[] = [LAYOUT_VERSION, indexes, isOrdered, String(indexVersion), fields];
+  if (later.flat().length > 0) parts.push(...later);
+  if (definition.trash !== undefined) parts.push('trash');
+  const text = JSON.stringify(parts);
   return [hashOf(text, 1), hashOf(text, 2)].join();
 }
 

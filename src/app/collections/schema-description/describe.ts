@@ -31,7 +31,7 @@ export interface Usage {
 }
 
 export function describeCollection(definition: Definition, usage: Usage = {}): KnownCollection {
-  const { name, isOrdered, uniques, documents, files } = definition;
+  const { name, isOrdered, trash, uniques, documents, files } = definition;
   const columns = [...definition.columns.values()];
   return {
     description: {
@@ -41,6 +41,7 @@ export function describeCollection(definition: Definition, usage: Usage = {}): K
       ...(usage.isStrict && { isStrict: true }),
       ...(usage.isClosed && { isClosed: true }),
       ...(isOrdered && { isOrdered }),
+      ...(trash && { trash }),
       fields: columns.map((column) => describeField(definition, column)),
       uniques,
       documents,

@@ -11,12 +11,21 @@ import { type Host, isPresent, removalsUnder } from '../../../../crdts/host.ts';
 import { endOfPrefix, parsePath, type Path, typeOf } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
 import type { Edit } from '../../../../crdts/records.ts';
-import { EDITED, EDITED_SUFFIX, ID_SUFFIX, ORDER } from '../../../../crdts/row-layout.ts';
+import {
+  EDITED,
+  EDITED_SUFFIX,
+  ID_SUFFIX,
+  isTrashMark,
+  ORDER,
+  PURGED,
+  PURGED_SUFFIX,
+  TRASHED,
+} from '../../../../crdts/row-layout.ts';
 import { stockRecordAt } from '../../../../crdts/stock-path.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { isEntered } from '../../../../crdts/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
-import { encodeValue } from '../../../../crdts/types/register.ts';
+import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { isOn } from '../../../../crdts/types/toggle.ts';
 import type { Identity } from '../../cluster/identity.ts';
 import { dotOfId, idOf, readRecord, type RefusedRecord, writeRecord } from '../../cluster/notices.ts';
@@ -32,16 +41,17 @@ export interface LostEdit extends RefusedRecord {
 }
 
 /**
- * Returns what users have entered in one record. That leaves out defaults, restored values, positions and documents, and
- * stocks, whose ledger outlives the row.
+ * Returns what users have entered in one record. That leaves out defaults, restored values, positions and documents,
+ * stocks, whose ledger outlives the row, and a move to the trash, which the delete has fulfilled.
  */
 export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   const { key, fields, type, element } = parsePath(path);
-  if (fields[0] === EDITED || fields[0] === ORDER || documentOf(path) !== null || stockRecordAt(path) !== null)
+  if ([EDITED, ORDER, PURGED].includes(fields[0] ?? '') || documentOf(path) !== null || stockRecordAt(path) !== null)
     return [];
   const place = { path, key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element) };
   const resets = ofKind(entries, 'ghost');
   const valueIn = (entry: Entry): Uint8Array | null => {
+    if (fields[0] === TRASHED && type === 'register' && isTrashMark(decodeValue(entry.body))) return null;
     if (type === 'register') return Uint8Array.from(entry.body);
     const value = type === 'counter' ? Number(counterValue([...resets, entry])) : isOn([entry], 0);
     return value ? encodeValue(value) : null;
@@ -63,9 +73,10 @@ export type RowHost = Host<unknown> & {
     | undefined;
 };
 
+/** The leftovers of a purged row wait until members have removed its children, because they look for `~purged`. */
 export function hasLeftovers(host: RowHost, map: Path): boolean {
   const has = (suffix: Path): boolean => isPresent(map + suffix, host.entries(map + suffix), 0);
-  return has(EDITED_SUFFIX) && !has(ID_SUFFIX);
+  return has(EDITED_SUFFIX) && !has(ID_SUFFIX) && !has(PURGED_SUFFIX);
 }
 
 /** Returns the values in a deleted row that a leaf may not have found yet. Whoever removes them has never shown them. */

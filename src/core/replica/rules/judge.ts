@@ -41,7 +41,7 @@ const NOTHING = new Clock();
 
 const UNREAD = 'The write rules have read too many records for this batch.';
 
-export const SURPLUS = 'The change that this would undo was refused.';
+export const SURPLUS = 'It depends on an earlier change, which was refused.';
 
 export interface RuleEvaluator {
   readonly hasNotes: boolean;
@@ -55,6 +55,8 @@ export interface RuleEvaluator {
     earlier?: readonly Change[],
     whole?: readonly Change[],
   ): Refusal | null;
+  isDiscarded(change: Change): boolean;
+  discard(changes: readonly Change[]): void;
   mayRefuse(link: Link): boolean;
   mayBeEarly(changes: readonly Change[]): boolean;
   revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
@@ -185,13 +187,16 @@ export class Judge {
     const { receiveHooks } = this.#parts;
     if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);
     else {
-      this.#evaluator.restores?.accepting(changed, this.#token);
+      const kept = changed.filter((change) => !this.#evaluator.isDiscarded(change));
+      this.#evaluator.restores?.accepting(kept, this.#token);
       const stateOf = this.#evaluator.hasNotes ? this.#preJoinStates.among(batch, coverageOf) : null;
       for (const arrival of batch) {
         const preJoinState = stateOf?.(arrival) ?? null;
         engine.receive([arrival.record], coverageOf(arrival), arrival.ahead, arrival.wide);
         if (preJoinState !== null) this.#evaluator.follow(preJoinState);
       }
+      if (kept.length < changed.length)
+        this.#evaluator.discard(changed.filter((change) => this.#evaluator.isDiscarded(change)));
     }
     // The leaf counts every dot of an acknowledged message as held here, also one that was already replaced.
     const replaced = new Clock();

@@ -88,7 +88,8 @@ export class Restores {
       const own = this.#notes.of(unitOf(path)).find(({ batch }) => note?.kind === 'row' && batch === note.batch);
       return own !== undefined && this.#valuesIn(path, added).every((value) => own.values.includes(value));
     };
-    return Object.assign(restoreOf, { wasClearedWith });
+    const wasDeletedByUser = (path: Path): boolean => this.#openNoteOf(unitOf(path), token) !== undefined;
+    return Object.assign(restoreOf, { wasClearedWith, wasDeletedByUser });
   }
 
   /** Returns the note of the delete whose restore has created the stored row. */
@@ -97,8 +98,12 @@ export class Restores {
     return this.#notes.of(row).find(({ kind, state }) => kind === 'spent' && state === incarnation);
   }
 
+  #openNoteOf(unit: Path, token: Grant | null): DeleteNote | undefined {
+    return this.#notes.of(unit).find(({ kind, user }) => kind !== 'spent' && user === this.#userOf(token));
+  }
+
   #verify({ unit, changes }: UnitChange, token: Grant | null, stored: RecordSource): Verified | undefined {
-    const note = this.#notes.of(unit).find(({ kind, user }) => kind !== 'spent' && user === this.#userOf(token));
+    const note = this.#openNoteOf(unit, token);
     if (note === undefined || !changes.some(addsValue)) return undefined;
     const values = new Set(note.values);
     if (!changes.every((change) => readStored(change.path, () => this.#isAmong(values, change)))) return undefined;

@@ -88,6 +88,11 @@ export interface ProposedBatch {
   readonly isOwn: (entry: Entry) => boolean;
   /** Undefined unless a rule has `needsRestores`. */
   readonly restoreOf?: RestoreOf | undefined;
+  /**
+   * If the batch is accepted, the member removes what these changes have added, in the same commit. They must replace no
+   * value. Undefined for an HTTP client, and for a batch with events of other writers.
+   */
+  readonly discard?: ((changes: readonly Change[]) => void) | undefined;
   /** All rules of the member. */
   readonly rules: readonly AnyRule[];
 }
@@ -105,6 +110,8 @@ export interface RestoreOf {
   (path: Path, row?: Path): Restore | undefined;
   /** True if this batch restores `row`, and that row's delete has removed these values of another row. That may have been edited since. */
   wasClearedWith(change: Change, row: Path): boolean;
+  /** True if the last delete at this path that the member has noted is this user's. */
+  wasDeletedByUser(path: Path): boolean;
 }
 
 export interface Question {

@@ -12,7 +12,9 @@ import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, ofKind, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
+import { type Entry, namesOf, ofKind, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
+import { replaceChunks } from '../../../../crdts/types/chunks.ts';
+import { resetCounter } from '../../../../crdts/types/counter.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import { NOTICES } from '../../cluster/notices.ts';
 import type { Core, Now } from '../../sync/core.ts';
@@ -30,7 +32,7 @@ import { isNote, isSameDot, Notes, type Write } from './notes.ts';
 import { repeatedRemoval } from './late-removals.ts';
 import { Notices } from './notices.ts';
 import { bytesOf } from '../../inspect/record-bytes.ts';
-import { Usage } from './quota.ts';
+import { Usage, withoutTrashMarks } from './quota.ts';
 import {
   indexNotReady,
   overlaid,
@@ -103,6 +105,9 @@ export class Rules {
   readonly #holding = new Set<HeldRecords>();
   /** The corrupt records that were reported, until they change. A recovery closes all links, so each gets only one. */
   readonly #reported = new Set<Path>();
+  /** The added dots of the changes that a rule has discarded. Each verdict has its own lists. */
+  readonly #discarded = new WeakSet<Change['added']>();
+  readonly #write: Write;
   #hasNotes: boolean | undefined;
   #isEvaluating = false;
 
@@ -116,6 +121,7 @@ export class Rules {
     this.#core = core;
     this.#parts = parts;
     this.#rules = rules;
+    this.#write = write;
     this.#records = {
       entries: (path) => shown(path, core.engine.read(path)),
       *scan(start, end, reverse) {
@@ -202,7 +208,7 @@ export class Rules {
     try {
       const refusal =
         this.#checkUndos(changes) ??
-        (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf, earlier)) ??
+        (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf, earlier, changes === whole)) ??
         (token?.quotaBytes === undefined ? null : this.#checkQuota(changes.concat(earlier), token, token.quotaBytes)) ??
         this.#barriers.check(changes);
       // A refusal restores the old values, so none of them may be corrupt.
@@ -237,6 +243,7 @@ export class Rules {
     token: Grant | null,
     leaf: string | undefined,
     earlier: readonly Change[],
+    isWhole: boolean,
   ): Refusal | null {
     const first = submitted.find(isAsked);
     if (first === undefined) return null;
@@ -252,7 +259,9 @@ export class Rules {
     let { path } = first;
     const restoreOf = this.restores?.in(changes, token, reader);
     const [space, rules] = [this.#core.space?.name, this.#rules];
-    const batch = { token, space, changes: changes.filter(isAsked), reader, isOwn, restoreOf, rules };
+    // The changes of a part are not those that are joined.
+    const discard = leaf !== undefined && isWhole ? this.#markDiscarded : undefined;
+    const batch = { token, space, changes: changes.filter(isAsked), reader, isOwn, restoreOf, discard, rules };
     this.#isEvaluating = true;
     try {
       for (const question of this.#questionsOf(batch)) {
@@ -280,6 +289,21 @@ export class Rules {
     }
   }
 
+  readonly #markDiscarded = (changes: readonly Change[]): void => {
+    for (const { added } of changes) this.#discarded.add(added);
+  };
+
+  /** See `ProposedBatch.discard`. */
+  isDiscarded({ added }: Change): boolean {
+    return this.#discarded.has(added);
+  }
+
+  /** Call once the changes are joined. These are ordinary deletes, so the leaf takes them for those of another user. */
+  discard(changes: readonly Change[]): void {
+    for (const { path, added } of changes)
+      this.#write(isCounter(path) ? resetCounter(path) : replaceChunks(path, namesOf(added)));
+  }
+
   /** The rules per record come first, so a rule for the batch sees only records that they allow. */
   *#questionsOf(batch: ProposedBatch): Generator<Question> {
     const { reader } = batch;
@@ -298,7 +322,7 @@ export class Rules {
   /** A batch that does not grow is always allowed, so that a user can make room. */
   #checkQuota(changes: readonly Change[], token: Grant, quota: number): Refusal | null {
     let growth = 0;
-    for (const { path, before, after } of changes.filter(isAsked))
+    for (const { path, before, after } of withoutTrashMarks(changes.filter(isAsked), this.#records))
       growth += bytesOf(path, after) - bytesOf(path, before);
     if (growth <= 0 || this.#usage.of(token, quota) + growth <= quota) return null;
     const [{ path }] = changes as [Change];

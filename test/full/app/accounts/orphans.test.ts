@@ -66,6 +66,12 @@ const verdictOn = async (write: Write | undefined): Promise<string> =>
     () => 'accepted',
     (error: Error) => error.message,
   );
+/** Two devices may use one timestamp within a millisecond. */
+function nextMs(): Promise<void> {
+  const nowMs = Date.now();
+  return until(() => Date.now() > nowMs);
+}
+const plainComments = defineCollection('comments', { task: '', text: '' });
 let pageCount = 0;
 
 async function openFollower(options: OpenOptions): Promise<Store> {
@@ -112,8 +118,9 @@ describe.each([
             .count()
             .subscribe((count) => count === 0 && shownOn(store) > 0 && orphans.push(stores.indexOf(store)));
         proxy.cut();
-        await collection(ann, comments).insert(COMMENT);
         await collection(bob, tasks).delete('a');
+        await nextMs();
+        await collection(ann, comments).insert(COMMENT);
         await (away === 'ann' ? bob : ann).synced();
         proxy.mend();
         await until(() => listedOn(ann).length > 0);
@@ -127,25 +134,53 @@ describe.each([
     );
   });
 
-  test('an orphan is found after a restart, and leaves the list when its task returns', async () => {
-    const { hub, ann, bob, proxy, openAnn } = await setUp(validate, 'bob');
-    proxy.cut();
-    await collection(ann, comments).insert(COMMENT);
-    await ann.synced();
+  test('a comment that was saved is not listed when an older version deletes its task, also after a restart', async () => {
+    const { ann, bob, openAnn } = await setUp(validate, 'bob');
+    await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
+    await until(() => refusalsOf(hostOf(ann).context).unlisted.length > 0 && shownOn(bob) === 1);
     await ann.close();
-    const history = undoHistory(bob);
-    await collection(bob, tasks).delete('a');
-    proxy.mend();
-    await bob.synced();
-    const unaware = await openAnn();
-    await unaware.synced();
-    await unaware.close();
+    await verdictOn(collection(bob, defineCollection('tasks', { author: '' })).delete('a'));
     const again = await openAnn();
-    collection(again, tasks);
-    await until(() => listedOn(again).length === 1);
-    await history.undo();
-    await until(() => listedOn(again).length === 0 && [hub, again, bob].every((store) => shownOn(store) === 1));
+    await until(() => shownOn(again) === 0);
+    // Once this one is listed, the leaf has examined the first.
+    await collection(again, plainComments).insert({ task: 'a', text: 'late' });
+    await until(() => listedOn(again).length > 0);
+    await again.synced();
+    expect([listedOn(again), again.has('comments/c')]).toMatchObject([[{ text: 'late' }], true]);
   });
+});
+
+test('an orphan is found after a restart, and leaves the list when its task returns', async () => {
+  const { hub, ann, bob, proxy, openAnn } = await setUp(undefined, 'ann');
+  proxy.cut();
+  await collection(ann, comments).insert(COMMENT);
+  await ann.close();
+  const history = undoHistory(bob);
+  await verdictOn(collection(bob, tasks).delete('a'));
+  proxy.mend();
+  const unaware = await openAnn();
+  await unaware.synced();
+  await unaware.close();
+  const again = await openAnn();
+  collection(again, tasks);
+  await until(() => listedOn(again).length === 1);
+  await history.undo();
+  await until(() => listedOn(again).length === 0 && [hub, again, bob].every((store) => shownOn(store) === 1));
+});
+
+test('the comment on an orphan is handed back once that is dismissed, although the leaf was in sync meanwhile', async () => {
+  const { ann, bob, proxy } = await setUp(undefined, 'ann');
+  proxy.cut();
+  await collection(ann, tasks).insert({ id: 'b', above: 'a' });
+  await collection(ann, comments).insert({ ...COMMENT, task: 'b' });
+  await collection(ann, tasks).insert({ id: 'other' });
+  await collection(ann, comments).insert({ ...COMMENT, task: 'other' });
+  await verdictOn(collection(bob, tasks).delete('a'));
+  proxy.mend();
+  const hasSavedComments = (): boolean => refusalsOf(hostOf(ann).context).unlisted.some(({ key }) => key === 'comments/');
+  await until(() => listedOn(ann).length === 1 && hasSavedComments());
+  await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
+  await until(() => listedOn(ann)[0]?.['task'] === 'b');
 });
 
 test("the task's rules judge a cascade over other users' rows, and its undo", async () => {
@@ -241,13 +276,14 @@ test('after a partition, both members keep both rows and name the same winner', 
 });
 
 test('an orphan is listed anew after an edit, and its dismissal removes its documents', async () => {
-  const { hub, ann, bob } = await setUp(undefined, 'bob');
+  const { hub, ann, bob, proxy } = await setUp(undefined, 'ann');
+  proxy.cut();
   await ann.batch(() => [
     collection(ann, comments).insert({ ...COMMENT, id: 'c' }),
     ann.register('comments/c/body').set(''),
   ]);
-  await ann.synced();
-  await bob.delete('tasks/a');
+  await verdictOn(bob.delete('tasks/a'));
+  proxy.mend();
   await until(() => listedOn(ann).length === 1);
   await collection(ann, comments).update('c', { text: 'later' });
   await until(() => listedOn(ann)[0]?.['text'] === 'later');
@@ -256,10 +292,11 @@ test('an orphan is listed anew after an edit, and its dismissal removes its docu
 });
 
 test('an orphan that a full list of refusals drops is not taken for a dismissed one', async () => {
-  const { hub, ann, bob } = await setUp(undefined, 'bob');
+  const { hub, ann, bob, proxy } = await setUp(undefined, 'ann');
+  proxy.cut();
   await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
-  await ann.synced();
-  await bob.delete('tasks/a');
+  await verdictOn(bob.delete('tasks/a'));
+  proxy.mend();
   await until(() => listedOn(ann).length === 1);
   const refusals = refusalsOf(hostOf(ann).context);
   const large = { ...refusals.list[0]!, key: 'other', fields: [], value: encodeValue('x'.repeat(1_000_000)) };
@@ -357,6 +394,7 @@ test('a row that was moved under a deleted parent survives its dismissal, with i
   await collection(ann, comments).insert({ ...COMMENT, task: 'old' });
   proxy.cut();
   await collection(bob, tasks).delete('a');
+  await nextMs();
   expect(await verdictOn(collection(ann, tasks).update('old', { above: 'a' }))).toBe('accepted');
   proxy.mend();
   await until(() => listedOn(ann).length > 0);

@@ -1,0 +1,246 @@
+/**
+ * Removes the rows whose time in the trash is over, with everything that cascades from them. It also finishes the purges that
+ * devices have begun. It works from descriptions, so a member needs no code of the app.
+ *
+ * It goes from the top down. A row is replaced by the flag `~purged`, then its children are, and then the flag goes:
+ *
+ *     project (trashed)      project (~purged)      project (~purged)
+ *     └ task                 └ task                 └ task (~purged)       task (~purged)
+ *       └ comment              └ comment              └ comment
+ *
+ * From the first step on, nothing can be restored and everything below is hidden. So a late restore never shows a project
+ * with half of its tasks. The flags are replicated, so any member continues after a crash.
+ *
+ * Before each slice, the member reads from all other holders. It therefore knows of each restore, and of each move out
+ * of the row, that a member has accepted. The holders take turns by rank. If two purge one row, no harm is done.
+ */
+import { HearsayError } from '../../../../crdts/error.ts';
+import { removalsUnder } from '../../../../crdts/host.ts';
+import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
+import type { Edit } from '../../../../crdts/records.ts';
+import { ID, isTrashMark, PURGED_SUFFIX, suffixOf, TRASHED, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { removeRecord } from '../../../../crdts/types/register.ts';
+import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
+import type { TrashNotes } from '../../../core/replica/data/trash-notes.ts';
+import { awaitsIndex } from '../../../core/replica/rules/reader.ts';
+import { Catalog } from '../../../core/schema/catalog.ts';
+import type { KnownCollection } from '../../../core/schema/description.ts';
+import { soon } from '../../../platform/system/timers.ts';
+import { belongingsOf, storedChildren } from '../../http/data/row-cascade.ts';
+import { registerAt } from '../../http/data/row-lookups.ts';
+import { keyOf, type RowName } from '../../http/data/row-relations.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+
+/** The notes that are read, and the rows that are removed, in one turn of the event loop. */
+const SLICE_NOTES = 500;
+const SLICE_ROWS = 100;
+/** A row's documents may have more records than a batch holds. */
+const BATCH_EDITS = 2_000;
+
+/** How much later than the previous holder each one acts. The first may be of an earlier release, or lack the schema. */
+const TURN_MS = 60_000;
+const READ_TIMEOUT_MS = 10_000;
+
+/** How often a member looks for the schema of a marked row, and after how long it warns that it has none. */
+const UNKNOWN_POLL_MS = 60_000;
+const UNKNOWN_WARN_MS = 86_400_000;
+
+/** Reading a large trash takes at most about this share of the member's time. */
+const PAUSE_MS_PER_NOTE = 2;
+
+const nextTurn = (): Promise<void> => new Promise((resolve) => soon(resolve));
+
+const mapOf = (row: RowName): Path => typed(keyPrefix(keyOf(row)), 'map');
+
+export class Purge {
+  /** The least time between two runs. Each reads all notes, so a series of deletes must not start one for each. */
+  pauseMs = 0;
+  readonly #space: LocalSpace;
+  readonly #notes: TrashNotes;
+  /** That of the current run. */
+  #catalog = new Catalog([]);
+  /** The rows that may still be removed before the next check of the holders. */
+  #rowsLeft = 0;
+  #hasWarned = false;
+
+  constructor(space: LocalSpace) {
+    this.#space = space;
+    this.#notes = space.replica.trashNotes!;
+  }
+
+  /**
+   * Purges all rows that are due. Returns the wall clock time at which the next one is, or undefined if there is none.
+   * Throws if a holder is missing, and the errors of any write. Of other errors, it throws the first after all rows.
+   */
+  async run(collections: readonly KnownCollection[]): Promise<number | undefined> {
+    this.#catalog = new Catalog(collections, this.#space.replica.spaceName);
+    let nextMs = Number.POSITIVE_INFINITY;
+    let waitingCount = 0;
+    let failure: unknown;
+    for (let after = ''; ; ) {
+      await this.#endSlice();
+      const maps = this.#notes.page(after, SLICE_NOTES);
+      if (maps.length === 0) break;
+      after = maps.at(-1)!;
+      for (const map of maps) {
+        try {
+          const dueMs = await this.#visit(map);
+          if (dueMs === undefined) continue;
+          nextMs = Math.min(nextMs, dueMs);
+          waitingCount++;
+        } catch (error) {
+          // One corrupt or oversized row must not keep all others in the trash.
+          if (!['RecordDamaged', 'BatchTooLarge'].includes((error as HearsayError).code)) throw error;
+          failure ??= error;
+        }
+      }
+    }
+    this.pauseMs = waitingCount * PAUSE_MS_PER_NOTE;
+    if (failure !== undefined) throw failure as Error;
+    return waitingCount === 0 ? undefined : nextMs;
+  }
+
+  /** Returns when to look at the row again, or undefined if its note is gone. */
+  async #visit(map: Path): Promise<number | undefined> {
+    if (this.#dueMsOf(map) <= Date.now()) await this.#hearHolders();
+    // A holder may have had a restore.
+    const dueMs = this.#dueMsOf(map);
+    if (dueMs === Number.POSITIVE_INFINITY) return this.#forget(map);
+    if (dueMs > Date.now()) return dueMs;
+    await this.#purge(this.#rowAt(map)!);
+    return undefined;
+  }
+
+  /** Returns the wall clock time at which this member purges the row. It is infinite if the row has no mark. */
+  #dueMsOf(map: Path): number {
+    const note = this.#notes.get(map);
+    const isPurged = this.#isPurged(map);
+    if (note === undefined || !(isPurged || isTrashMark(registerAt(this.#space.host, nameAt(map, 0), TRASHED))))
+      return Number.POSITIVE_INFINITY;
+    const nowMs = Date.now();
+    // A wall clock that was ahead at the time must not keep the row for as long.
+    const seenMs = Math.min(note.seenMs ?? nowMs, nowMs);
+    if (seenMs !== note.seenMs) this.#space.node.keepAll(() => this.#notes.put(map, seenMs));
+    const row = this.#rowAt(map);
+    const retentionMs = row && (isPurged ? 0 : row.collection.description.trash?.retentionMs);
+    if (retentionMs === undefined && nowMs - seenMs > UNKNOWN_WARN_MS) this.#warnOfUnknown(map);
+    const { rank } = this.#notes;
+    if (retentionMs === undefined || rank === undefined) return nowMs + UNKNOWN_POLL_MS;
+    return seenMs + retentionMs + rank * TURN_MS;
+  }
+
+  #warnOfUnknown(map: Path): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    const message = 'a row is in a trash that the schema lacks, and is never purged; run "hearsay schema push"';
+    this.#space.config.logger.warn({ key: nameAt(map, 0) }, message);
+  }
+
+  #rowAt(map: Path): RowName | undefined {
+    const key = nameAt(map, 0);
+    const collection = this.#catalog.collectionAt(key);
+    return collection && { collection, id: key.slice(collection.name.length + 1) };
+  }
+
+  #isPurged(map: Path): boolean {
+    return isOn(this.#space.host.entries(map + PURGED_SUFFIX), 0);
+  }
+
+  #hasId(row: RowName): boolean {
+    return registerAt(this.#space.host, keyOf(row), ID) !== undefined;
+  }
+
+  #forget(map: Path): undefined {
+    this.#space.node.keepAll(() => this.#notes.delete(map));
+  }
+
+  // ---------------------------------------------------------------- purging
+
+  async #purge(root: RowName): Promise<void> {
+    const map = mapOf(root);
+    if (this.#hasId(root)) this.#erase(root, true);
+    // A device has removed only what it had. Fields that are left are edits, which their devices hand back.
+    else if (this.#isPurged(map)) this.#write(this.#removalsOfBelongings(root));
+    // The mark has met a delete without a trash. The orphans of that one are not ours to remove.
+    else this.#write([removeRecord(map + TRASHED_SUFFIX)]);
+    const flagged = this.#isPurged(map) ? [root] : [];
+    for (let row = flagged.pop(); row !== undefined; row = flagged.pop()) {
+      while (!this.#removeSomeBelow(row, flagged)) {
+        await this.#endSlice();
+        await this.#hearHolders();
+      }
+      this.#write([TRASHED_SUFFIX, PURGED_SUFFIX].map((suffix) => removeRecord(mapOf(row) + suffix)));
+      this.#forget(mapOf(row));
+    }
+    this.#forget(map);
+  }
+
+  /** Returns true once no reference to `parent` is left. It adds the children that get a flag to `flagged`. */
+  #removeSomeBelow(parent: RowName, flagged: RowName[]): boolean {
+    try {
+      for (const referrer of this.#catalog.referrersOf(parent.collection)) {
+        const { storedName, reference } = referrer.field.description;
+        for (const child of storedChildren(this.#space.host, this.#catalog, referrer, parent.id)) {
+          if (this.#rowsLeft <= 0) return false;
+          if (reference?.onDelete === 'clear') this.#clear(child, storedName);
+          else if (this.#isReferredTo(child)) flagged.push(this.#erase(child, true));
+          else this.#erase(child, false);
+        }
+      }
+      return true;
+    } catch (error) {
+      if (awaitsIndex(error)) return false;
+      throw error;
+    }
+  }
+
+  #isReferredTo({ collection, id }: RowName): boolean {
+    return this.#catalog
+      .referrersOf(collection)
+      .some((referrer) => storedChildren(this.#space.host, this.#catalog, referrer, id).next().done !== true);
+  }
+
+  #clear(row: RowName, storedName: string): void {
+    this.#write([removeRecord(mapOf(row) + suffixOf(storedName, 'register'))]);
+    this.#rowsLeft--;
+  }
+
+  /** The fields go last, so that the next run finds a row again if a write throws. */
+  #erase(row: RowName, isFlagged: boolean): RowName {
+    const map = mapOf(row);
+    const flag = map + PURGED_SUFFIX;
+    const removals = [...this.#removalsOfBelongings(row), ...removalsUnder(this.#space.host, map)];
+    this.#write([...(isFlagged ? [turnOn(flag, 0)] : []), ...removals.filter(({ path }) => path !== flag)]);
+    this.#rowsLeft--;
+    return row;
+  }
+
+  #removalsOfBelongings(row: RowName): Edit[] {
+    const { documents, files } = belongingsOf(row);
+    return [...documents, ...files].flatMap((prefix) => removalsUnder(this.#space.host, prefix));
+  }
+
+  /** It bypasses the host, so that no undo history of the member's program records it. */
+  #write(edits: readonly Edit[]): void {
+    for (let at = 0; at < edits.length; at += BATCH_EDITS)
+      void this.#space.node.write(edits.slice(at, at + BATCH_EDITS));
+  }
+
+  async #endSlice(): Promise<void> {
+    this.#rowsLeft = 0;
+    await this.#space.node.flush();
+    await nextTurn();
+    this.#space.checkOpen();
+  }
+
+  /** Begins a slice, unless one has rows left. Throws `NotReady`, and the errors of a quorum read. */
+  async #hearHolders(): Promise<void> {
+    if (this.#rowsLeft > 0) return;
+    await this.#endSlice();
+    // `synced` would cover only what the holders have advertised.
+    await this.#space.refresh('', { isPrefix: true, r: 'all', timeoutMs: READ_TIMEOUT_MS });
+    if (!this.#notes.areHoldersPresent)
+      throw new HearsayError('NotReady', 'A member that holds the space is not connected, or its wall clock differs.');
+    this.#rowsLeft = SLICE_ROWS;
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * Decides when a member looks through its trash in one space. trash-purge.ts does that, and is loaded only once the space has
+ * a row in a trash.
+ *
+ *     idle ──the space starts, a mark arrives, or the program uses a collection──▶ scheduled ──▶ running
+ *       ▲                                                                              ▲            │
+ *       └───────────────────────────no row is left─────────────────────────────────────┴─next due───┘
+ */
+import type { KnownCollection } from '../../../core/schema/description.ts';
+import { idle, type Timer } from '../../../platform/system/timers.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+import type { TrashFeature } from './feature.ts';
+import type { Purge } from './trash-purge.ts';
+
+/** The longest sleep while rows wait. The schema or the wall clock may change meanwhile. */
+const SLEEP_MS_MAX = 3_600_000;
+
+/** The pause after a failure doubles between these. A holder that is off for a week must not keep a space loaded. */
+const RETRY_MS = { min: 1_000, max: 900_000 } as const;
+
+export interface TrashParts {
+  readonly loadPurge: () => Promise<typeof Purge>;
+  /** Returns the collections of the member's rules, and the published ones. */
+  readonly known: () => readonly KnownCollection[];
+}
+
+/** Call for each space of a member. */
+export function attachTrash(space: LocalSpace, parts: TrashParts): void {
+  space.attach((space.context.trash = new Trash(space, parts)));
+}
+
+class Trash implements TrashFeature {
+  readonly #space: LocalSpace;
+  readonly #parts: TrashParts;
+  /** The collections that this member's program uses, by name. */
+  readonly #used = new Map<string, KnownCollection>();
+  #purge: Purge | undefined;
+  #timer: Timer | undefined;
+  /** Monotonic. Infinite while nothing is scheduled. */
+  #dueMs = Number.POSITIVE_INFINITY;
+  #retryMs: number = RETRY_MS.min;
+  #markCount = 0;
+  #isRunning = false;
+  #isClosed = false;
+
+  constructor(space: LocalSpace, parts: TrashParts) {
+    this.#space = space;
+    this.#parts = parts;
+    this.#wake();
+  }
+
+  use(collection: KnownCollection): void {
+    this.#used.set(collection.description.name, collection);
+    this.#wake();
+  }
+
+  pathsChanged(): void {
+    const { markCount } = this.#space.replica.trashNotes!;
+    if (markCount === this.#markCount) return;
+    this.#markCount = markCount;
+    this.#schedule(this.#purge?.pauseMs ?? 0);
+  }
+
+  close(): undefined {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+  }
+
+  #wake(): void {
+    if (!this.#isClosed && this.#space.replica.trashNotes!.page('', 1).length > 0)
+      this.#schedule(this.#purge?.pauseMs ?? 0);
+  }
+
+  /** An earlier time stays. During a run, it applies after that run. */
+  #schedule(delayMs: number): void {
+    this.#dueMs = Math.min(this.#dueMs, performance.now() + delayMs);
+    clearTimeout(this.#timer);
+    if (this.#isRunning || this.#isClosed || this.#dueMs === Number.POSITIVE_INFINITY) return;
+    this.#timer = idle(setTimeout(() => void this.#run(), Math.max(0, this.#dueMs - performance.now())));
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    const delayMs = await this.#purgeOnce();
+    this.#isRunning = false;
+    this.#schedule(delayMs);
+  }
+
+  /** Returns the time until the next run. */
+  async #purgeOnce(): Promise<number> {
+    const space = this.#space;
+    try {
+      this.#purge ??= new (await this.#parts.loadPurge())(space);
+      const nextMs = await this.#purge.run([...this.#used.values(), ...this.#parts.known()]);
+      this.#retryMs = RETRY_MS.min;
+      if (nextMs === undefined) return Number.POSITIVE_INFINITY;
+      return Math.min(Math.max(nextMs - Date.now(), this.#purge.pauseMs), SLEEP_MS_MAX);
+    } catch (cause) {
+      if (space.isOver || space.node.failure !== undefined) return Number.POSITIVE_INFINITY;
+      const delayMs = this.#retryMs;
+      this.#retryMs = Math.min(2 * delayMs, RETRY_MS.max);
+      const isLasting = delayMs < RETRY_MS.max && this.#retryMs === RETRY_MS.max;
+      space.config.logger[isLasting ? 'warn' : 'debug']({ cause }, 'cannot purge the trash; retrying');
+      return delayMs;
+    }
+  }
+}

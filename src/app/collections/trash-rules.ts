@@ -1,0 +1,68 @@
+/**
+ * What a trash adds to the rules of a row (row-rules.ts). The function `delete` judges each change of the mark, so whoever may
+ * delete a row may also restore it. Its `action` tells the two apart, and both from a purge.
+ */
+import { ofKind } from '../../../crdts/record.ts';
+import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
+import type { Change, ProposedBatch } from '../../core/replica/rules/rule.ts';
+import { except } from '../../core/replica/rules/values.ts';
+import { isRemoval, type ProposedRow } from './proposed-row.ts';
+import { isEdited } from './relation-rules.ts';
+import { isPurged, isTrashed, mapOf } from './relations.ts';
+
+export const PURGED_REASON = 'It was removed from the trash for good, and cannot be restored.';
+const RESTORED = 'Somebody has restored it from the trash meanwhile.';
+const NOT_IN_TRASH = 'Only a row in the trash can be purged.';
+const BEING_PURGED = 'A row with this id is still being purged.';
+
+const changeAt = ({ definition, id, changes }: ProposedRow, suffix: string): Change | undefined =>
+  changes.find(({ path }) => path.endsWith(suffix) && path === mapOf(definition, id) + suffix);
+
+const writesMark = ({ added }: Change): boolean =>
+  ofKind(added, 'live').some(({ body }) => isTrashMark(decodeValue(body)));
+
+/** Returns what the batch does to the mark of a row. A batch that writes two values does both. */
+export function trashActionsOf(row: ProposedRow): ('trash' | 'restore')[] {
+  const change = row.definition.trash && changeAt(row, TRASHED_SUFFIX);
+  if (change === undefined) return [];
+  if (!writesMark(change)) return ['restore'];
+  return ofKind(change.added, 'live').every(({ body }) => isTrashMark(decodeValue(body)))
+    ? ['trash']
+    : ['trash', 'restore'];
+}
+
+/** True if the batch writes nothing of the row but its mark. */
+export const onlyMarks = (row: ProposedRow): boolean =>
+  row.changes.every((change) => [TRASHED_SUFFIX, EDITED_SUFFIX].some((suffix) => changeAt(row, suffix) === change));
+
+/**
+ * True for a change that a row without `id` may get although it stores a value: the flag of a purge, which `checkPurge` judges,
+ * and a move to the trash that has met a purge. That one has nothing left to do, and members remove it.
+ */
+export function isTrashRemains(row: ProposedRow, change: Change): boolean {
+  if (row.definition.trash === undefined) return false;
+  if (change === changeAt(row, PURGED_SUFFIX)) return true;
+  return row.before === null && change === changeAt(row, TRASHED_SUFFIX) && writesMark(change);
+}
+
+/** Refuses a purge that has met a saved restore, and whatever else would make members remove the children of a row that is not in the trash. */
+export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | string {
+  const { definition, id, before } = row;
+  const { records, after } = batch.reader;
+  const flag = changeAt(row, PURGED_SUFFIX);
+  if (row.existsAfter && flag !== undefined) return BEING_PURGED;
+  if (row.existsAfter) return before !== null || !isPurged(records, definition, id) || BEING_PURGED;
+  if (definition.trash === undefined || (before !== null && isTrashed(records, definition, id))) return true;
+  const isFlagged = flag !== undefined && !isRemoval(flag);
+  if (before === null) return !isFlagged || checkRepeatedPurge(flag, batch);
+  if (isEdited(after, row) && changeAt(row, TRASHED_SUFFIX) !== undefined) return RESTORED;
+  return !isFlagged || NOT_IN_TRASH;
+}
+
+/** Two users may purge a row at once. No function can judge the second, and its flag is not needed. */
+function checkRepeatedPurge(flag: Change, { discard }: ProposedBatch): true | string {
+  if (discard === undefined || ofKind(except(flag.before, flag.after), 'live').length > 0) return NOT_IN_TRASH;
+  discard([flag]);
+  return true;
+}

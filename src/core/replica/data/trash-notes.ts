@@ -1,0 +1,105 @@
+/**
+ * What a member stores about the rows in a trash (src/app/collections/trash.ts). None of it is replicated.
+ *
+ *     h T <path of the row's map> → when this member last got a mark for the row
+ *
+ * The retention runs from that time, and not from the time in the mark. A device may upload its delete after weeks offline,
+ * or have a wrong clock, and the other users must still get the whole retention. The notes also spare a scan of all records.
+ * They need no schema, so they include the marks that arrive before the member knows one.
+ *
+ * Invariant: a row with `~trashed` or `~purged` has a note. A note may outlast its mark, until the purge looks at it.
+ */
+import { Writer } from '../../../../crdts/bytes.ts';
+import { endOfName, type Path, SYSTEM } from '../../../../crdts/path.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
+import { PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
+import type { Core, Now } from '../../sync/core.ts';
+import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
+import { except } from '../rules/values.ts';
+
+/** In the key space of a replica's own state (sync/key-spaces.ts). Earlier releases ignore these keys. */
+const TRASH_NOTES: Key = 'h\0\0T';
+
+export interface TrashNote {
+  readonly map: Path;
+  /** Wall clock time. Null after a restore from a backup, and if the note is corrupt. */
+  readonly seenMs: number | null;
+}
+
+/** Returns the path of the row's map, if `path` is that of `~trashed` or `~purged`. */
+export function markedRowAt(path: Path): Path | undefined {
+  const suffix = path.endsWith(TRASHED_SUFFIX) ? TRASHED_SUFFIX : PURGED_SUFFIX;
+  if (!path.endsWith(suffix) || path[0] === SYSTEM) return undefined;
+  const map = path.slice(0, -suffix.length);
+  return map.length === endOfName(path, 0) + 1 ? map : undefined;
+}
+
+/** For a store that is filled from a backup. Its retentions start again, so a restore leaves time to bring rows back. */
+export function noteRestoredMark(store: OrderedStore, path: Path): void {
+  const map = markedRowAt(path);
+  if (map !== undefined) store.put(TRASH_NOTES + map, NO_BYTES);
+}
+
+export class TrashNotes {
+  /** Counts the marks that have arrived in this run. */
+  markCount = 0;
+  readonly #core: Core;
+  readonly #now: () => Now;
+
+  constructor(core: Core, now: () => Now) {
+    this.#core = core;
+    this.#now = now;
+  }
+
+  /** Call for every change to a record. */
+  changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
+    const map = markedRowAt(path);
+    if (map === undefined || ofKind(except(after, before), 'live').length === 0) return;
+    this.put(map, this.#now().wallMs);
+    this.markCount++;
+  }
+
+  put(map: Path, seenMs: number): void {
+    const writer = new Writer();
+    writer.varint(Math.max(0, Math.floor(seenMs)));
+    this.#core.engine.store.put(TRASH_NOTES + map, withChecksum(writer.finish()));
+  }
+
+  delete(map: Path): void {
+    this.#core.engine.store.delete(TRASH_NOTES + map);
+  }
+
+  get(map: Path): TrashNote | undefined {
+    const bytes = this.#core.engine.store.get(TRASH_NOTES + map);
+    return bytes && { map, seenMs: readChecksummed(bytes, (reader) => reader.varint()) };
+  }
+
+  /** Returns up to `limit` of the rows with a note after `after`, in path order. */
+  page(after: Path, limit: number): Path[] {
+    const keys = this.#core.engine.store.range(`${TRASH_NOTES}${after}\0`, endOfKeys(TRASH_NOTES), { limit });
+    return Array.from(keys, ([key]) => key.slice(TRASH_NOTES.length));
+  }
+
+  /** This member's position among the holders, ordered by id. Undefined if it is none, like a guest copy of a space. */
+  get rank(): number | undefined {
+    const rank = [...this.#core.holders.listed()].sort().indexOf(this.#core.identity.node);
+    return rank < 0 ? undefined : rank;
+  }
+
+  /**
+   * True if every other holder is connected, and its wall clock agrees with this one. A holder that is away may have a
+   * restore, and a wall clock that is a month ahead would empty the trash for everybody.
+   */
+  get areHoldersPresent(): boolean {
+    const { holders, identity, memberLinks } = this.#core;
+    const { wallMs, monoMs } = this.#now();
+    const agreeing = [...memberLinks]
+      .filter(({ isReady, wallAheadMs }) => isReady && Math.abs(wallAheadMs - (wallMs - monoMs)) <= SKEW_MAX_MS)
+      .map(({ info }) => info?.node);
+    if (holders.copies() === null) return false;
+    return [...holders.listed()].every((node) => node === identity.node || agreeing.includes(node));
+  }
+}

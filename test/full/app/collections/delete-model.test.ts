@@ -1,0 +1,174 @@
+/**
+ * Plays all short stories of test/support/delete-model.ts on two leaves of a real member, and checks its law. Then both users
+ * undo everything, and the first rows must be back.
+ */
+import { expect, test } from 'vitest';
+import { refusedWrites } from '../../../../src/app/accounts/index.ts';
+import { collection, defineCollection, ref, rowRules, unique } from '../../../../src/app/collections/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
+import { hostOf } from '../../../../src/app/live/source.ts';
+import { generateKey, issueToken, type Store, type Write } from '../../../../src/index.ts';
+import { FIRST_ROWS, type Step, type Story, stepsOf, stories, textOf, violationsOf } from '../../../support/delete-model.ts';
+import { EFFORT, SEED } from '../../../support/effort.ts';
+import { openLeaf, openProxied } from '../../../support/files.ts';
+import { startProxy } from '../../../support/proxy.ts';
+import { afterEachTidy, later, tidy, until } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+/** Stories that share a cluster, each under its own prefix. */
+const GROUP_SIZE = 25;
+
+function define(hasTrash: boolean) {
+  const options = hasTrash ? { trash: { retentionMs: 86_400_000 } } : {};
+  const cascade = { onDelete: 'cascade' } as const;
+  const projects = defineCollection('projects', { name: unique(''), author: '' }, options);
+  const labels = defineCollection('labels', { author: '' }, options);
+  const tasks = defineCollection('tasks', { project: ref(projects, cascade), author: '' }, options);
+  const comments = defineCollection('comments', { task: ref(tasks, cascade), author: '' });
+  const links = defineCollection('links', { task: ref(tasks, cascade), label: ref(labels, cascade), author: '' });
+  return { projects, labels, tasks, comments, links };
+}
+type Schema = ReturnType<typeof define>;
+
+/** Nobody may insert a row in another user's name, so an undo depends on what the member can verify. */
+const rulesOf = (schema: Schema) =>
+  Object.values(schema).map((definition) =>
+    rowRules(definition as Schema['labels'], {
+      insert: ({ user, after }) => after.author === user,
+      update: () => true,
+      delete: () => true,
+      restore: () => true,
+    }),
+  );
+
+const nameOf = (row: string) =>
+  (/^(old|new|own)/.test(row) ? 'projects' : `${row.replace(/\d/, '')}s`) as keyof Schema;
+
+/** The rows of one story on one replica. */
+class Board {
+  readonly store: Store;
+  readonly prefix: string;
+  readonly #tables;
+
+  constructor(store: Store, schema: Schema, prefix: string) {
+    this.store = store;
+    this.prefix = prefix;
+    const open = <Name extends keyof Schema>(name: Name) => collection(store, (schema[name] as Schema['labels']).under(prefix));
+    this.#tables = Object.fromEntries(Object.keys(schema).map((name) => [name, open(name as keyof Schema)]));
+  }
+
+  insert(id: string, author: string, [parent, label]: readonly (string | undefined)[]): Write {
+    const fields = { projects: { name: id.replace(/\d/, '') }, labels: {}, tasks: { project: parent } };
+    const values = { comments: { task: parent }, links: { task: parent, label }, ...fields }[nameOf(id)];
+    return this.#tables[nameOf(id)]!.insert({ id, author, ...values });
+  }
+
+  play({ user, op, row, parent }: Step): Write {
+    const table = this.#tables[nameOf(row)]!;
+    if (op === 'insert') return this.insert(row, 'AB'[user]!, [parent]);
+    return op === 'move' ? table.update(row, { project: parent } as object) : table[op as 'delete'](row);
+  }
+
+  get shown(): Set<string> {
+    return new Set(Object.values(this.#tables).flatMap((table) => table.query().ids.get()));
+  }
+
+  get listed(): Set<string> {
+    const keys = refusedWrites(this.store).get().map(({ key }) => key);
+    return new Set(keys.filter((key) => key.startsWith(this.prefix)).map((key) => key.split('/').at(-1)!));
+  }
+}
+
+const clockOf = (store: Store) => hostOf(store).context!.observed!.engine.clock;
+const hasAllOf = (store: Store, other: Store): boolean => clockOf(store).contains(clockOf(other));
+
+/** Returns the violations, each with its story. */
+async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boolean): Promise<string[]> {
+  const [key, schema] = [generateKey(), define(hasTrash)];
+  const { member, proxy } = await openProxied({ key, validate: hasRules ? rulesOf(schema) : undefined });
+  // The leaves learn this address, and would use it while their own lines are cut.
+  proxy.cut();
+  const lines = [await startProxy(member.port!), await startProxy(member.port!)];
+  for (const line of lines) later(() => line.close());
+  const boardsOn = (store: Store): Board[] => group.map((_, at) => new Board(store, schema, `${at}/`));
+  const onMember = boardsOn(member);
+  for (const board of onMember) for (const [id, parents] of FIRST_ROWS) void board.insert(id, 'C', parents);
+  await member.flush();
+  const leaves: Store[] = [];
+  for (const [user, { url }] of lines.entries())
+    leaves.push(await openLeaf(url, { token: issueToken(key, { user: 'AB'[user]!, write: [''] }) }));
+  const settle = async (): Promise<void> => {
+    for (const leaf of leaves) await leaf.synced();
+    await until(() => leaves.every((leaf) => hasAllOf(leaf, member) && hasAllOf(member, leaf)));
+    for (const leaf of leaves) await leaf.synced();
+  };
+  const boards = leaves.map(boardsOn);
+  const histories = boards.map((own) => own.map(({ store, prefix }) => undoHistory(store, { prefixes: [prefix], groupMs: 0 })));
+
+  for (const line of lines) line.cut();
+  await until(() => leaves.every((leaf) => leaf.status().links.length === 0));
+  const played = group.map(({ turns }, at) =>
+    ([0, 1] as const).flatMap((user) =>
+      stepsOf(user, turns[user])!.map((step) => ({
+        step,
+        write: step.op === 'undo' ? histories[user]![at]!.undo()! : boards[user]![at]!.play(step),
+      })),
+    ),
+  );
+  for (const [user, line] of lines.entries()) {
+    line.mend();
+    await leaves[user]!.synced();
+  }
+  await settle();
+
+  const found: string[] = [];
+  for (const [at, story] of group.entries()) {
+    const refused = new Set<Step>();
+    for (const { step, write } of played[at]!) await (await write).replicated({ copies: 1 }).catch(() => refused.add(step));
+    const steps = played[at]!.map(({ step }) => step);
+    const { shown } = onMember[at]!;
+    const violations = violationsOf({ steps, refused, shown, listed: [boards[0]![at]!.listed, boards[1]![at]!.listed] });
+    if (boards.some((own) => [...own[at]!.shown].join() !== [...shown].join())) violations.push('the replicas differ' + boards.map((own) => [...own[at]!.shown].join()).join(' | ') + ' | ' + [...shown].join());
+    found.push(...violations.map((text) => `${textOf(story)} ${text}`));
+  }
+
+  for (let isDone = false; !isDone; ) {    isDone = true;
+    for (const own of histories) {
+      for (const history of own) { const w = history.undo(); if (process.env.ONE) console.log(w?.skipped, w && await (await w).replicated({copies:1}).then(()=>'ok',(e)=>e.message), [...onMember[0].shown]); if (w) isDone = false; }
+      await settle();
+    }
+  }
+  for (const [at, story] of group.entries()) {
+    const { shown } = onMember[at]!;
+    const lost = story.turns.flat().includes('purge old') ? [] : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row));
+    if (lost.length > 0) found.push(`${textOf(story)} after undoing everything, ${lost.join()} is lost`);
+  }
+  await tidy();
+  return found;
+}
+
+/** All stories of up to three verbs, and a sample of those with four. At effort 50, it is all of those too. */
+function chosen(hasTrash: boolean): Story[] {
+  const isShort = ({ turns }: Story): boolean => turns.flat().length < 4;
+  return stories(4, hasTrash).filter((story, at) => isShort(story) || (at * 7 + SEED) % 50 < EFFORT);
+}
+
+test.each([
+  ['rules', false, true],
+  ['a trash and rules', true, true],
+  ['a trash and no rules', true, false],
+])('with %s, a delete takes only what its author meant', async (_, hasTrash, hasRules) => {
+  const all = chosen(hasTrash);
+  const found: string[] = [];
+  for (let at = Number(process.env.FROM ?? 0); at < Number(process.env.TO ?? all.length); at += GROUP_SIZE)
+    found.push(...(await playAll(all.slice(at, at + GROUP_SIZE), hasTrash, hasRules)));
+  console.log(all.length, found.length, found.slice(0, 60).join('\n'));
+  expect(found.length).toEqual(0);
+});
+
+test('without a trash or rules, a stale delete takes a row that was moved out', async () => {
+  const found = await playAll([{ turns: [['move to new'], ['delete old']] }], false, false);
+  expect(found).toContain('A: move to new. B: delete old. task is lost');
+});
+test('one', async () => { console.log(await playAll([{ turns: JSON.parse(process.env.ONE) }], !!process.env.TR, !process.env.NR)); });

@@ -1,0 +1,424 @@
+/** The trash: what it hides, how rules judge it, and how members purge it. delete-model.test.ts has the stories of two users. */
+import 'fake-indexeddb/auto';
+import { writeFile } from 'node:fs/promises';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { refusedActions } from '../../../../src/app/accounts/index.ts';
+import {
+  childCount,
+  collection,
+  defineCollection,
+  type Definition,
+  readRows,
+  ref,
+  type RowDelete,
+  rowRules,
+  schemaRule,
+  unique,
+} from '../../../../src/app/collections/index.ts';
+import { filesOf } from '../../../../src/app/files/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
+import { open as openPage } from '../../../../src/browser/open.ts';
+import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
+import { openLeaf, openMember, openProxied } from '../../../support/files.ts';
+import { indexed, reading } from '../../../support/indexes.ts';
+import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { spacesOption } from '../../../support/spaces.ts';
+import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+afterEachTidy();
+afterEach(() => void vi.restoreAllMocks());
+
+const DAY_MS = 86_400_000;
+const key = generateKey();
+
+function define(retentionMs = 30 * DAY_MS) {
+  const trash = { retentionMs };
+  const projects = defineCollection('projects', { name: unique(''), owner: '' }, { trash, documents: ['body'] });
+  const tasks = defineCollection(
+    'tasks',
+    { title: '', rank: 0, project: ref(projects, { onDelete: 'cascade' }) },
+    { trash, indexes: ['rank'], search: ['title'], files: ['files'] },
+  );
+  const comments = defineCollection('comments', { text: '', task: ref(tasks, { onDelete: 'cascade' }) });
+  const pins = defineCollection('pins', { project: ref(projects, { onDelete: 'clear' }) });
+  return { projects, tasks, comments, pins };
+}
+type Schema = ReturnType<typeof define>;
+const SCHEMA = define();
+
+const tablesOf = (store: Store, { projects, tasks, comments, pins } = SCHEMA) => ({
+  projects: collection(store, projects),
+  tasks: collection(store, tasks),
+  comments: collection(store, comments),
+  pins: collection(store, pins),
+});
+
+/** Uses other definitions, so that the store does not learn of a trash from this. */
+async function fill(store: Store, taskCount = 2): Promise<void> {
+  const plain = (name: string) => collection(store, defineCollection(name, { name: '', title: '', rank: 0, project: '', task: '' }));
+  const [projects, tasks, comments] = [plain('projects'), plain('tasks'), plain('comments')];
+  for (const id of ['p', 'q']) void projects.insert({ id, name: id });
+  for (let rank = 0; rank < taskCount; rank++) {
+    void tasks.insert({ id: `t${rank}`, title: 'Tea', rank, project: 'p' });
+    void comments.insert({ id: `c${rank}`, task: `t${rank}` });
+  }
+  void tasks.insert({ id: 'other', title: 'Tea', rank: taskCount, project: 'q' });
+  await plain('pins').insert({ id: 'pin', project: 'p' });
+}
+const REST = ['pins/pin', 'projects/q', 'tasks/other'];
+const isPurged = (store: Pick<Store, 'keys'>): boolean => [...store.keys()].join() === REST.join();
+
+const yes = () => true;
+const rulesOf = (schema: Schema, other: object = {}) =>
+  Object.values<Definition>(schema as never).flatMap((definition) => [
+    schemaRule(definition),
+    rowRules(definition, { insert: yes, update: yes, delete: yes, ...Reflect.get(other, definition.name) }),
+  ]);
+const tokenOf = (user: string, quotaBytes?: number) => issueToken(key, { user, write: [''], quotaBytes });
+const verdictOn = async (write: Write | undefined): Promise<string> =>
+  (await write!).replicated({ copies: 1 }).then(
+    () => 'accepted',
+    (error: Error) => error.message,
+  );
+const listedOn = (store: Store) =>
+  refusedActions(store, Object.values(SCHEMA))
+    .get()
+    .flatMap(({ rows }) => rows.map(({ kind, id }) => `${kind} ${id}`));
+
+/** Ann reaches the member through `proxy`, and Bob directly. */
+async function setUp(validate: OpenOptions['validate']) {
+  const { member, proxy } = await openProxied({ key, validate });
+  await fill(member);
+  const ann = await openLeaf(proxy.url, { token: tokenOf('ann') });
+  const bob = await openLeaf(`ws://127.0.0.1:${member.port}`, { token: tokenOf('bob') });
+  return { member, proxy, ann, bob };
+}
+
+describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
+  async function open(taskCount?: number) {
+    const store = await openStore();
+    await fill(store, taskCount);
+    const tables = tablesOf(store);
+    if (how === 'with') await indexed(store);
+    return { store, ...tables };
+  }
+
+  test('a delete writes one mark, which hides the row and all below it until a restore or an undo', async () => {
+    const { store, projects, tasks, comments, pins } = await open();
+    const values = [
+      projects.query({ include: { n: childCount(SCHEMA.tasks) } }).ids,
+      tasks.query({ orderBy: 'rank', limit: 1 }).ids,
+      tasks.count({ search: 'tea' }),
+      comments.count(),
+      pins.count({ where: { project: 'p' } }),
+    ];
+    for (const value of values) value.subscribe(() => {});
+    const shown = () => values.map((value) => value.get());
+    const [before, hidden] = [shown(), [['q'], ['other'], 1, 0, 0]];
+    const history = undoHistory(store, { groupMs: 0 });
+    expect((await projects.delete('p')).dots).toHaveLength(1);
+    expect([shown(), tasks.count().get(), projects.count().get()]).toEqual([hidden, 1, 1]);
+    expect([projects.get('p'), projects.editable('p', 'name').get(), pins.get('pin')?.project]).toEqual([undefined, undefined, undefined]);
+    expect([projects, tasks, comments].flatMap(({ problems }) => problems.get() as unknown[])).toEqual([]);
+    expect(projects.trashed.get()).toEqual([{ row: { id: 'p', name: 'p', owner: '' }, trashedMs: expect.any(Number) }]);
+    expect([tasks.trashed.get(), (await projects.delete('p')).dots]).toEqual([[], []]);
+    for (const [act, expected] of [
+      [history.undo, before],
+      [history.redo, hidden],
+      [() => projects.restore('p'), before],
+      [history.undo, hidden],
+    ] as const) {
+      await act();
+      expect([shown(), projects.trashed.get().length]).toEqual([expected, Number(expected === hidden)]);
+    }
+  });
+
+  test('a trashed row under a trashed parent is listed once that is restored, and stays in the trash', async () => {
+    const { projects, tasks } = await open();
+    await tasks.delete('t0');
+    const listed = () => tasks.trashed.get().map(({ row }) => row.id);
+    expect([listed(), tasks.count().get(), tasks.count({ range: { rank: { lt: 2 } } }).get()]).toEqual([['t0'], 2, 1]);
+    await projects.delete('p');
+    expect(listed()).toEqual([]);
+    await projects.restore('p');
+    expect([listed(), tasks.query().ids.get()]).toEqual([['t0'], ['other', 't1']]);
+  });
+
+  test('a trashed row keeps its id and its unique value, and takes no new children', async () => {
+    const { projects, tasks } = await open();
+    await projects.delete('p');
+    expect(() => projects.insert({ name: 'p' })).toThrow('a row in the trash has this value');
+    expect(() => projects.insert({ id: 'p' })).toThrow('is in the trash');
+    expect([codeThrown(() => tasks.insert({ project: 'p' })), projects.getBy('name', 'p')]).toEqual(['InvalidRow', undefined]);
+    await tasks.update('t0', { project: 'q' });
+    expect(tasks.query().ids.get()).toEqual(['other', 't0']);
+  });
+
+  test('a purge is final, and the store removes the children, documents and files', async () => {
+    const { store, projects, pins } = await open(250);
+    await store.register('projects/p/body').set('text');
+    await filesOf(store).put('tasks/t1/files/a', Uint8Array.of(1));
+    const history = undoHistory(store);
+    expect((await projects.purge('p')).dots).toEqual([]);
+    await projects.delete('p');
+    expect(codeThrown(() => store.batch(() => projects.purge('p')))).toBe('InvalidOption');
+    void projects.purge('p');
+    expect([codeThrown(() => projects.restore('p')), codeThrown(() => projects.insert({ id: 'p' }))]).toEqual(['NotFound', 'RowExists']);
+    await until(() => isPurged(store));
+    expect([history.undo(), store.map('pins/pin').has('project')]).toEqual([undefined, false]);
+    await projects.insert({ id: 'p', name: 'p' });
+    expect(pins.get('pin')?.project).toBeUndefined();
+  });
+});
+
+test('a delete has no limit on children, and neither the list of the trash nor a query reads the hidden rows', async () => {
+  const store = await openStore();
+  await fill(store, 3_000);
+  const { projects, tasks } = tablesOf(store);
+  await tasks.delete('t5');
+  await indexed(store);
+  expect(reading(store, () => tasks.trashed.get().length)).toEqual({ result: 1, rowCount: 1 });
+  await projects.delete('p');
+  await indexed(store);
+  const first = reading(store, () => tasks.query({ orderBy: 'rank', limit: 1 }).ids.get());
+  expect(first).toEqual({ result: ['other'], rowCount: 1 });
+});
+
+test('a wrong option, and the calls of a trash without one, are errors', async () => {
+  for (const trash of [true, null, {}, { retentionMs: -1 }, { retentionMs: '30d' }])
+    expect(codeThrown(() => defineCollection('a', {}, { trash } as never))).toBe('InvalidOption');
+  const { comments } = tablesOf(await openStore());
+  for (const call of [() => comments.trashed, () => comments.restore('a'), () => comments.purge('a')])
+    expect(call).toThrow('has no trash');
+});
+
+describe.each([
+  ['rules', rulesOf(SCHEMA)],
+  ['no rules', undefined],
+])('with %s', (_, validate) => {
+  test('work that meets a delete is saved, and is there after a restore on another device', async () => {
+    const { member, proxy, ann, bob } = await setUp(validate);
+    const [hers, his] = [tablesOf(ann), tablesOf(bob)];
+    proxy.cut();
+    await hers.tasks.update('t0', { title: 'Mate' });
+    await hers.comments.insert({ id: 'late', task: 't0' });
+    await ann.register('projects/p/body').set('text');
+    await verdictOn(his.projects.delete('p'));
+    proxy.mend();
+    await filesOf(ann).put('tasks/t0/files/a', Uint8Array.of(1));
+    await until(() => hers.projects.trashed.get().length === 1 && ann.status().device?.isSaved === true);
+    expect(await verdictOn(hers.projects.restore('p'))).toBe('accepted');
+    await until(() => his.comments.get('late') !== undefined && bob.has('tasks/t0/files/a'));
+    expect([his.tasks.get('t0')?.title, member.has('projects/p/body'), listedOn(ann)]).toEqual(['Mate', true, []]);
+  });
+
+  test('a restore that comes too late is listed, and a delete that does is not', async () => {
+    const { member, proxy, ann, bob } = await setUp(validate);
+    const [hers, his] = [tablesOf(ann), tablesOf(bob)];
+    tablesOf(member);
+    await verdictOn(his.projects.delete('p'));
+    await until(() => hers.projects.trashed.get().length === 1);
+    proxy.cut();
+    await hers.projects.restore('p');
+    await hers.tasks.delete('t0');
+    await verdictOn(his.projects.purge('p'));
+    await until(() => isPurged(member));
+    const counts: number[] = [];
+    hers.tasks.count().subscribe((count) => counts.push(count));
+    proxy.mend();
+    await until(() => listedOn(ann).length > 0 && hers.projects.get('p') === undefined);
+    await ann.synced();
+    expect([listedOn(ann), counts]).toEqual([['restore p'], [2, 1]]);
+  });
+});
+
+test('the delete rule judges the whole trash, and the hidden rows keep their own rules', async () => {
+  const asked: unknown[] = [];
+  const projects = {
+    update: () => false,
+    delete: ({ user, action }: RowDelete<never>) => asked.push(action) > 0 && (user === 'ann' || action === 'trash'),
+  };
+  const { ann, bob } = await setUp(rulesOf(SCHEMA, { projects, comments: { delete: () => 'Not yours.' } }));
+  const [hers, his] = [tablesOf(ann), tablesOf(bob)];
+  expect(await verdictOn(bob.map('projects/p').field('~purged').flag().enable())).toContain('purged');
+  await bob.synced();
+  expect(await verdictOn(his.projects.delete('p'))).toBe('accepted');
+  for (const act of [() => his.projects.restore('p'), () => his.projects.purge('p'), () => his.comments.delete('c0')]) {
+    expect(await verdictOn(act())).not.toBe('accepted');
+    await until(() => his.projects.trashed.get().length === 1);
+  }
+  await until(() => hers.projects.trashed.get().length === 1);
+  expect(await verdictOn(hers.projects.restore('p'))).toBe('accepted');
+  expect(asked).toEqual(['trash', 'restore', 'erase', 'restore']);
+});
+
+test('a rule sees what the trash hides only if it asks for that', async () => {
+  const seen: unknown[] = [];
+  const insert = ({ reader }: RowDelete<never>) =>
+    seen.push([false, true].map((includesTrash) => readRows(reader, SCHEMA.tasks, { includesTrash }).filter({ project: 'p' }).length)) > 0;
+  const { ann } = await setUp(rulesOf(SCHEMA, { pins: { insert } }));
+  await tablesOf(ann).projects.delete('p');
+  await verdictOn(tablesOf(ann).pins.insert({}));
+  expect(seen).toEqual([[0, 2]]);
+});
+
+test('a purge that meets a saved restore is refused, and two purges are both accepted', async () => {
+  const { member, proxy, ann, bob } = await setUp(rulesOf(SCHEMA));
+  const [hers, his] = [tablesOf(ann), tablesOf(bob)];
+  for (const [concurrent, verdict] of [
+    [his.projects.restore, 'restored it'],
+    [his.projects.purge, 'accepted'],
+  ] as const) {
+    await verdictOn(his.projects.delete('p'));
+    await until(() => hers.projects.trashed.get().length === 1);
+    proxy.cut();
+    const late = verdictOn(hers.projects.purge('p'));
+    await verdictOn(concurrent('p'));
+    proxy.mend();
+    expect(await late).toContain(verdict);
+    if (verdict !== 'accepted') await until(() => hers.tasks.count().get() === 3);
+  }
+  await until(() => isPurged(member));
+});
+
+test('members remove the part of a document that the purging device lacked', async () => {
+  const notes = defineCollection('notes', {}, { trash: { retentionMs: DAY_MS }, documents: ['text'] });
+  const { member, proxy } = await openProxied({ key, validate: schemaRule(notes) });
+  await collection(member, notes).insert({ id: 'n' });
+  const { delete: remove, purge } = collection(await openLeaf(proxy.url, { token: tokenOf('ann') }), notes);
+  proxy.cut();
+  await member.register('notes/n/text').set('unseen');
+  await Promise.all([remove('n'), purge('n')]);
+  proxy.mend();
+  await until(() => [...member.keys()].length === 0);
+});
+
+test('at a full quota, a user can delete, restore and purge', async () => {
+  const member = await openMember({ key, validate: rulesOf(SCHEMA) });
+  await fill(member);
+  const { projects } = tablesOf(await openLeaf(`ws://127.0.0.1:${member.port}`, { token: tokenOf('ann', 1) }));
+  for (const call of [projects.delete, projects.restore, projects.delete, projects.purge])
+    expect(await verdictOn(call('p'))).toBe('accepted');
+  await until(() => isPurged(member));
+});
+
+test.each(['a follower tab', 'a leaf that has restarted'])('in %s, a delete falls with a refused move out', async (where) => {
+  const { member, proxy } = await openProxied({ key, validate: rulesOf(SCHEMA, { tasks: { update: () => false } }) });
+  await fill(member);
+  const options = { join: [proxy.url], token: tokenOf('ann') };
+  const dir = temporaryDir();
+  const open = async (): Promise<Store> => {
+    if (where !== 'a follower tab') return openStore({ ...options, dir, role: 'leaf' });
+    const tab = await openPage({ ...options, name: 'moves' });
+    later(() => tab.close());
+    return tab;
+  };
+  let ann = await open();
+  if (where === 'a follower tab') ann = await open();
+  await until(() => tablesOf(ann).tasks.count().get() === 3);
+  proxy.cut();
+  void tablesOf(ann).tasks.update('t0', { project: 'q' });
+  if (where !== 'a follower tab') ann = await ann.close().then(open);
+  const verdict = verdictOn(tablesOf(ann).projects.delete('p'));
+  proxy.mend();
+  expect(await verdict).toContain('depends on an earlier change');
+  await until(() => tablesOf(ann).tasks.get('t0')?.project === 'p');
+  expect(await verdictOn(tablesOf(ann).projects.delete('p'))).toBe('accepted');
+});
+
+describe('after the retention', () => {
+  const AT_ONCE = define(0);
+  const realNow = Date.now;
+  const setClockAhead = (ms: number) => vi.spyOn(Date, 'now').mockImplementation(() => realNow() + ms);
+  /** Resolves once a member has put off a purge. */
+  function watchPostponement() {
+    let resolve = (): void => {};
+    const promise = new Promise<void>((each) => (resolve = each));
+    const log = (_: object, message: string): void => void (message.includes('cannot purge') && resolve());
+    return { postponed: promise, logger: { debug: log, info: log, warn: log, error: log } };
+  }
+
+  test('a member purges by its rules, in a named space too, and no reader sees a part of the children', async () => {
+    const member = await openMember({ key, validate: rulesOf(AT_ONCE), spaces: spacesOption() });
+    await member.spaces.enable({ copies: 1 });
+    const team = (await member.space('team')) as unknown as Store;
+    await fill(team, 300);
+    const token = issueToken(key, { user: 'ann', spaces: [{ name: 'team', mode: 'write' }] });
+    const ann = await openLeaf(`ws://127.0.0.1:${member.port}`, { token, space: 'team' });
+    const { projects, comments, tasks } = tablesOf(ann, AT_ONCE);
+    const counts: number[] = [];
+    await until(() => comments.count().get() === 300);
+    comments.count().subscribe((count) => counts.push(count));
+    await projects.delete('p');
+    await until(() => isPurged(team) && isPurged(ann));
+    expect([counts, listedOn(ann), tasks.problems.get()]).toEqual([[300, 0], [], []]);
+  });
+
+  test('the time runs from when the member gets the mark, across restarts, and anew after a restore from a backup', async () => {
+    const dir = temporaryDir();
+    const start = (where: string) => openStore({ dir: where, validate: rulesOf(SCHEMA) });
+    /** The purge of a row that is due shows that the member has looked at the one before it. */
+    const purgeProbe = async (store: Store): Promise<void> => {
+      await store.map('tasks/probe').field('~purged').flag().enable();
+      await until(() => !store.has('tasks/probe'));
+    };
+    let store = await start(dir);
+    await fill(store);
+    await store.map('projects/p').set('~trashed', 1);
+    const backup = `${temporaryDir()}/backup`;
+    await writeFile(backup, store.backup());
+    await store.close();
+    setClockAhead(29 * DAY_MS);
+    store = await start(dir);
+    await purgeProbe(store);
+    expect(store.has('comments/c0')).toBe(true);
+    await store.close();
+    setClockAhead(31 * DAY_MS);
+    store = await start(dir);
+    await until(() => isPurged(store));
+
+    const copy = `${temporaryDir()}/copy`;
+    await restore({ dir: copy, files: [backup], keepId: true });
+    store = await start(copy);
+    await purgeProbe(store);
+    expect(store.has('comments/c0')).toBe(true);
+    await store.close();
+    setClockAhead(62 * DAY_MS);
+    store = await start(copy);
+    await until(() => isPurged(store));
+  });
+
+  test('nothing is purged while another member is away, and its restore and its move stand', async () => {
+    const { postponed, logger } = watchPostponement();
+    const { member, proxy } = await openProxied({ key, logger });
+    const other = await openStore({ storage: 'memory', key, join: [proxy.url], logger });
+    await fill(member);
+    await collection(member, defineCollection('projects', { name: '' })).insert({ id: 'r', name: 'r' });
+    for (const id of ['p', 'r']) await member.with({ w: 'all' }).map(`projects/${id}`).set('~trashed', 1);
+    await until(() => other.map('projects/r').has('~trashed') && member.status().members.length === 2);
+    proxy.cut();
+    const [first, second] = [member, other].sort((a, b) => (a.status().node < b.status().node ? -1 : 1)) as [Store, Store];
+    await second.map('projects/r').set('~trashed', false);
+    await second.map('tasks/t0').set('project', 'q');
+    const { projects, comments } = tablesOf(first, AT_ONCE);
+    await postponed;
+    expect(projects.trashed.get()).toHaveLength(2);
+    proxy.mend();
+    await until(() => !first.has('projects/p') && !second.has('projects/p'));
+    expect([projects.query().ids.get(), comments.query().ids.get()]).toEqual([['q', 'r'], ['c0']]);
+  });
+
+  test('a member that stops during a purge finishes it after its restart', async () => {
+    const dir = temporaryDir();
+    let store = await openStore({ dir, validate: rulesOf(AT_ONCE) });
+    await fill(store, 1_000);
+    await store.map('projects/p').set('~trashed', 1);
+    for await (const _ of store.watch('tasks/')) break;
+    await store.close();
+    store = await openStore({ dir, validate: rulesOf(AT_ONCE) });
+    expect([[...store.keys('tasks/')].length > 100, store.map('projects/p').has('id')]).toEqual([true, false]);
+    await until(() => isPurged(store));
+  });
+});
