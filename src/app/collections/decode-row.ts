@@ -1,7 +1,7 @@
 /** Decodes a row from the value of its map, for code that has no replica, such as the consumer of a feed. */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Path, TypeName } from '../../../crdts/path.ts';
-import { EDITED, ID, isId, ORDER, suffixOf } from '../../../crdts/row-layout.ts';
+import { EDITED, ID, isId, ORDER, PURGED, suffixOf, TRASHED } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { KeySet } from '../../core/feed/change.ts';
 import { share } from '../live/sharing.ts';
@@ -15,7 +15,7 @@ import { type Problem, RowReader } from './rows.ts';
 export type DecodedRow<F extends Fields = Fields> =
   /** The key is not that of a row of this collection. */
   | { readonly status: 'foreign' }
-  /** The map is empty, or has only the remains of an edit that met a delete. */
+  /** The map is empty, is a row in the trash, or has only the remains of a purge or of an edit that met a delete. */
   | { readonly status: 'absent'; readonly id: string }
   | { readonly status: 'valid'; readonly id: string; readonly row: Row<F>; readonly position: string }
   /** `row` is what a collection shows: defaults for the invalid fields, or undefined if one of those has none. */
@@ -23,7 +23,8 @@ export type DecodedRow<F extends Fields = Fields> =
 
 /**
  * Decodes a map as a store's collection does. `value` and `fieldTypes` are those of a feed's `KeySet`: a field that
- * `fieldTypes` does not name is a register. `value` is undefined if there is no map. Throws `InvalidOption`.
+ * `fieldTypes` does not name is a register. `value` is undefined if there is no map. It sees only this map, so
+ * references show as they are stored, also if they lead to a deleted or trashed row. Throws `InvalidOption`.
  */
 export function decodeRow<F extends Fields>(
   definition: Shape<F>,
@@ -48,7 +49,7 @@ export function decodeRow<F extends Fields>(
     id,
     fieldValues(values, () => all),
   );
-  if (stored === 'leftovers') return { status: 'absent', id };
+  if (stored === 'leftovers' || stored.isHidden) return { status: 'absent', id };
   const { problem, position } = stored;
   const row = share(undefined, stored.row) as Row<F>;
   return problem === undefined
@@ -78,6 +79,7 @@ function decoderOf(definition: Shape): Decoder {
   let decoder = decoders.get(definition);
   if (decoder === undefined) {
     const slots = [slotOf(ID, 'register'), slotOf(EDITED, 'flag'), slotOf(ORDER, 'register')];
+    slots.push(slotOf(TRASHED, 'register'), slotOf(PURGED, 'flag'));
     for (const { storedName, type } of definition.columns.values()) {
       slots.push(slotOf(storedName, type === 'stock' ? 'map' : type));
       if (type !== 'register') slots.push(slotOf(storedName, 'register'));

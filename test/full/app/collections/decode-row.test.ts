@@ -129,3 +129,27 @@ test('a feed gets the row that a collection shows, or the reason why it shows no
     reason: expect.stringMatching(/^title: /),
   });
 });
+
+test('a feed reports a row in the trash as deleted, and delivers it again after a restore', async () => {
+  const notes = defineCollection('notes', { title: '' }, { trash: { retentionMs: 86_400_000 } });
+  const store = await openNode();
+  const rows = collection(store, notes);
+  await using feed = store.feed('notes', { defaultSpace: true, collection: notes });
+  await rows.insert({ id: 'a', title: 'tea' });
+  await drain(feed);
+  const next = async (write: PromiseLike<unknown>) => (await write, (await feed.next()).value?.changes);
+  expect(await next(rows.delete('a'))).toMatchObject([{ type: 'delete', id: 'a' }]);
+  expect(await next(rows.restore('a'))).toMatchObject([{ type: 'set', row: { id: 'a', title: 'tea' } }]);
+});
+
+test('the remains of a purge are absent, and the mark counts only with a trash', () => {
+  const trashing = defineCollection('tasks', { name: '' }, { trash: { retentionMs: 86_400_000 } });
+  for (const definition of [tasks, trashing] as (typeof trashing)[]) {
+    expect(decodeRow(definition, 'tasks/a', { '~purged': true }, { '~purged': ['flag'] }).status).toBe('absent');
+    for (const mark of [1, false])
+      expect(decodeRow(definition, 'tasks/a', { '~trashed': mark }, undefined).status).toBe('absent');
+  }
+  const marked = { id: 'a', name: 'tea', '~trashed': 1 };
+  expect(decodeRow(tasks, 'tasks/a', marked, undefined).status).toBe('valid');
+  expect(decodeRow(trashing, 'tasks/a', { ...marked, name: 7 }, undefined).status).toBe('absent');
+});
