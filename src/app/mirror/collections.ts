@@ -55,7 +55,7 @@ export class Collections {
       return [name, isOrdered, hasSchema, [...known], Array.from(columns.values(), traitsOf)];
     });
     this.references = new References(this.all.map(({ definition }) => definition));
-    this.signature = hashOf(JSON.stringify([...traits, ...this.references.traits]));
+    this.signature = hashOf(JSON.stringify([...traits, ...this.references.traits, ...this.references.trashes]));
   }
 
   /** `name` is a key without its last slash and the id. An exact name comes before a pattern. */

@@ -1,6 +1,7 @@
 /**
  * Applies references as the app does (src/app/collections/relations.ts): a table has no orphans, and a clearing reference to
  * a missing row is NULL. When a row comes or goes, the same transaction writes the rows below it again, from their copies.
+ * A row in the trash is missing like a deleted one (references.ts), and the rows that it hides have no problems.
  *
  * During a reset, a parent may only seem to be missing, as when `comments` is copied before `tasks` after an upgrade.
  * Deleting its children would take them from reports, and lose the user's own columns. So they only get an old generation,
@@ -59,12 +60,14 @@ export class Orphans {
       const { change, keyCells, links, reasons } = copy;
       const { puts, deletes, outdated } = byName.get(copy.table) as Required<TableWork>;
       const broken = links.filter(({ parent }) => missing.has(addressOf([keyCells[0] as string, parent])));
-      const cells = copy.cells.map((cell, index) => (broken.some(({ column }) => column === index) ? null : cell));
-      if (!broken.some(({ isCascading }) => isCascading)) puts.push({ change, keyCells, generation, cells });
+      const cells = copy.cells?.map((cell, index) => (broken.some(({ column }) => column === index) ? null : cell));
+      if (cells === undefined) deletes.push(keyCells);
+      else if (!broken.some(({ isCascading }) => isCascading)) puts.push({ change, keyCells, generation, cells });
       else if (plan.progress.reset === null) deletes.push(keyCells);
       else outdated.push(keyCells);
       byName.get(PROBLEMS)?.deletes.push(keyOf(copy));
-      if (reasons.length > 0) problems.push({ change, generation, reason: reasons.join('; ') });
+      const isHidden = broken.some(({ leadsToTrash }) => leadsToTrash);
+      if (reasons.length > 0 && !isHidden) problems.push({ change, generation, reason: reasons.join('; ') });
     }
     return { work, problems };
   }

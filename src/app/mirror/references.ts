@@ -1,6 +1,6 @@
 /** Reads from the state of a key whether it is a row that refers to others or may be referred to. It does no I/O. */
 import type { TypeName } from '../../../crdts/path.ts';
-import { ID, isId } from '../../../crdts/row-layout.ts';
+import { ID, isId, isTrashMark, TRASHED } from '../../../crdts/row-layout.ts';
 import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
 import type { Definition } from '../collections/definition.ts';
 import { own } from '../collections/equality.ts';
@@ -14,17 +14,23 @@ export interface Link {
   /** The key of the referenced row, as a cell. */
   readonly parent: string;
   readonly isCascading: boolean;
+  /** Set if a trash can hide the row through this link. */
+  readonly leadsToTrash?: true;
 }
 
 export interface Related {
   readonly mayHaveChildren: boolean;
-  /** Undefined if there is no row. A row that is invalid or too large still exists for its children. */
+  /** Undefined if there is no row, or if it is in the trash. A row that is invalid or too large still exists for its children. */
   readonly links: readonly Link[] | undefined;
 }
 
 export class References {
   /** Changes if the same data may have other orphans. Empty without references. */
   readonly traits: readonly unknown[];
+  /** The names of the collections with a trash, also of those without a table. */
+  readonly trashes: readonly string[];
+  /** The collections that have a trash, or cascade from one that has. */
+  readonly #hideable: ReadonlySet<Definition>;
   /** All referenced collections, also those without a table. */
   readonly #parents: readonly Definition[];
   readonly #patterns: ReadonlyMap<Definition, RegExp | undefined>;
@@ -34,6 +40,8 @@ export class References {
     for (const { references } of all) for (const { parent } of references) all.add(parent);
     const references = [...all].flatMap((definition) => definition.references);
     this.traits = references.map((each) => [each.child.name, each.column.storedName, each.parent.name, each.onDelete]);
+    this.trashes = [...all].filter(hasTrash).map(({ name }) => name);
+    this.#hideable = new Set([...all].filter((definition) => withAncestors(definition).some(hasTrash)));
     this.#parents = [...new Set(references.map(({ parent }) => parent))];
     this.#patterns = new Map(Array.from(all, (definition) => [definition, patternOf(definition.name)]));
   }
@@ -45,7 +53,7 @@ export class References {
     if (definition === undefined) return undefined;
     const mayHaveChildren = asParent !== undefined;
     if (change.type === 'unreadable') return { mayHaveChildren, links: [] };
-    const exists = change.type === 'set' && change.valueType === 'map' && registerIn(change, ID) !== undefined;
+    const exists = change.type === 'set' && isRow(change, definition);
     return { mayHaveChildren, links: exists ? this.#linksOf(change, name, definition) : undefined };
   }
 
@@ -58,9 +66,23 @@ export class References {
       const collection = reference.parent.name.replaceAll('*', () => wildcards.shift() ?? '*');
       // No key has a lone surrogate, and `jsonb` would refuse it.
       const parent = escaped(`${collection}/${id}`).replaceAll(/\p{Surrogate}/gu, '␀?');
-      return { field: reference.column.name, parent, isCascading: isCascading(reference) };
+      const link = { field: reference.column.name, parent, isCascading: isCascading(reference) };
+      return link.isCascading && this.#hideable.has(reference.parent) ? { ...link, leadsToTrash: true } : link;
     });
   }
+}
+
+const hasTrash = ({ trash }: Definition): boolean => trash !== undefined;
+
+function withAncestors(definition: Definition): Definition[] {
+  const all = new Set([definition]);
+  for (const { references } of all) for (const { parent } of references.filter(isCascading)) all.add(parent);
+  return [...all];
+}
+
+function isRow(change: KeySet, definition: Definition): boolean {
+  if (change.valueType !== 'map' || registerIn(change, ID) === undefined) return false;
+  return !(hasTrash(definition) && isTrashMark(registerIn(change, TRASHED)));
 }
 
 function registerIn({ value, fieldTypes }: KeySet, name: string): unknown {

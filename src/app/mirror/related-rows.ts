@@ -20,8 +20,11 @@ export interface Copy {
   readonly table: string;
   /** The first is the space. */
   readonly keyCells: readonly string[];
-  /** With the references as they are stored. The indexes of columns hold until the next reset. */
-  readonly cells: Cells;
+  /**
+   * With the references as they are stored. The indexes of columns hold until the next reset. Undefined if the row is too
+   * invalid to show, and only its problem comes and goes with a trash.
+   */
+  readonly cells: Cells | undefined;
   readonly links: readonly (Omit<Link, 'field'> & { readonly column: number })[];
   readonly reasons: readonly string[];
 }
@@ -31,10 +34,11 @@ export const SEPARATOR = '␀/';
 
 export const addressOf = ([space, key]: readonly string[]): string => space + SEPARATOR + key;
 
-/** Returns undefined if no other row decides what the table has for this key. */
+/** Returns undefined if no other row decides what the tables have for this key. */
 export function copyOf(change: KeyName, space: string, { row, related, reasons }: KeyRows): Copy | undefined {
-  if (row?.cells === undefined || !row.hasReferences || !related?.links?.length) return undefined;
+  if (!row?.hasReferences || !related?.links?.length) return undefined;
   const { table, cells } = row;
+  if (cells === undefined && !related.links.some(({ leadsToTrash }) => leadsToTrash)) return undefined;
   return {
     change: { space: change.space, key: change.key },
     table: table.name,

@@ -1,6 +1,6 @@
 /** Converts the state of one key to rows: at most one each in its collection's table, `other_keys` and `mirror_problems`. */
 import type { TypeName } from '../../../crdts/path.ts';
-import { EDITED, ID, ORDER } from '../../../crdts/row-layout.ts';
+import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/row-layout.ts';
 import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
 import { decodeRow } from '../collections/decode-row.ts';
 import { isPlain, own } from '../collections/equality.ts';
@@ -89,8 +89,8 @@ function cellsOfMap(
   };
   for (const field of definition.columns.keys()) put(field, decoded.row?.[field]);
   for (const [field, value] of unreadFields(collection, map, fieldTypes)) {
-    if (field === EDITED || field === ORDER || (field === ID && value === id)) continue;
-    if (!hasSchema) put(field, value);
+    if (isInternal(field, value) || (field === ID && value === id)) continue;
+    if (!hasSchema && field !== TRASHED) put(field, value);
     else if (!more.some(([name]) => name === field)) more.push([field, value]);
   }
   if (definition.isOrdered) cells[indexOf(table, POSITION)] = escaped(decoded.position);
@@ -98,6 +98,10 @@ function cellsOfMap(
     cells[indexOf(table, MORE)] = jsonText(Object.fromEntries(more)) ?? misfit(MORE, 'jsonb', reasons);
   return cells;
 }
+
+/** The mark of a trash that the definition lacks is kept in `_more`, so that a report can leave such rows out. */
+const isInternal = (field: string, value: unknown): boolean =>
+  field === EDITED || field === ORDER || field === PURGED || (field === TRASHED && !isTrashMark(value));
 
 /** Returns what the definition does not read. Another type under the name of one of its fields becomes `name (type)`. */
 function unreadFields({ storedTypes }: Mirrored, map: unknown, fieldTypes: KeySet['fieldTypes']): Map<string, unknown> {
