@@ -4,7 +4,7 @@
  */
 import type { ReadingRule, SpaceReader } from 'hearsay';
 import { defineRules, readRows } from 'hearsay/collections';
-import { canEdit, canManage, memberId, members, teamSchema, userSchema } from '../src/schema.ts';
+import { canDelete, canEdit, canManage, memberId, members, teamSchema, userSchema } from '../src/schema.ts';
 
 const READ_ONLY = 'A viewer can only comment, and complete the tasks that are assigned to them.';
 const OUTSIDE = 'You are not in this team.';
@@ -17,12 +17,12 @@ const roleOf = (user: string | null, reader: SpaceReader) =>
   user === null ? 'admin' : readRows(reader, members).get(memberId(user))?.role;
 
 const teamRules = defineRules(teamSchema, {
-  // These also judge a task's files, and the comments that are deleted or restored with it.
+  // These also judge a task's files.
   tasks: {
     insert({ user, after, reader }) {
       const role = roleOf(user, reader);
       if (!canEdit(role)) return role ? READ_ONLY : OUTSIDE;
-      // An admin who undoes a delete inserts somebody else's task.
+      // An admin or an operator may add a task for somebody else.
       return after.author === user || canManage(role) || 'Add tasks under your own name.';
     },
     update({ user, before, after, changed, reader }) {
@@ -31,12 +31,10 @@ const teamRules = defineRules(teamSchema, {
       if (after.author !== before.author) return 'The author of a task cannot change.';
       return canEdit(role) || (before.assignee === user && changed.every((name) => name === 'done')) || READ_ONLY;
     },
-    delete({ user, before, reader }) {
-      const role = roleOf(user, reader);
-      return (
-        canManage(role) || (canEdit(role) && before.author === user) || 'Only its author or an admin can delete a task.'
-      );
-    },
+    // This judges the whole trash: `action` is 'trash', 'restore' or 'erase'. The comments follow their task.
+    delete: ({ user, before, reader, action }) =>
+      canDelete(roleOf(user, reader), before.author === user) ||
+      `Only its author or an admin can ${action === 'restore' ? 'restore' : 'delete'} a task.`,
   },
   comments: {
     insert({ user, after, reader }) {

@@ -1,6 +1,6 @@
 /** Hands back the work that the server did not take: a rule refused it, or the user was removed from the team. */
 import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
-import type { Definition } from 'hearsay/collections';
+import { collection as rowsIn, type Definition } from 'hearsay/collections';
 import { type FileInfo, filesOf } from 'hearsay/files';
 import { SpaceProvider, useLive, useRow, useSpace, useStatus, useUnsavedSpaces, useValue } from 'hearsay/react';
 import { lazy, Suspense, useEffect, useState } from 'react';
@@ -96,7 +96,9 @@ const keyOf = ({ collection, id }: UnsavedRow) => `${collection}/${id}`;
 function RowChange({ changes: [{ collection, id, kind, values }, ...later] }: { changes: UnsavedRow[] }) {
   const definition = COLLECTIONS.find(({ name }) => name === collection)!;
   const [label] = Object.keys(definition.fields);
-  const stored = useRow(definition, id)?.[label];
+  const space = useSpace();
+  const trashed = definition.trash && rowsIn(space, definition).trashed.get();
+  const stored = (useRow(definition, id) ?? trashed?.find(({ row }) => row.id === id)?.row)?.[label];
   const nameOf = useNameOf();
 
   function textOf(value: unknown, isLabel = true): string {
@@ -112,6 +114,7 @@ function RowChange({ changes: [{ collection, id, kind, values }, ...later] }: { 
   const noun = collection.replace(/s$/, '');
   const name = stored === undefined ? `a ${noun}` : `${noun} ${textOf(stored)}`;
   if (kind === 'delete') return <p>{`Deleting ${name}`}</p>;
+  if (kind === 'restore') return <p>{`Restoring ${name}`}</p>;
 
   const isNew = kind === 'insert';
   // The app has filled in the defaults, the author and the references of a new row.

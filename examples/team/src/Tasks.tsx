@@ -6,7 +6,7 @@ import { useCollection, useField, useLive, useQuery, useSearchInput, useSpace } 
 import { memo, useState } from 'react';
 import { Attachments } from './Attachments.tsx';
 import { Comments } from './Comments.tsx';
-import { canEdit, canManage, comments, filesPrefix, type Member, type Task, taskOfFile, tasks } from './schema.ts';
+import { canDelete, canEdit, comments, filesPrefix, type Member, type Task, taskOfFile, tasks } from './schema.ts';
 import { counted, Problem, TextForm, useAction } from './ui.tsx';
 
 interface Props {
@@ -154,7 +154,7 @@ function Details({ task: { id, author }, me, attached }: { task: Task; me: Membe
     await Promise.all(chosen.map((file) => files.put(filesPrefix(id) + crypto.randomUUID(), file)));
   }
 
-  // This also deletes the task's comments and files. One undo brings them all back.
+  // This moves the task to the trash (Trash.tsx). Its comments and files stay, and are hidden with it.
   const remove = () => rows.delete(id);
 
   return (
@@ -170,7 +170,7 @@ function Details({ task: { id, author }, me, attached }: { task: Task; me: Membe
             Attach a file
             <input type="file" multiple onChange={({ target }) => run(() => attach(target))} />
           </label>
-          {(canManage(me.role) || author === me.user) && (
+          {canDelete(me.role, author === me.user) && (
             <button className="quiet danger" onClick={() => run(remove)}>
               Delete task
             </button>

@@ -5,13 +5,14 @@ import { lazy, Suspense, useEffect, useState } from 'react';
 import { People } from './People.tsx';
 import { canEdit, members, PRESENCE, TEAM_NAME, teamWork } from './schema.ts';
 import { Tasks } from './Tasks.tsx';
+import { Trash } from './Trash.tsx';
 import { Avatar, useIsConnected, useSession } from './ui.tsx';
 
 // The editor is half of the app's code. The tasks do not wait for it, but it loads at once, while there is a network.
 const noteModule = import('./Note.tsx');
 const Note = lazy(() => noteModule);
 
-const TABS = { tasks: 'Tasks', note: 'Note', people: 'People' };
+const TABS = { tasks: 'Tasks', note: 'Note', people: 'People', trash: 'Recently deleted' };
 
 export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
   const { user } = useSession();
@@ -53,6 +54,7 @@ export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
         </Suspense>
       )}
       {tab === 'people' && <People team={team} me={me} people={people} />}
+      {tab === 'trash' && <Trash me={me} />}
     </>
   );
 }

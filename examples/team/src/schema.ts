@@ -37,6 +37,9 @@ export const invitations = defineCollection('invitations', {
   usedBy: set(z.string()),
 });
 
+/** How long a deleted task can be restored, with its comments and files. */
+export const TRASH_DAYS = 30;
+
 export const tasks = defineCollection(
   'tasks',
   {
@@ -47,9 +50,16 @@ export const tasks = defineCollection(
     assignee: z.string().max(USER_BYTES_MAX).default(''),
     tags: set(z.string().min(1).max(30)),
   },
-  { indexes: ['tags', ['assignee', 'done']], search: ['title', 'tags'], files: ['files'] },
+  {
+    indexes: ['tags', ['assignee', 'done']],
+    search: ['title', 'tags'],
+    files: ['files'],
+    trash: { retentionMs: TRASH_DAYS * 86_400_000 },
+  },
 );
 export type Task = RowOf<typeof tasks>;
+/** Whoever may delete a task may also restore it, and delete it for good. */
+export const canDelete = (role: Role | undefined, isAuthor: boolean) => canManage(role) || (canEdit(role) && isAuthor);
 export const filesPrefix = (task: string) => `tasks/${task}/files/`;
 export const taskOfFile = (key: string) => key.split('/')[1];
 

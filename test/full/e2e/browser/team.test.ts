@@ -29,6 +29,15 @@ const hasStatus = (page: Page, text: RegExp): Promise<void> => has(page.getByRol
 const hasTasks = (page: Page, titles: readonly string[]): Promise<void> =>
   eventually(async () => expect(await page.locator('.task .title span').allTextContents()).toEqual(titles));
 
+/** Deletes the open task for good, and returns to the tasks. */
+async function purge(page: Page, title: string): Promise<void> {
+  await page.locator('.task', { hasText: title }).getByRole('button', { name: 'Delete task' }).click();
+  await go(page, 'Recently deleted');
+  await click(page, `Delete for good: ${title}`);
+  await page.getByText('No deleted tasks.').waitFor();
+  await go(page, 'Tasks');
+}
+
 async function download(page: Page, button: string): Promise<string> {
   const [file] = await Promise.all([page.waitForEvent('download'), click(page, button)]);
   return readFileSync(await file.path(), 'utf8');
@@ -139,7 +148,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await has(ann.locator('.task .title'), 'Descale1 comment');
   expect([...renders]).toEqual(['render Descale']);
 
-  // Offline, what the device lacks says so. A file and a comment are handed back if their task is deleted meanwhile.
+  // Offline, what the device lacks says so. A file and a comment that meet the delete of their task are restored with it.
   await attach(ann, 'manual.txt', 'Vinegar');
   await click(bob, 'Open: Descale');
   await has(bob.locator('.details'), 'manual.txt');
@@ -159,27 +168,59 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await bob.getByText('This team is not on this device yet.').waitFor();
   await bob.goto(kitchen);
   line.mend();
+  await hasTasks(ann, ['Order <b>tea</b>']);
+  for (const page of [ann, bob]) await go(page, 'Recently deleted');
+  await has(bob.getByRole('list', { name: 'Recently deleted' }), 'Descale');
+  expect(await bob.locator('main').evaluate((main) => main.scrollWidth - main.clientWidth)).toBe(0);
+  await click(ann, 'Restore: Descale');
+  await bob.getByText('No deleted tasks.').waitFor();
+  for (const page of [ann, bob]) await go(page, 'Tasks');
+  await has(bob.locator('.task .title'), 'Descale2 comments2 files');
+  for (const page of [ann, bob]) await click(page, 'Open: Descale');
+  expect(await download(bob, 'receipt.txt')).toBe('Paid');
   const handedBack = ann.getByRole('region', { name: 'Not saved' });
-  await has(handedBack, /attached to was deleted[^“]*Download receipt\.txt/);
-  await has(handedBack, /belongs to was deleted[^“]*New comment “It is paid”/);
-  expect(await handedBack.locator('p, button').count()).toBe(3);
-  expect(await Promise.all([ann, bob].map((page) => page.getByText('receipt.txt').count()))).toEqual([1, 0]);
-  expect(await download(ann, 'Download receipt.txt')).toBe('Paid');
+  expect(await handedBack.count()).toBe(0);
+
+  // A file that a purge has not seen is handed back.
+  line.cut();
+  await purge(bob, 'Descale');
+  await attach(ann, 'invoice.txt', 'Due');
+  await has(ann.locator('.task'), '3 files');
+  await hasStatus(ann, /^Saved$/);
+  line.mend();
+  await has(handedBack, /attached to was deleted[^“]*Download invoice\.txt/);
+  expect(await handedBack.locator('p, button').count()).toBe(2);
+  expect(await Promise.all([ann, bob].map((page) => page.getByText('invoice.txt').count()))).toEqual([1, 0]);
+  expect(await download(ann, 'Download invoice.txt')).toBe('Due');
   await click(ann, 'Dismiss');
 
-  // So is a comment that reaches the server after the delete.
+  // So is a comment that reaches the server after the purge.
   await enter(ann, 'New task', 'Sweep');
   await click(bob, 'Open: Sweep');
   await hasStatus(bob, /^Saved$/);
   line.cut();
   await enter(bob, 'New comment', 'Where is the broom?');
   await click(ann, 'Open: Sweep');
-  await click(ann, 'Delete task');
+  await purge(ann, 'Sweep');
   await hasTasks(ann, ['Order <b>tea</b>']);
   await hasStatus(ann, /^Saved$/);
   line.mend();
   const notSaved = bob.getByRole('region', { name: 'Not saved' });
   await has(notSaved, /was deleted[^“]*New comment “Where is the broom\?”Dismiss$/);
+  await click(bob, 'Dismiss');
+
+  // So is a restore.
+  await enter(bob, 'New task', 'Dust');
+  await click(bob, 'Open: Dust');
+  await click(bob, 'Delete task');
+  for (const page of [ann, bob]) await go(page, 'Recently deleted');
+  await hasStatus(bob, /^Saved$/);
+  line.cut();
+  await click(bob, 'Restore: Dust');
+  await click(ann, 'Delete for good: Dust');
+  await hasStatus(ann, /^Saved$/);
+  line.mend();
+  await has(notSaved, /Restoring a taskDismiss$/);
   await click(bob, 'Dismiss');
 
   for (const page of [ann, bob]) await go(page, 'Note');

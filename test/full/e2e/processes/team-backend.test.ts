@@ -20,7 +20,11 @@ import { startProvider, type TestProvider } from '../../../support/oidc-provider
 import { codeOf, later, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
 
 /** Without the app's validators, as in a page that somebody has changed. */
-const tasks = defineCollection('tasks', { title: '', done: false, author: '', assignee: '' });
+const tasks = defineCollection(
+  'tasks',
+  { title: '', done: false, author: '', assignee: '' },
+  { trash: { retentionMs: 86_400_000 } },
+);
 const comments = defineCollection('comments', { text: '', task: ref(tasks, { onDelete: 'cascade' }), author: '' });
 
 const nodes: StartedNode[] = [];
@@ -220,6 +224,8 @@ test('each role writes only what it may', async () => {
     [editor, (space) => space.register('tasks/mine/other').set('x'), /declares no/],
     [editor, (space) => rows(space).insert({ id: 'a', title: 'Cake', author: 'editor' }), /^ok$/],
     [editor, (space) => rows(space).delete('a'), /^ok$/],
+    [editor, (space) => rows(space).restore('a'), /^ok$/],
+    [editor, (space) => rows(space).delete('a'), /^ok$/],
     [viewer, (space) => comment(space, 'c', 'mine', 'viewer'), /^ok$/],
     [viewer, (space) => comment(space, 'd', 'mine', 'owner'), /own name/],
     [viewer, (space) => collection(space, comments).update('c', { text: 'No' }), /cannot be changed/],
@@ -233,7 +239,7 @@ test('each role writes only what it may', async () => {
   const put = (space: Space) => outcomeOf(filesOf(space).put('tasks/theirs/files/1', new Blob(['x'])));
   expect([await put(viewer), await put(editor)]).toEqual(['WriteRefused', 'ok']);
 
-  // Somebody else's comment is deleted and restored: with its task by the author and by an admin, and alone by an admin.
+  // Somebody else's comment is hidden and restored: with its task by the author and by an admin, and alone by an admin.
   await rows(editor).insert({ id: 'b', title: 'Cake', author: 'editor' });
   await eventually(() => expect(rows(viewer).get('b')).toBeDefined());
   await comment(viewer, 'e', 'b', 'viewer');
@@ -251,6 +257,14 @@ test('each role writes only what it may', async () => {
     await eventually(() => expect(commentsIn(viewer)).toEqual(['e']));
     history.close();
   }
+
+  // Only its author or an admin restores or purges a task. The members then erase somebody else's comment.
+  await rows(editor).delete('b');
+  await eventually(() => expect(rows(viewer).trashed.get()).toHaveLength(2));
+  expect(await verdictOf(viewer, rows(viewer).restore('b'))).toMatch(/admin can restore/);
+  expect(await verdictOf(viewer, rows(viewer).purge('b'))).toMatch(/admin can delete/);
+  expect(await verdictOf(editor, rows(editor).purge('b'))).toBe('ok');
+  await eventually(() => expect(viewer.map('comments/e').get('text')).toBeUndefined());
 });
 
 test('an assignee gets one notification for a task, also after edits and a failed request', async () => {
