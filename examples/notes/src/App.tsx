@@ -1,8 +1,9 @@
-import { useCollection, useField, usePresence, useQuery, useStatus, useStore } from 'hearsay/react';
+import { useCollection, useField, usePresence, useQuery, useStatus } from 'hearsay/react';
 import { useState } from 'react';
 import { NoteEditor } from './NoteEditor.tsx';
 import { notes, textKeyOf } from './schema.ts';
 import { Status } from './Status.tsx';
+import { Trash } from './Trash.tsx';
 import { me, type User } from './user.ts';
 
 export function App() {
@@ -28,27 +29,20 @@ export function App() {
         ))}
       </nav>
       {note ? <Note key={note.id} id={note.id} /> : <p className="empty">{isLoading ? 'Loading…' : 'No notes yet.'}</p>}
+      <Trash onRestore={choose} />
     </main>
   );
 }
 
 function Note({ id }: { id: string }) {
-  const store = useStore();
   const list = useCollection(notes);
   const title = useField(notes, id, 'title');
-  function remove() {
-    if (!confirm('Delete this note for everyone?')) return;
-    void store.batch(() => {
-      void list.delete(id);
-      void store.key(textKeyOf(id)).delete();
-    });
-  }
   return (
     <article>
       <div className="title">
         <input aria-label="Title" placeholder="Untitled" {...title.props} />
         <Visitors id={id} />
-        <button aria-label="Delete note" onClick={remove}>
+        <button aria-label="Delete note" onClick={() => void list.delete(id)}>
           ×
         </button>
       </div>

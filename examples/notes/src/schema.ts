@@ -1,6 +1,13 @@
 import { defineCollection } from 'hearsay/collections';
 
-export const notes = defineCollection('notes', { title: '' }, { isOrdered: true });
+/** How long a deleted note can be restored. */
+export const TRASH_DAYS = 30;
 
-/** The text of a note is a Yjs document under a key of its own, so concurrent typing merges letter by letter. */
-export const textKeyOf = (id: string) => `texts/${id}`;
+export const notes = defineCollection(
+  'notes',
+  { title: '' },
+  { isOrdered: true, documents: ['text'], trash: { retentionMs: TRASH_DAYS * 86_400_000 } },
+);
+
+/** The text of a note is a Yjs document, so concurrent typing merges letter by letter. A purge erases it with the note. */
+export const textKeyOf = (id: string) => `notes/${id}/text`;

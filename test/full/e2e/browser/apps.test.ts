@@ -36,6 +36,16 @@ const exec = (cwd: string, ...args: string[]): Promise<unknown> =>
 
 const checkTypes = (app: string): Promise<unknown> => exec(app, join(repository, 'node_modules/typescript/bin/tsc'));
 
+/** Builds the app, and runs its script `start` on a free port. */
+async function startBuilt(app: string): Promise<{ origin: string; nodePort: string }> {
+  await exec(app, VITE, 'build');
+  const { scripts } = JSON.parse(readFileSync(join(app, 'package.json'), 'utf8')) as { scripts: { start: string } };
+  const program = join(app, 'node_modules/hearsay/dist/bin/hearsay.js');
+  const node = await startNode([...scripts.start.split(' ').slice(2), '--host', '127.0.0.1'], { cwd: app, program });
+  later(() => node.stop());
+  return { origin: `http://localhost:${node.port}`, nodePort: String(node.port) };
+}
+
 /** A phone with a profile of its own. The test fails if its page logs a problem other than a failed connection. */
 async function phoneAt(url: string): Promise<Page> {
   const context = await browser.newContext({ viewport: { width: 360, height: 700 } });
@@ -172,11 +182,34 @@ describe.skipIf(command === undefined)('a new app', () => {
     await one.locator('.visitor').waitFor({ state: 'detached' });
     await two.getByRole('button', { name: 'Trip' }).click();
     await reads(two, 'Pack boots');
-    one.on('dialog', (dialog) => void dialog.accept());
+
+    // The text returns from the trash, and goes with a purge.
     await one.getByLabel('Delete note').click();
     await two.getByRole('button', { name: 'Trip' }).waitFor({ state: 'detached' });
+    await two.getByText('Recently deleted (1)').click();
+    await fitsScreen(two);
+    await two.getByRole('button', { name: 'Restore' }).click();
+    await reads(two, 'Pack boots');
+    await two.getByLabel('Delete note').click();
+    two.on('dialog', (dialog) => void dialog.accept());
+    await two.getByText('Recently deleted (1)').click();
+    await two.getByRole('button', { name: 'Delete for good' }).click();
     await eventually(async () =>
       expect((await run(['ls', '--keys', '--url', nodePort])).out).toMatch(/^notes\/\S+\n$/),
     );
+  });
+
+  test.each(['dev', 'start'])('notes: the node of npm run %s purges a note after the retention', async (script) => {
+    const app = await create('notes');
+    edit(join(app, 'src/schema.ts'), 'TRASH_DAYS * 86_400_000', '1_000');
+    const { origin, nodePort } = await (script === 'dev' ? startDev(app) : startBuilt(app));
+    const page = await phoneAt(origin);
+    const keys = async (): Promise<string> => (await run(['ls', '--keys', '--url', nodePort])).out;
+    await page.getByRole('button', { name: 'New note' }).click();
+    await page.getByRole('textbox', { name: 'Text' }).fill('Pack');
+    await eventually(async () => expect(await keys()).toMatch(/^notes\/\S+\/text$/m));
+    await page.getByLabel('Delete note').click();
+    await eventually(async () => expect(await keys()).toBe(''));
+    await page.getByText('Recently deleted').waitFor({ state: 'detached' });
   });
 });
