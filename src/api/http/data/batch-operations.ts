@@ -6,6 +6,8 @@
  *     { op: "delete" }                         DELETE /v1/keys/{key}
  *     { type: "row" }                          POST /v1/rows/{key}
  *
+ * Only a batch has the operations `trash`, `restore` and `purge` of a row.
+ *
  * To add a kind of operation, add its fields to `OPERATION` and a case to `stepOf`.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -16,7 +18,8 @@ import type { Body, Call } from '../route.ts';
 import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import { checkKey } from '../server/callers.ts';
 import type { AskedType } from './kinds.ts';
-import { EDITS, POSITIONS, rowWriteOf, writeRow } from './row-writing.ts';
+import type { Dependents } from './row-trash.ts';
+import { EDITS, POSITIONS, rowWriteOf, splitRowKey, writeRow } from './row-writing.ts';
 import { refuseLedger } from './stocks.ts';
 import { checkFields, isBlindOperation, OPERATION_BODY, placeAt, PUT_BODY, TYPES } from './values.ts';
 import { isBlindPutAt, type Writer } from './writer.ts';
@@ -33,7 +36,11 @@ export const OPERATION: Schema = {
       'cascade?': BOOLEAN,
       'edits?': EDITS,
       'positions?': POSITIONS,
-      op: oneOf('set', 'delete', 'add', 'take', 'remove', 'insert', 'move', 'update'),
+      'dependents?': object(
+        { documents: list(TEXT, { maxItems: 100 }), files: list(TEXT, { maxItems: 100 }), hasReferrers: BOOLEAN },
+        { description: 'For a purge, if the member may not know the collection: what belongs to its rows.' },
+      ),
+      op: oneOf('set', 'delete', 'add', 'take', 'remove', 'insert', 'move', 'update', 'trash', 'restore', 'purge'),
     },
     { title: 'Operation' },
   ),
@@ -101,8 +108,18 @@ type Operation = Body & {
 };
 
 function rowStep(key: string, body: Body, caller: Call['caller']): Step {
-  if (body['op'] !== 'insert' && body['op'] !== 'update')
-    throw invalidRequest("The 'op' of a row must be insert, update or delete.");
+  const { op } = body;
+  if (op === 'trash' || op === 'restore' || op === 'purge') {
+    checkFields(body, op === 'purge' ? ['op', 'dependents'] : ['op']);
+    splitRowKey(key);
+    const dependents = body['dependents'] as Dependents | undefined;
+    return {
+      isBlind: () => false,
+      apply: (writer) => (op === 'purge' ? writer.purge(key, dependents) : writer[op](key)),
+    };
+  }
+  if (op !== 'insert' && op !== 'update')
+    throw invalidRequest("The 'op' of a row must be insert, update, delete, trash, restore or purge.");
   checkFields(body, ['op', 'edits', 'positions']);
   if (!('edits' in body)) throw invalidRequest("An insert or update of a row needs 'edits'.");
   const write = rowWriteOf(key, body, caller);

@@ -96,10 +96,16 @@ export function writeCascade(host: RowHost, { deleted, cleared }: Cascade): void
 }
 
 /** Returns the paths under which a row has its documents and its files. */
-export function belongingsOf(row: RowName): Readonly<Record<'documents' | 'files', Path[]>> {
-  const { documents, files } = row.collection.description;
+export const belongingsOf = (row: RowName): Readonly<Record<'documents' | 'files', Path[]>> =>
+  belongingsAt(keyOf(row), row.collection.description);
+
+/** Like `belongingsOf`, for a row whose collection need not be described. */
+export function belongingsAt(
+  rowKey: string,
+  { documents, files }: Readonly<Record<'documents' | 'files', readonly string[]>>,
+): Readonly<Record<'documents' | 'files', Path[]>> {
   const keysOf = (names: readonly string[], end: string): string[] =>
-    names.map((name) => `${keyOf(row)}/${name}${end}`).filter((key) => keysPrefix(key).length < PATH_BYTES_MAX);
+    names.map((name) => `${rowKey}/${name}${end}`).filter((key) => keysPrefix(key).length < PATH_BYTES_MAX);
   return { documents: keysOf(documents, '').map(keyPrefix), files: keysOf(files, '/').map(keysPrefix) };
 }
 

@@ -6,7 +6,7 @@
  * field of a row that a script builds field by field.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
-import { ID } from '../../../../crdts/row-layout.ts';
+import { ID, TRASHED } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import { invalidRow, lackingFields, REQUIRED, type RowIssue } from '../../../core/schema/row-input.ts';
@@ -15,6 +15,11 @@ import type { ProposedRow, RowRelations } from './row-relations.ts';
 
 /** For one response. */
 const WARNINGS_MAX = 20;
+
+const IN_TRASH: RowIssue = {
+  field: TRASHED,
+  message: 'the row, or one that it belongs to, is in the trash. Until that is restored, the app hides the row',
+};
 
 export class CheckedRow implements ProposedRow {
   readonly collection: DescribedCollection;
@@ -25,6 +30,8 @@ export class CheckedRow implements ProposedRow {
   readonly warnings: RowIssue[] = [];
   /** The most that the request writes to it. Only a `row` has to be complete, and `removals` need no parent. */
   extent: 'removals' | 'fields' | 'row' = 'removals';
+  /** The request takes it out of the trash. A row above it may still hide it. */
+  isRestored = false;
   /** In a batch: the index of the operation to blame. */
   operation: number | undefined;
   readonly #host: RecordSource;
@@ -45,6 +52,10 @@ export class CheckedRow implements ProposedRow {
 
   get exists(): boolean {
     return this.read(ID) !== undefined;
+  }
+
+  get isEdit(): boolean {
+    return !this.registers.has(ID);
   }
 
   noteFieldWrite(): void {
@@ -85,6 +96,8 @@ function checkExisting(row: CheckedRow, relations: RowRelations): void {
   const lacking = lackingFields(collection, ({ description }) => row.read(description.storedName));
   const isWritten = ({ field }: RowIssue): boolean => registers.has(collection.named(field)!.description.storedName);
   refuse(row, extent === 'row' ? lacking : lacking.filter(isWritten));
+  const isHidden = (extent !== 'removals' || row.isRestored) && relations.hiddenAs(row) === 'trashed';
+  if (isHidden) row.warnings.push(IN_TRASH);
   if (extent === 'removals') return;
   for (const issue of lacking) row.warnings.push(hiddenUntilFixed(issue));
   // Row rules find unique values in the stored indexes, which cost no memory.

@@ -12,7 +12,8 @@ import { hasPrefix } from '../../../../crdts/bytes.ts';
 import { hasCode } from '../../../../crdts/error.ts';
 import { type Host, readRecord } from '../../../../crdts/host.ts';
 import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
-import { ID_SUFFIX, isId, suffixOf } from '../../../../crdts/row-layout.ts';
+import { liveEntries } from '../../../../crdts/record.ts';
+import { ID_SUFFIX, isId, PURGED_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
@@ -44,6 +45,16 @@ export function registerAt(source: RecordSource, key: string, storedName: string
     return readRecord(source, typed(keyPrefix(key), 'map') + suffixOf(storedName, 'register'), registerValue);
   } catch (error) {
     if (hasCode(error, ['PathTooLong'])) return undefined;
+    throw error;
+  }
+}
+
+/** True while members have yet to remove the children of a purged row. Throws `RecordDamaged`. */
+export function isPurgedAt(source: RecordSource, key: string): boolean {
+  try {
+    return readRecord(source, typed(keyPrefix(key), 'map') + PURGED_SUFFIX, liveEntries).length > 0;
+  } catch (error) {
+    if (hasCode(error, ['PathTooLong'])) return false;
     throw error;
   }
 }

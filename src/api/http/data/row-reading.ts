@@ -29,6 +29,7 @@ import { type Json, toJson } from '../json.ts';
 import type { Call } from '../route.ts';
 import { kindAt } from './assignment.ts';
 import { limitOf } from './listing.ts';
+import { isMarked } from './row-trash.ts';
 import { isSet } from './values.ts';
 
 /** The map that takes a page past this size is its last. */
@@ -138,7 +139,8 @@ export async function listRows(asking: Asking): Promise<{ items: Item[]; next: s
   for (const { name: key, isDamaged } of maps) {
     if (isDamaged) continue;
     const spent = new Spent();
-    const item = await readOrDamaged(asking, key, spent);
+    const isSkipped = query.flag('trashed') && !mayBeTrashed(store, key);
+    const item: Item = isSkipped ? { key, fields: [] } : await readOrDamaged(asking, key, spent);
     if (item.fields.length > 0 || item.isDamaged) items.push(item);
     if ((bytes += spent.bytes) > PAGE_BYTES) {
       const sign = range.reverse ? -1 : 1;
@@ -151,6 +153,16 @@ export async function listRows(asking: Asking): Promise<{ items: Item[]; next: s
     signal.throwIfAborted();
   }
   return { items: items.concat(damaged.map(damagedItem)), next: page.next };
+}
+
+function mayBeTrashed(store: Asking['store'], key: string): boolean {
+  try {
+    return isMarked(store.key(key)['host'], key);
+  } catch (error) {
+    // The read of the row reports it.
+    if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return true;
+    throw error;
+  }
 }
 
 /** The map that takes the response past the size of a page is its last. */

@@ -10,13 +10,21 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { hasCode } from '../../../../crdts/error.ts';
-import { ID, isId } from '../../../../crdts/row-layout.ts';
+import { ID, isId, isTrashMark, TRASHED } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { indexNotReady } from '../../../core/replica/rules/reader.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';
 import type { RowIssue } from '../../../core/schema/row-input.ts';
-import { appliedIn, type LookupSpace, type RecordSource, registerAt, RowLookup, signatureOf } from './row-lookups.ts';
+import {
+  appliedIn,
+  isPurgedAt,
+  type LookupSpace,
+  type RecordSource,
+  registerAt,
+  RowLookup,
+  signatureOf,
+} from './row-lookups.ts';
 
 export interface RowName {
   readonly collection: DescribedCollection;
@@ -29,6 +37,8 @@ export interface RowName {
 export interface ProposedRow extends RowName {
   /** The registers that the write sets, by stored name. Undefined removes one. The others are read from the host. */
   readonly registers: ReadonlyMap<string, Value | undefined>;
+  /** The write changes only some fields, which it may also do while a trash hides the row. */
+  readonly isEdit?: boolean;
 }
 
 export const keyOf = ({ collection, id, key }: RowName): string => key ?? `${collection.name}/${id}`;
@@ -55,7 +65,10 @@ export class RowRelations {
   readonly #isReadable: (key: string) => boolean;
   /** By key. */
   readonly #proposed = new Map<string, ProposedRow>();
+  /** Earlier answers by key. A missing row may be in the trash, an erased one is not, and a lost one was not purged either. */
   readonly #missing = new Map<string, boolean>();
+  readonly #erased = new Map<string, boolean>();
+  readonly #lost = new Map<string, boolean>();
   /** The ids of the checked rows, by collection, group and values. */
   readonly #claims = new Map<string, string>();
 
@@ -69,21 +82,32 @@ export class RowRelations {
   /** From now on the row counts as written. */
   propose(row: ProposedRow): void {
     this.#proposed.set(keyOf(row), row);
-    if (this.#missing.size > 0) this.#missing.clear();
+    this.#forget();
   }
 
   /** Reverts `propose`, for a row that is skipped. Its children need another check then. */
   withdraw(row: RowName): void {
     this.#proposed.delete(keyOf(row));
-    this.#missing.clear();
+    this.#forget();
   }
 
-  /** Whether the app hides the row, because a cascading reference leads from it to a row that does not exist. */
-  isOrphan(collection: DescribedCollection, id: string): boolean {
-    return this.#parentsOf(keyOf({ collection, id }), collection).some((parent) => this.#isMissing(parent));
+  #forget(): void {
+    for (const known of [this.#missing, this.#erased, this.#lost]) if (known.size > 0) known.clear();
   }
 
-  /** Whether the row that `parentId` names in a reference of `child` is absent or an orphan. */
+  /**
+   * Says why the app hides a stored row, if it does. It is `trashed` if it or a row that it cascades from is in the trash, or
+   * is being purged. It is an `orphan` if such a row does not exist.
+   */
+  hiddenAs(row: RowName): 'trashed' | 'orphan' | undefined {
+    const key = keyOf(row);
+    if (this.#isTrashed(key, row.collection)) return 'trashed';
+    const missing = this.#parentsOf(key, row.collection).filter((parent) => this.#isMissing(parent));
+    if (missing.length === 0) return undefined;
+    return missing.some((parent) => this.#isLost(parent)) ? 'orphan' : 'trashed';
+  }
+
+  /** Whether the row that `parentId` names in a reference of `child` is absent, an orphan, or hidden by a trash. */
   isParentMissing(child: DescribedCollection, field: DescribedField, parentId: string): boolean {
     return this.#isMissing(parentKey(child, field, parentId));
   }
@@ -108,8 +132,10 @@ export class RowRelations {
       const isTree = isCascading && reference.collection === collection.description.name;
       if (isTree && isChanged() && this.#leadsTo(parent, (each) => each === key, new Map()))
         issues.push({ field: name, message: 'a row cannot be below itself' });
-      else if (this.#isMissing(parent) && (isCascading || isChanged()))
-        issues.push({ field: name, message: `there is no row with the id ${parentId}` });
+      else if (!this.#isMissing(parent) || !(isCascading || isChanged())) continue;
+      else if (this.#isErased(parent)) issues.push({ field: name, message: `there is no row with the id ${parentId}` });
+      else if (row.isEdit !== true || isChanged())
+        issues.push({ field: name, message: `the row with the id ${parentId} is in the trash` });
     }
     return issues;
   }
@@ -126,7 +152,7 @@ export class RowRelations {
     return lookup.candidates(signature);
   }
 
-  /** A row that has a duplicate already may keep its value. An orphan's value is taken, because its parent may return. */
+  /** A row that has a duplicate already may keep its value. The value of an orphan or a trashed row is taken, because it may return. */
   #uniqueIssues(row: ProposedRow): RowIssue[] {
     const { collection, id } = row;
     const key = keyOf(row);
@@ -144,9 +170,11 @@ export class RowRelations {
       const claim = `${collection.name}\0${at}\0${signature}`;
       claims.push(claim);
       const others = [this.#claims.get(claim) ?? id, ...(this.candidates(collection, group, signature) ?? [])];
-      if (!others.some(isRival)) continue;
+      const rival = others.find(isRival);
+      if (rival === undefined) continue;
+      const holder = this.hiddenAs({ collection, id: rival }) === 'trashed' ? 'a row in the trash' : 'another row';
       const names = group.map(({ description }) => description.name);
-      const message = `another row has ${names.length === 1 ? 'this value' : `the same ${names.join(' and ')}`}`;
+      const message = `${holder} has ${names.length === 1 ? 'this value' : `the same ${names.join(' and ')}`}`;
       issues.push({ field: names[0]!, message });
     }
     if (issues.length === 0) for (const claim of claims) this.#claims.set(claim, id);
@@ -159,19 +187,29 @@ export class RowRelations {
 
   /** A corrupt record is never mistaken for a deleted one. */
   #exists(key: string): boolean {
-    try {
-      return this.#proposed.has(key) || registerAt(this.#host, key, ID) !== undefined;
-    } catch (error) {
-      if (hasCode(error, ['RecordDamaged'])) return true;
-      throw error;
-    }
+    return this.#proposed.has(key) || ifDamaged(true, () => registerAt(this.#host, key, ID) !== undefined);
+  }
+
+  #isTrashed(key: string, collection = this.#catalog.collectionAt(key)): boolean {
+    return collection?.description.trash !== undefined && ifDamaged(false, () => isTrashMark(this.#read(key, TRASHED)));
   }
 
   #isMissing(key: string): boolean {
-    return (
-      this.#missing.get(key) ??
-      this.#leadsTo(key, (each) => this.#isReadable(each) && !this.#exists(each), this.#missing)
-    );
+    return this.#reaches(key, this.#missing, (each) => !this.#exists(each) || this.#isTrashed(each));
+  }
+
+  #isErased(key: string): boolean {
+    return this.#reaches(key, this.#erased, (each) => !this.#exists(each));
+  }
+
+  #isLost(key: string): boolean {
+    const isPurged = (each: string): boolean => ifDamaged(true, () => isPurgedAt(this.#host, each));
+    return this.#reaches(key, this.#lost, (each) => !this.#exists(each) && !isPurged(each));
+  }
+
+  /** Like `#leadsTo`, for the rows that the caller may read. */
+  #reaches(key: string, known: Map<string, boolean>, isGoal: (key: string) => boolean): boolean {
+    return known.get(key) ?? this.#leadsTo(key, (each) => this.#isReadable(each) && isGoal(each), known);
   }
 
   /** Whether cascading references lead from `start` to a goal. It adds to the `known` answers, and survives cycles. */
@@ -197,6 +235,15 @@ export class RowRelations {
       const id = reference?.onDelete === 'cascade' ? this.#read(key, storedName) : undefined;
       return isId(id) ? [parentKey(collection, field, id)] : [];
     });
+  }
+}
+
+function ifDamaged(answer: boolean, test: () => boolean): boolean {
+  try {
+    return test();
+  } catch (error) {
+    if (hasCode(error, ['RecordDamaged'])) return answer;
+    throw error;
   }
 }
 

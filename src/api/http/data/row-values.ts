@@ -7,7 +7,7 @@
 import type { Place } from '../../../../crdts/handles.ts';
 import type { Host } from '../../../../crdts/host.ts';
 import { fieldPrefix } from '../../../../crdts/path.ts';
-import { type FieldEdit, ID, ORDER } from '../../../../crdts/row-layout.ts';
+import { type FieldEdit, ID, isTrashMark, ORDER, TRASHED } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';
 import {
@@ -23,6 +23,7 @@ import { hasKind, valueKindOf } from '../../../core/schema/value-types.ts';
 import { type Fields, type FieldType, isReadable, kindAt, thingsAt, typeAt } from './assignment.ts';
 import { canonicalText } from './list-matching.ts';
 import type { CheckedRow } from './row-check.ts';
+import { takenIdIssue } from './row-trash.ts';
 import type { RowWrite } from './row-writing.ts';
 import type { Described } from './whole-map.ts';
 
@@ -40,7 +41,27 @@ export interface ObjectOptions {
 }
 
 /** For the PUT of a map. */
-export function describedObject(target: RowTarget, given: Fields, { types, mode }: ObjectOptions): Described {
+export function describedObject(target: RowTarget, given: Fields, options: ObjectOptions): Described {
+  const { row, host } = target;
+  const hasTrash = row.collection.description.trash !== undefined;
+  const { [TRASHED]: mark, ...others } = given;
+  const mayCreate = options.mode === 'replace' || ID in given;
+  // An object that repeats the stored mark was read from the trash, and is written back.
+  const isWrittenBack = isTrashMark(mark) && row.exists && mark === row.read(TRASHED);
+  const taken = (mayCreate || mark !== undefined) && !isWrittenBack && takenIdIssue(host, row.key, hasTrash);
+  if (taken) row.issues.push(taken);
+  if (!hasTrash) return describedFields(target, given, options);
+  if (!taken && !isWrittenBack && isTrashMark(mark))
+    row.issues.push({ field: TRASHED, message: 'it would put the row in the trash. Omit it' });
+  // A PUT never changes the mark of a row, not even false, because the rule `delete` judges that. A new row drops an old mark.
+  const isStale = mayCreate && !row.exists && row.read(TRASHED) !== undefined;
+  if (isStale) row.registers.set(TRASHED, undefined);
+  const described = describedFields(target, others, options);
+  const list = isStale ? 'emptied' : 'spared';
+  return { ...described, [list]: [...(described[list] ?? []), TRASHED] };
+}
+
+function describedFields(target: RowTarget, given: Fields, { types, mode }: ObjectOptions): Described {
   const { row } = target;
   const { collection, id } = row;
   const twins = twinsIn(target, given);
@@ -153,7 +174,9 @@ function noteIssue({ row, host, place }: RowTarget, name: string, given: Value, 
  * choices in a field, or another type under its name, and may write them here as it may on a device.
  */
 export function describedEdits(row: CheckedRow, write: RowWrite): RowWrite {
+  const hasTrash = row.collection.description.trash !== undefined;
   if (write.isInsert) row.noteReplacement();
+  if (write.isInsert && hasTrash) row.registers.set(TRASHED, undefined);
   const edits = write.edits.map((edit) => describedEdit(row, edit));
   const hasValue = ({ description }: DescribedField): boolean => row.read(description.storedName) !== undefined;
   for (const { field, value } of write.isInsert ? varyingDefaults(row.collection, hasValue) : []) {
@@ -161,7 +184,7 @@ export function describedEdits(row: CheckedRow, write: RowWrite): RowWrite {
     edits.push({ field: storedName, type: 'register', op: 'set', value: value!, isDefault: true });
     row.registers.set(storedName, value);
   }
-  return { ...write, edits };
+  return { ...write, edits, hasTrash };
 }
 
 function describedEdit(row: CheckedRow, edit: FieldEdit): FieldEdit {

@@ -15,7 +15,9 @@ import {
   isStockEdit,
   marksRow,
   ORDER_SUFFIX,
+  PURGED_SUFFIX,
   suffixOf,
+  TRASHED_SUFFIX,
 } from '../../../../crdts/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
@@ -27,6 +29,7 @@ import { invalidRequest } from '../request.ts';
 import type { Body, Caller } from '../route.ts';
 import { BOOLEAN, list, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import { checkKey } from '../server/callers.ts';
+import { isMarked } from './row-trash.ts';
 import { hasStock } from './stocks.ts';
 import { VALUE } from './values.ts';
 
@@ -54,15 +57,23 @@ export interface RowWrite {
   readonly id: string;
   readonly edits: readonly FieldEdit[];
   readonly positions: readonly { readonly id: string; readonly position: string; readonly isDefault?: boolean }[];
+  /** Undefined if the member does not know the collection. */
+  readonly hasTrash?: boolean;
 }
 
 export const MISSING = new HearsayError('NotFound', 'There is no such row.');
 
-/** Throws `InvalidRequest`, `InvalidValue`, `NotPermitted`. */
-export function rowWriteOf(key: string, body: Body, caller: Caller): RowWrite {
+/** Throws `InvalidRequest`. */
+export function splitRowKey(key: string): [collection: string, id: string] {
   const slash = key.lastIndexOf('/');
   const [collection, id] = [key.slice(0, slash), key.slice(slash + 1)];
   if (slash < 1 || !isId(id)) throw invalidRequest('The key of a row is its collection, a slash and its id.');
+  return [collection, id];
+}
+
+/** Throws `InvalidRequest`, `InvalidValue`, `NotPermitted`. */
+export function rowWriteOf(key: string, body: Body, caller: Caller): RowWrite {
+  const [collection, id] = splitRowKey(key);
   const positions = (body['positions'] ?? []) as RowWrite['positions'];
   for (const each of positions) {
     if (!isId(each.id) || !isPosition(each.position))
@@ -124,12 +135,15 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
   // Most ids are new, and one scan tells that.
   const [firstRecord] = host.scan(map, endOfPrefix(map));
   if (!hasId && firstRecord === undefined) return inserted;
-  // A map without an id is kept too, unless it is what an edit of a deleted row has left behind.
+  const refuse = (text: string): Edit[] => [new Refusal(map + ID_SUFFIX, new HearsayError('RowExists', text, { id }))];
+  if (request.hasTrash !== false && isMarked(host, `${collection}/${id}`))
+    return refuse(`The row ${id} of ${collection} is in the trash. Use restore() or purge().`);
+  if (!hasId && has(map + PURGED_SUFFIX))
+    return refuse(`The row ${id} of ${collection} is still being purged. Try again later.`);
+  // A map without an id is kept too, unless it is what a write to a deleted row has left behind.
   const hasData = !groupsIn(host, map, ({ length }) => length).next().done;
-  if (hasId || (hasData && !has(map + EDITED_SUFFIX))) {
-    const error = new HearsayError('RowExists', `${collection} already has a row ${id}. Use update().`, { id });
-    return [new Refusal(map + ID_SUFFIX, error)];
-  }
+  if (hasId || (hasData && !has(map + EDITED_SUFFIX) && !has(map + TRASHED_SUFFIX)))
+    return refuse(`${collection} already has a row ${id}. Use update().`);
   return overLeftovers(host, map, inserted);
 }
 

@@ -10,7 +10,7 @@
 import { type HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { Place } from '../../../../crdts/handles.ts';
 import { fieldPrefix } from '../../../../crdts/path.ts';
-import { ID } from '../../../../crdts/row-layout.ts';
+import { ID, TRASHED } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';
@@ -35,6 +35,7 @@ import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
 import { cascadeOf, writeCascade } from './row-cascade.ts';
 import { CheckedRow, checkRows } from './row-check.ts';
 import { RowRelations } from './row-relations.ts';
+import { type Dependents, isMarked, purgeRow, restoreRow, takenIdIssue, trashRow } from './row-trash.ts';
 import { describedEdits, describedObject, describedValue, type RowTarget } from './row-values.ts';
 import type { RowWrite } from './row-writing.ts';
 import { type Address, operate, placeAt, remove } from './values.ts';
@@ -48,6 +49,8 @@ export interface Change {
   readonly type: AskedType | undefined;
   /** Where it has written. A field has its stored name here. */
   readonly place: Place<Writes>;
+  /** A cascade has left the row in the trash. */
+  readonly isTrashed?: boolean;
 }
 
 /** The type with which a write reaches the field of a row. */
@@ -177,6 +180,7 @@ export class Writer {
     });
     if (name === ID && (asked ?? 'register') === 'register')
       return this.#putAsGiven(address, withValue(idOf(target, given)));
+    if (name === TRASHED && (asked ?? 'register') === 'register') target.row.registers.set(TRASHED, given);
     if (field === undefined) return this.#putAsGiven(address, put);
     const { storedName, type } = field.description;
     const stored = { key, fields: [storedName] };
@@ -249,11 +253,49 @@ export class Writer {
         `'cascade' needs a row of a collection, but the node knows none for ${JSON.stringify(key)}. See "hearsay schema".`,
       );
     const { host } = this;
+    if (root.collection.description.trash !== undefined) {
+      const change = { place: this.places.key(key), type, isTrashed: root.exists };
+      return () => ({ ...change, written: host.batch(() => this.trash(key)) });
+    }
     const scope = { host, catalog: this.#catalog, caller: this.#call.caller, written: [...this.#rows.values()] };
     const cascade = cascadeOf(scope, root);
     for (const each of cascade.deleted.keys()) this.#rows.delete(each);
     for (const each of cascade.cleared) this.#rows.get(each.key)?.registers.set(each.storedName, undefined);
     return () => ({ place: this.places.key(key), type, written: host.batch(() => writeCascade(host, cascade)) });
+  }
+
+  /** Unlike the plans, this and the next two write at once. They must run inside a batch. */
+  trash(key: string): void {
+    const row = this.#rowAt(key);
+    row?.registers.delete(TRASHED);
+    if (row !== undefined && row.collection.description.trash === undefined)
+      row.warnings.push({ field: TRASHED, message: 'the schema has no trash, so the app still shows the row' });
+    trashRow(this.host, key);
+  }
+
+  /** Throws `NotFound`. */
+  restore(key: string): void {
+    const row = this.#rowAt(key);
+    row?.registers.delete(TRASHED);
+    if (row !== undefined) row.isRestored = true;
+    restoreRow(this.host, key);
+  }
+
+  /** `declared` is from the caller's definition, which may be newer than the member's. Throws `InvalidRequest`. */
+  purge(key: string, declared: Dependents | undefined): void {
+    const collection = this.#collectionAt(key);
+    const known = collection?.description;
+    if (declared === undefined && known?.trash === undefined)
+      throw invalidRequest(
+        `The node knows no collection with a trash for ${JSON.stringify(key)}. See "hearsay schema".`,
+      );
+    const namesOf = (kind: 'documents' | 'files'): string[] => [
+      ...new Set([...(known?.[kind] ?? []), ...(declared?.[kind] ?? [])]),
+    ];
+    const referrers = collection === undefined ? [] : this.#catalog.referrersOf(collection);
+    const hasReferrers = declared?.hasReferrers === true || referrers.length > 0;
+    if (isMarked(this.host, key)) this.#rows.delete(key);
+    purgeRow(this.host, key, { documents: namesOf('documents'), files: namesOf('files'), hasReferrers });
   }
 
   /** Plans an insert or update, and returns it as the caller must write it. */
@@ -331,9 +373,10 @@ function noteRegisterAsRow({ row }: RowTarget): void {
 }
 
 /** Returns what to store in the field `id`. */
-function idOf({ row }: RowTarget, given: Value): Value {
+function idOf({ row, host }: RowTarget, given: Value): Value {
   const issues = issuesOfId(row.id, given);
-  row.issues.push(...issues);
+  const taken = takenIdIssue(host, row.key, row.collection.description.trash !== undefined);
+  row.issues.push(...issues, ...(taken ? [taken] : []));
   row.registers.set(ID, row.id);
   return issues.length === 0 ? row.id : given;
 }

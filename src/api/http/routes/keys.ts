@@ -100,6 +100,7 @@ const WRITTEN = object(
     'acknowledged?': list(ID),
     'isSloppy?': BOOLEAN,
     'warnings?': WARNINGS,
+    'isTrashed?': { ...BOOLEAN, description: 'After a delete with `cascade`: the row is in the trash.' },
     'isUnfinished?': { ...BOOLEAN, description: 'A large delete is still running, and has no dots yet.' },
   },
   {
@@ -297,7 +298,8 @@ export const KEY_ROUTES: readonly Route[] = [
       ...WRITE.query,
       cascade: {
         schema: BOOLEAN,
-        description: 'For a row: also delete its children, documents and files, and clear the references to it.',
+        description:
+          'For a row: also delete its children, documents and files, and clear the references to it. With a trash: move it there.',
       },
     },
     codes: WRITE_CODES,
@@ -472,7 +474,7 @@ function change(call: Call, plan: Plan): Promise<Answer> {
   refuseLedger(address.fields);
   return writing(call, async (places) => {
     const writer = new Writer(call, places);
-    const { written, type, place } = changeOnce(call, writer, plan);
+    const { written, type, place, isTrashed } = changeOnce(call, writer, plan);
     // Read the sum now, before any later addition. It is sent only after this addition is durable.
     const value = type === 'counter' && call.method === 'POST' ? readOne(place, type) : undefined;
     const isAsked = call.query.has('w') || call.headers[SESSION_HEADER] !== undefined;
@@ -486,6 +488,7 @@ function change(call: Call, plan: Plan): Promise<Answer> {
       ...(type === 'stock' && call.method === 'POST' && { value: stockJson(place) }),
       ...receiptOf(call, receipt),
       ...writer.warningsField,
+      ...(isTrashed && { isTrashed }),
       ...(receipt === UNFINISHED && { isUnfinished: true }),
     };
   });

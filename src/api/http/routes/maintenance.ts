@@ -90,7 +90,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
      * may read.
      *
      * With `collection`, it has the [rows that the app shows](docs/inspect/IMPORT.md#export-a-collection). Without `format`,
-     * they are between a line with the `columns` and an end line, which counts the `orphans` and `hidden` rows left out.
+     * they are between a line with the `columns` and an end line, which counts the `orphans`, `hidden` and `trashed` rows left out.
      */
     summary: 'Export the data under a key prefix as JSON Lines, one item per line',
     needs: 'admin',

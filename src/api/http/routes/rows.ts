@@ -75,6 +75,7 @@ export const ROW_ROUTES: readonly Route[] = [
     query: {
       prefix: { schema: TEXT, description: 'Only keys that begin with this prefix.' },
       shallow: { schema: BOOLEAN, description: 'Leave out keys that have a slash after the prefix.' },
+      trashed: { schema: BOOLEAN, description: 'Only the rows that have the mark of the trash, a time in `~trashed`.' },
       ...FIELD,
       ...PAGE_PARAMETERS,
       reverse: CONTENT_PARAMETERS.reverse,
@@ -158,7 +159,7 @@ export const ROW_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/v1/rows/{key}',
     /**
-     * - **`op: "insert"`** sets the field `id`, and fails with `RowExists` (409) if this node has the row.
+     * - **`op: "insert"`** sets the field `id`, and fails with `RowExists` (409) if this node has the row, also in the trash.
      *   **`op: "update"`** writes nothing, and returns `isMissing`, if it does not. A `take` then fails with
      *   `SoldOut`. Delete a row with `DELETE /v1/keys/{key}?type=map`.
      * - **An edit** is `{ field, type, op, value? }`: `set` or `delete` for a `register`, `add` for a `counter`,

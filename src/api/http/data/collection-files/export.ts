@@ -147,7 +147,7 @@ class RowExport {
     try {
       const row = this.#read(id, relations);
       if (typeof row === 'object') return row;
-      if (row !== 'deleted') this.#counts[row]++;
+      if (row !== 'deleted') this.#counts[row] = (this.#counts[row] ?? 0) + 1;
     } catch (error) {
       if (!isDamage(error)) throw error;
       const missing = (this.#counts.missing ??= { damaged: 0, keys: [] });
@@ -158,11 +158,12 @@ class RowExport {
   }
 
   /** Returns the row, or the count to which it belongs. */
-  #read(id: string, relations: RowRelations): JsonRow | 'deleted' | 'hidden' | 'orphans' {
+  #read(id: string, relations: RowRelations): JsonRow | 'deleted' | 'hidden' | 'orphans' | 'trashed' {
     const collection = this.#collection;
     const row = new StoredRow(this.#host, collection, id);
     if (row.state !== 'present') return row.state === 'leftovers' ? 'deleted' : 'hidden';
-    if (relations.isOrphan(collection, id)) return 'orphans';
+    const hiddenAs = relations.hiddenAs({ collection, id });
+    if (hiddenAs !== undefined) return hiddenAs === 'orphan' ? 'orphans' : 'trashed';
     if (lackingFields(collection, (field) => row.value(field)).length > 0) return 'hidden';
     const values: Record<string, Value | undefined> = { [ID]: id };
     for (const field of collection.fields) {

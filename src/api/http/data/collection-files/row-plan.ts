@@ -15,6 +15,7 @@ import {
   ORDER_SUFFIX,
   type RecordEdit,
   suffixOf,
+  TRASHED,
 } from '../../../../../crdts/row-layout.ts';
 import { StockHandle } from '../../../../../crdts/stock.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
@@ -33,6 +34,7 @@ import {
 } from '../../../../core/schema/row-input.ts';
 import { STORED_SUFFIX } from '../../../text/collection-file.ts';
 import type { ProposedRow } from '../row-relations.ts';
+import { takenIdIssue } from '../row-trash.ts';
 import { hasTwoForms } from './columns.ts';
 import { elementsByText, inputShowing, isSameValue, shownValue } from './shown-values.ts';
 import { StoredRow } from './stored-row.ts';
@@ -63,8 +65,12 @@ export class RowPlan implements ProposedRow {
     this.collection = collection;
     this.id = id;
     this.stored = new StoredRow(host, collection, id);
-    if (this.stored.state === 'leftovers')
+    const taken = takenIdIssue(host, `${collection.name}/${id}`, collection.description.trash !== undefined);
+    if (taken !== undefined) this.issues.push(taken);
+    if (this.stored.state === 'leftovers') {
       for (const { description } of collection.fields) this.registers.set(description.storedName, undefined);
+      this.registers.set(TRASHED, undefined);
+    }
     for (const field of collection.fields) {
       try {
         this.#planField(field, cells, empty);
