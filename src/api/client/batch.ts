@@ -40,7 +40,7 @@ export type BatchOperation =
 export interface RowOperation {
   readonly key: string;
   readonly type: 'row';
-  readonly op: 'insert' | 'update' | 'delete';
+  readonly op: 'insert' | 'update' | 'delete' | 'trash' | 'restore' | 'purge';
   readonly edits?: readonly FieldEdit[];
   /** New places in the manual order, for the row and others of its collection. */
   readonly positions?:
@@ -48,6 +48,12 @@ export interface RowOperation {
     | undefined;
   /** For a delete. See `DeleteOptions`. */
   readonly cascade?: boolean;
+  /** For a purge: what belongs to the collection's rows. A member that knows the collection does not need it. */
+  readonly dependents?: {
+    readonly documents: readonly string[];
+    readonly files: readonly string[];
+    readonly hasReferrers: boolean;
+  };
   /** The row's id, which is also the end of `key`. It is not sent. */
   readonly id?: string;
 }

@@ -46,6 +46,8 @@ export interface RowPageOptions extends Omit<RowReadOptions, 'r'> {
   readonly reverse?: boolean | undefined;
   /** Leaves out keys that have a slash after the prefix. */
   readonly isShallow?: boolean | undefined;
+  /** Only the rows that have the mark of the trash. */
+  readonly isTrashed?: boolean | undefined;
 }
 
 export interface RowWriteOptions extends WriteOptions, Pick<RowOperation, 'positions'> {}
@@ -89,9 +91,9 @@ export class RemoteRows {
 
   /** Yields the maps under `prefix`, in the order of their keys. A page may be empty and still have a `next`. */
   async *pages(prefix = '', options: RowPageOptions = {}): AsyncGenerator<Page<ListedRow>, void> {
-    const { fields, reverse, isShallow, timeoutMs, signal } = options;
+    const { fields, reverse, isShallow, isTrashed: trashed, timeoutMs, signal } = options;
     for (let { after, limit = PAGE_LIMIT_MAX } = options; ; limit = PAGE_LIMIT_MAX) {
-      const query = { prefix, shallow: isShallow, field: fields, after, limit, reverse, timeoutMs };
+      const query = { prefix, shallow: isShallow, trashed, field: fields, after, limit, reverse, timeoutMs };
       const page = await this.#requests.ask<Page<JsonRow>>('GET', '/v1/rows', { query, waitMs: timeoutMs, signal });
       yield { items: page.items.map(rowOf), next: page.next };
       if (page.next === null) return;

@@ -34,8 +34,8 @@ import {
 import { canHave } from './remote-parents.ts';
 import { RemoteRelations } from './remote-relations.ts';
 import { RemoteTable } from './remote-table.ts';
-import type { Problem } from './rows.ts';
-import { invalidOption } from './sorting.ts';
+import type { Problem, TrashedRow } from './rows.ts';
+import { compareRaw, invalidOption } from './sorting.ts';
 import { ExactSum } from './sum.ts';
 import { warnOfUndefined } from './undefined-filter.ts';
 import type { Duplicate } from './unique.ts';
@@ -162,6 +162,14 @@ export class RemoteCollection<F extends Fields> {
   readonly duplicates = async (options?: ListOptions): Promise<readonly Duplicate<Row<F>>[]> =>
     (await this.#relations(options).duplicates(this.definition)) as readonly Duplicate<Row<F>>[];
 
+  /** Returns the rows in the trash, the latest delete first, as `Collection.trashed` does. Throws `InvalidOption`. */
+  readonly trashed = async (options?: ListOptions): Promise<readonly TrashedRow<Row<F>>[]> => {
+    this.#checkHasTrash();
+    const found = await this.#table.trashed(this.#rows, options);
+    found.sort((a, b) => b.trashedMs - a.trashedMs || compareRaw(a.row.id, b.row.id));
+    return Object.freeze(found) as readonly TrashedRow<Row<F>>[];
+  };
+
   /** Adds a row. With `idempotencyKey`, `values` needs an `id`, because a retry would generate another one. */
   readonly insert = async (
     values: Input<F>,
@@ -232,14 +240,17 @@ export class RemoteCollection<F extends Fields> {
   /** Returns the delete of a row as an operation for `client.batch`. It writes nothing. Throws `InvalidRow` for an invalid id, and `InvalidOption` if the delete needs `toCascade`. */
   readonly toDelete = (id: string): RowOperation => {
     if (!isId(id)) throw invalidRow(this.definition, [{ field: ID, message: 'expected text without a slash' }]);
+    if (this.#hasTrash) return this.#operation('trash', id);
     if (this.#hasDependents)
       throw invalidOption(`A row of ${this.definition.name} may have children, documents or files. Use toCascade().`);
-    return { id, key: this.#table.keyOf(id), type: 'row', op: 'delete' };
+    return this.#operation('delete', id);
   };
 
   /** Returns all operations of `delete` for `client.batch`. It writes nothing. Throws `BatchTooLarge`. */
-  readonly toCascade = async (id: string, options?: ListOptions): Promise<BatchOperation[]> =>
-    isId(id) ? this.#relations(options).cascade(this.definition, id) : [];
+  readonly toCascade = async (id: string, options?: ListOptions): Promise<BatchOperation[]> => {
+    if (!isId(id)) return [];
+    return this.#hasTrash ? [this.toDelete(id)] : this.#relations(options).cascade(this.definition, id);
+  };
 
   /**
    * Changes the given fields in one batch, as `Collection.update` does. If there is no such row, the result has `isMissing`,
@@ -273,13 +284,51 @@ export class RemoteCollection<F extends Fields> {
   /**
    * Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. The same batch
    * deletes the row's declared documents and files, and cascades or clears the references to it. Throws `BatchTooLarge`.
+   *
+   * If the collection has a trash, it only marks the row. That hides it with all that cascades from it.
    */
   readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
     if (!isId(id)) return { dots: [] };
+    if (this.#hasTrash) return this.#rows.batch([this.toDelete(id)], options);
     if (!this.#hasDependents) return this.#rows.delete(this.#table.keyOf(id), options);
     const rows = this.#rows.inSession();
     return rows.batch(await this.#relations(waitOf(options), rows).cascade(this.definition, id), options);
   };
+
+  /** Takes a row out of the trash, as `Collection.restore` does. Throws `NotFound` if it was purged, and `InvalidOption`. */
+  readonly restore = async (id: string, options: WriteOptions = {}): Promise<Written> => {
+    this.#checkHasTrash();
+    const text = `The trash of ${this.definition.name} has no row ${id}. It may have been purged.`;
+    try {
+      if (canHave(this.definition, id)) return await this.#rows.batch([this.#operation('restore', id)], options);
+    } catch (error) {
+      // The node's message is about an operation of a batch.
+      if (!hasCode(error, ['NotFound'])) throw error;
+    }
+    throw new HearsayError('NotFound', text, { id });
+  };
+
+  /** Deletes a row of the trash for good, as `Collection.purge` does. It does nothing to any other row. Throws `InvalidOption`. */
+  readonly purge = async (id: string, options: WriteOptions = {}): Promise<Written> => {
+    this.#checkHasTrash();
+    if (!canHave(this.definition, id)) return { dots: [] };
+    const { documents, files, referrers } = this.definition;
+    const dependents = { documents, files, hasReferrers: referrers.length > 0 };
+    return this.#rows.batch([{ ...this.#operation('purge', id), dependents }], options);
+  };
+
+  #operation(op: RowOperation['op'], id: string): RowOperation {
+    return { id, key: this.#table.keyOf(id), type: 'row', op };
+  }
+
+  get #hasTrash(): boolean {
+    return this.definition.trash !== undefined;
+  }
+
+  /** trash.ts has the same check, but importing it would load the code of a store. */
+  #checkHasTrash(): void {
+    if (!this.#hasTrash) throw invalidOption(`${this.definition.name} has no trash. Define it with the option trash.`);
+  }
 
   get #hasDependents(): boolean {
     const { referrers, documents, files } = this.definition;

@@ -1,5 +1,5 @@
 /** Finds out over HTTP which referenced rows are missing. relations.ts defines that. A row that the caller may not read is not missing. */
-import { ID, isId } from '../../../crdts/row-layout.ts';
+import { ID, isId, isTrashMark, PURGED, TRASHED } from '../../../crdts/row-layout.ts';
 import type { ReadOptions } from '../../api/client/places.ts';
 import type { ListedRow, RemoteRows } from '../../api/client/rows.ts';
 import type { Definition, Reference } from './definition.ts';
@@ -12,6 +12,19 @@ const keyOf = ([{ name }, id]: Parent): string => `${name}/${id}`;
 
 export const hasId = ({ fields }: ListedRow): boolean =>
   fields.some(({ field, type }) => field === ID && type === 'register');
+
+/** That hides the row only if its collection has a trash. */
+export const hasTrashMark = ({ fields }: ListedRow): boolean =>
+  fields.some(({ field, type, value }) => field === TRASHED && type === 'register' && isTrashMark(value));
+
+const isPurged = ({ fields }: ListedRow): boolean =>
+  fields.some(({ field, type }) => field === PURGED && type === 'flag');
+
+/** The two tests that a `RowReader` takes. */
+export interface ParentTests {
+  readonly isMissing: IsMissing;
+  readonly isInTrash: IsMissing;
+}
 
 export const storedParent = ({ fields }: ListedRow, { column }: Reference): unknown =>
   fields.find(({ field, type }) => field === column.storedName && type === 'register')?.value;
@@ -31,8 +44,9 @@ export async function missingParents(
   definition: Definition,
   idsOf: (reference: Reference) => readonly unknown[],
   options: ReadOptions | undefined,
-): Promise<IsMissing> {
-  const missing = new Set<string>();
+): Promise<ParentTests> {
+  /** A missing row is either lost, or hidden by a trash or a purge. One that cascades from both kinds counts as lost. */
+  const [lost, hidden] = [new Set<string>(), new Set<string>()];
   /** For each row that was asked for, the keys of the rows that cascade from it. */
   const dependents = new Map<string, string[]>();
   let level: Parent[] = [];
@@ -42,7 +56,7 @@ export async function missingParents(
     if (!dependents.has(key)) {
       dependents.set(key, []);
       if (canHave(parent, id)) level.push([parent, id]);
-      else missing.add(key);
+      else lost.add(key);
     }
     if (child !== undefined) dependents.get(key)!.push(child);
   };
@@ -51,15 +65,19 @@ export async function missingParents(
     const parents = level;
     level = [];
     const cascading = new Set(parents.flatMap(([{ references }]) => references.filter(isCascading)));
-    const fields = [ID, ...new Set(Array.from(cascading, ({ column }) => column.storedName))];
+    const marks = parents.some(([{ trash }]) => trash !== undefined) ? [TRASHED, PURGED] : [PURGED];
+    const fields = [ID, ...marks, ...new Set(Array.from(cascading, ({ column }) => column.storedName))];
     const found = await rows.several(parents.map(keyOf), { ...options, fields });
-    for (const [at, [{ references }]] of parents.entries()) {
+    for (const [at, [{ references, trash }]] of parents.entries()) {
       const row = found[at];
       if (row === undefined || row.isDamaged) continue;
-      if (!hasId(row)) missing.add(row.key);
+      if (trash !== undefined && hasTrashMark(row)) hidden.add(row.key);
+      if (!hasId(row)) (isPurged(row) ? hidden : lost).add(row.key);
       else for (const each of references.filter(isCascading)) add(each.parent, storedParent(row, each), row.key);
     }
   }
-  for (const key of missing) for (const child of dependents.get(key)!) missing.add(child);
-  return missingFor(definition, (parent, id) => missing.has(keyOf([parent, id])));
+  for (const keys of [lost, hidden]) for (const key of keys) for (const child of dependents.get(key)!) keys.add(child);
+  const testOf = (test: (key: string) => boolean): IsMissing =>
+    missingFor(definition, (parent, id) => test(keyOf([parent, id])));
+  return { isMissing: testOf((key) => lost.has(key) || hidden.has(key)), isInTrash: testOf((key) => !lost.has(key)) };
 }

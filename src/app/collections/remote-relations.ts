@@ -121,13 +121,13 @@ export class RemoteRelations {
   ): Promise<void> {
     const before = earlier.filter((each) => each.type === 'row');
     const parentIds = ({ column }: Reference): unknown[] => [writtenIn(edits, column)?.value];
-    const isMissing = await missingParents(this.#rows, definition, parentIds, this.#options);
+    const { isMissing } = await missingParents(this.#rows, definition, parentIds, this.#options);
     const issues: Issue[] = [];
     for (const { column, parent } of definition.references) {
       const value = writtenIn(edits, column)?.value;
       if (value === undefined) continue;
       const last = before.findLast(({ key, op }) => op !== 'update' && key === `${parent.name}/${value as string}`);
-      if (last ? last.op === 'delete' : isMissing(column, value as string))
+      if (last ? last.op !== 'insert' && last.op !== 'restore' : isMissing(column, value as string))
         issues.push({ field: column.name, message: `there is no row with the id ${value as string}` });
       else if (kind === 'update' && (await this.#closesCycle(definition, id, column, value, before)))
         issues.push({ field: column.name, message: CYCLIC });
@@ -136,7 +136,10 @@ export class RemoteRelations {
       const written = writtenValues(definition, group, kind, edits);
       const [field] = Object.keys(written);
       if (field === undefined || issues.some((issue) => issue.field === field)) continue;
-      if (await this.#isTaken(definition, group, id, written, before)) issues.push(takenIssue(group, field));
+      const holder = await this.#holderOf(definition, group, id, written, before);
+      if (holder === undefined) continue;
+      const isHidden = await this.#tableOf(definition).isHidden(this.#rows, holder, this.#options);
+      issues.push(takenIssue(group, field, isHidden));
     }
     if (issues.length > 0) throw invalidRow(definition, issues);
   }
@@ -166,13 +169,14 @@ export class RemoteRelations {
     return false;
   }
 
-  async #isTaken(
+  /** Returns the id of another row that has the values. */
+  async #holderOf(
     definition: Definition,
     group: Group,
     id: string,
     written: Values,
     earlier: readonly RowOperation[],
-  ): Promise<boolean> {
+  ): Promise<string | undefined> {
     const table = new RemoteTable(definition, 'stored');
     const pending = pendingValues(definition, group, earlier);
     const values = { ...pending.get(id), ...written };
@@ -181,17 +185,18 @@ export class RemoteRelations {
       const target = await table.target(this.#rows, id, this.#options);
       for (const name of unwritten) values[name] = registerOf(target, definition.columns.get(name)!).shown?.output;
     }
-    if (!isClaim(group, values)) return false;
+    if (!isClaim(group, values)) return undefined;
 
     const agrees = (other: Values): boolean => Object.keys(other).every((name) => isSame(other[name], values[name]));
     const rivals = [...pending.keys()].filter((other) => other !== id && agrees(pending.get(other)!));
-    if (rivals.some((other) => isClaim(group, pending.get(other)!))) return true;
+    const claimant = rivals.find((other) => isClaim(group, pending.get(other)!));
+    if (claimant !== undefined) return claimant;
     // The batch gives these rows only some of the values. They may have the others already.
     const updated = rivals.length === 0 ? [] : await ifReadable(table.several(this.#rows, rivals, this.#options));
     const holders = await ifReadable(this.holdersOf(definition, values, table));
-    return [...(updated ?? []), ...(holders ?? [])].some(
+    return [...(updated ?? []), ...(holders ?? [])].find(
       (row) => row.id !== id && agrees({ ...valuesIn(group, row), ...pending.get(row.id) }),
-    );
+    )?.id;
   }
 
   /** Returns the operations that delete a row with what belongs to it. Throws `BatchTooLarge`. */
@@ -265,14 +270,17 @@ async function ifReadable<Result>(read: Promise<Result>): Promise<Result | undef
   }
 }
 
-/** Returns the values that the operations give to a group, by the id of the row. A delete empties all fields. */
+/** Returns the values that the operations give to a group, by the id of the row. A delete or purge empties all fields. */
 function pendingValues(definition: Definition, group: Group, operations: readonly RowOperation[]): Map<string, Values> {
   const prefix = `${definition.name}/`;
   const pending = new Map<string, Values>();
   for (const { key, op, edits = [] } of operations) {
     if (!key.startsWith(prefix) || key.includes('/', prefix.length)) continue;
+    // A row keeps its values in the trash.
+    if (op === 'trash' || op === 'restore') continue;
     const id = key.slice(prefix.length);
-    const written = op === 'delete' ? valuesIn(group, {}) : writtenValues(definition, group, op, edits);
+    const written =
+      op === 'delete' || op === 'purge' ? valuesIn(group, {}) : writtenValues(definition, group, op, edits);
     if (Object.keys(written).length > 0) pending.set(id, { ...pending.get(id), ...written });
   }
   return pending;

@@ -4,7 +4,7 @@
  * A query reads the rows that the node's indexes propose, or else all rows. Either way it decodes and tests them here, so the result is the same.
  */
 import { elementPath, keyPrefix, type Path, typed } from '../../../crdts/path.ts';
-import { ID, isId, ORDER, suffixOf } from '../../../crdts/row-layout.ts';
+import { ID, isId, ORDER, suffixOf, TRASHED } from '../../../crdts/row-layout.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { ReadOptions } from '../../api/client/places.ts';
 import type { ListedRow, RemoteRows, RowPageOptions } from '../../api/client/rows.ts';
@@ -17,15 +17,15 @@ import { lastPlan, type Placed } from './order.ts';
 import { isSelected } from './query.ts';
 import { planOf, type QueryPlan } from './query-plan.ts';
 import { Readings } from './readings.ts';
-import { canHave, hasId, missingParents, storedParent } from './remote-parents.ts';
+import { canHave, hasId, missingParents, type ParentTests, storedParent } from './remote-parents.ts';
 import { rowOfValues, type ValidRow } from './row-list.ts';
 import {
   type AnyRow,
-  type IsMissing,
   ORPHANED,
   type Problem,
   RowReader,
   type StoredRow,
+  type TrashedRow,
   warnOfProblem,
 } from './rows.ts';
 import { compareRaw } from './sorting.ts';
@@ -41,6 +41,8 @@ const PAGE_ROWS = 1_000;
 
 const POSITIONS = new RowReader({ columns: new Map() });
 
+const NONE_MISSING: ParentTests = { isMissing: () => false, isInTrash: () => false };
+
 export class RemoteTable {
   readonly #definition: Definition;
   readonly #prefix: string;
@@ -52,13 +54,16 @@ export class RemoteTable {
   readonly #shows: 'shown' | 'stored';
   #isQuiet = false;
 
-  /** With 'stored', it also returns orphans, and references as they are stored. */
+  /** With 'stored', it also returns orphans and the rows that a trash hides, and references as they are stored. */
   constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown') {
     this.#shows = shows;
     this.#definition = definition;
     this.#prefix = `${definition.name}/`;
-    this.#fields = [ID, ORDER, ...Array.from(definition.columns.values(), ({ storedName }) => storedName)];
-    this.#finder = new RemoteFinder(definition);
+    const storedNames = Array.from(definition.columns.values(), ({ storedName }) => storedName);
+    // Without its mark, a trashed row decodes like any other.
+    const marks = definition.trash !== undefined && shows === 'shown' ? [TRASHED] : [];
+    this.#fields = [ID, ORDER, ...marks, ...storedNames];
+    this.#finder = new RemoteFinder(definition, shows === 'stored');
   }
 
   keyOf(id: string): string {
@@ -80,6 +85,19 @@ export class RemoteTable {
     return (await this.#several(rows, ids, options)).flatMap(({ row }) => row ?? []);
   }
 
+  /** True if the row is in the trash, or a row that it cascades from is. */
+  async isHidden(rows: RemoteRows, id: string, options: ReadOptions): Promise<boolean> {
+    return (await this.#several(rows, [id], options))[0]?.isHidden === true;
+  }
+
+  /** Returns the rows that a restore would show, in any order. The node reads the mark of every row. */
+  async trashed(rows: RemoteRows, options: ReadOptions = {}): Promise<TrashedRow<AnyRow>[]> {
+    const found: TrashedRow<AnyRow>[] = [];
+    for await (const page of this.#pages(rows, { ...options, fields: this.#fields, isTrashed: true }))
+      for (const { trashed } of await this.#shown(rows, page, options)) if (trashed !== undefined) found.push(trashed);
+    return found;
+  }
+
   /** Returns the row for an update, and whether it is stored, valid or not. */
   async target(rows: RemoteRows, id: string, options?: ReadOptions): Promise<Target & { readonly exists: boolean }> {
     const listed = await this.#fetch(rows, id, options);
@@ -92,7 +110,7 @@ export class RemoteTable {
       elements: (path) => ((fields.get(path)?.value ?? []) as readonly Value[]).map((each) => elementPath(path, each)),
     };
     const readings = this.#remembered.has(id) ? this.#readings : new Readings();
-    const isMissing = await this.#missingFor(rows, [listed], options);
+    const { isMissing } = await this.#missingFor(rows, [listed], options);
     return { id, map, stored: withCleared(stored, this.#definition, map, isMissing), readings, exists: hasId(listed) };
   }
 
@@ -161,7 +179,7 @@ export class RemoteTable {
         visitAll(await this.#shown(rows, page, options));
       return;
     }
-    const isMissing = await this.#missing(
+    const { isMissing } = await this.#missing(
       rows,
       ({ column }) => found.matches.map(({ row }) => row[column.name]),
       options,
@@ -270,11 +288,12 @@ export class RemoteTable {
   }
 
   async #decoded(rows: RemoteRows, page: readonly ListedRow[], options: ReadOptions | undefined): Promise<StoredRow[]> {
-    const reader = new RowReader(this.#definition, this.#readings, await this.#missingFor(rows, page, options));
+    const { isMissing, isInTrash } = await this.#missingFor(rows, page, options);
+    const reader = new RowReader(this.#definition, this.#readings, isMissing, isInTrash);
     return page.flatMap((listed) => this.#decode(reader, listed) ?? []);
   }
 
-  #missingFor(rows: RemoteRows, page: readonly ListedRow[], options: ReadOptions | undefined): Promise<IsMissing> {
+  #missingFor(rows: RemoteRows, page: readonly ListedRow[], options: ReadOptions | undefined): Promise<ParentTests> {
     return this.#missing(rows, (reference) => page.map((listed) => storedParent(listed, reference)), options);
   }
 
@@ -282,8 +301,8 @@ export class RemoteTable {
     rows: RemoteRows,
     idsOf: (reference: Reference) => unknown[],
     options: ReadOptions | undefined,
-  ): Promise<IsMissing> {
-    return this.#shows === 'stored' ? () => false : missingParents(rows, this.#definition, idsOf, options);
+  ): Promise<ParentTests> {
+    return this.#shows === 'stored' ? NONE_MISSING : missingParents(rows, this.#definition, idsOf, options);
   }
 
   #decode(reader: RowReader, listed: ListedRow): StoredRow | undefined {

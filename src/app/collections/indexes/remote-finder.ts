@@ -6,6 +6,7 @@
  * limit. Joining pages instead would miss a row that moves between them.
  */
 import { PATH_BYTES_MAX } from '../../../../crdts/path.ts';
+import { TRASHED } from '../../../../crdts/row-layout.ts';
 import { firstIndex } from '../../../../crdts/search.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
 import type { RemoteRows } from '../../../api/client/rows.ts';
@@ -43,9 +44,11 @@ class Cut extends Error {}
 
 export class RemoteFinder {
   readonly #definition: Definition;
+  readonly #includesTrash: boolean;
   #cached: Layout | undefined;
 
-  constructor(definition: Definition) {
+  constructor(definition: Definition, includesTrash: boolean) {
+    this.#includesTrash = includesTrash;
     this.#definition = definition;
   }
 
@@ -108,12 +111,14 @@ export class RemoteFinder {
       if (answer === undefined) return undefined;
       const stored = setOf(request, answer);
       const unindexed = new Set(answer.unindexed);
+      const isWanted = ({ id, row }: ValidRow): boolean =>
+        !unindexed.has(id) && (this.#includesTrash || row[TRASHED] === undefined);
       const found: ValidRow[] = [];
       try {
         for (const { values } of isSorted
           ? sortedCandidates(stored, fit, plan, after)
           : allCandidates(stored, fit, plan))
-          if (!unindexed.has(values.id) && found.push(values) === count) break;
+          if (isWanted(values) && found.push(values) === count) break;
       } catch (error) {
         if (error instanceof Cut) continue;
         throw error;
