@@ -7,7 +7,7 @@ import type { Client } from '../../../api/client/client.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
 import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { CollectionDescription, KnownCollection } from '../../../core/schema/description.ts';
-import { hasId } from '../remote-parents.ts';
+import { hasId, hasTrashMark } from '../remote-parents.ts';
 import { type Difference, differencesOf, removalOf } from './differences.ts';
 import { Prober } from './probes.ts';
 import { describeAll, readSchema, type SchemaInput } from './publish.ts';
@@ -111,13 +111,14 @@ class Comparison {
   async read(remote: RemoteRows, space: string | undefined): Promise<void> {
     const { signal, onProgress } = this.#options;
     const [old, next] = [new Catalog(this.#before, space), new Catalog(this.#after, space)];
-    const prober = new Prober(remote, signal);
+    const prober = new Prober(remote, next, signal);
     for await (const [name, rows] of pagesOf(remote, [old, next], signal)) {
       const [before, after] = [old.collection(name), next.collection(name)];
       for (const tally of this.#addPair(before?.description, after)) {
         const { probe } = tally.difference;
         if (probe === undefined) continue;
-        const found = after === undefined ? rows : await prober.find(probe, { rows, before, after });
+        const found =
+          after === undefined ? untrashed(rows, before!) : await prober.find(probe, { rows, before, after });
         tally.rowCount += found.length;
         if (found[0] !== undefined) tally.example ??= { ...(space !== undefined && { space }), key: found[0].key };
       }
@@ -149,6 +150,10 @@ class Comparison {
     return tallies;
   }
 }
+
+/** Removing a collection does not hide the rows that were deleted already. */
+const untrashed = (rows: readonly ListedRow[], { description }: DescribedCollection): readonly ListedRow[] =>
+  description.trash === undefined ? rows : rows.filter((row) => !hasTrashMark(row));
 
 /** Yields all rows that the catalogs describe, some at a time, with the name of their collection. */
 async function* pagesOf(

@@ -8,10 +8,11 @@ import type { DescribedField } from '../../../core/schema/described-field.ts';
 import type { CollectionDescription, FieldDescription } from '../../../core/schema/description.ts';
 import { hasKind, misfitOf, nameOfType } from '../../../core/schema/value-types.ts';
 import { isSubtype } from './subtypes.ts';
+import { retentionText } from './text.ts';
 
 /** Which stored rows a difference concerns. */
 export type Probe =
-  | { readonly type: 'all' }
+  | { readonly type: 'all' | 'trashed' }
   | { readonly type: 'filled' | 'empty' | 'invalid' | 'orphaned'; readonly field: FieldDescription }
   | { readonly type: 'duplicate'; readonly names: readonly string[] };
 
@@ -36,7 +37,7 @@ export function differencesOf(before: CollectionDescription | undefined, next: D
   return [
     ...next.fields.flatMap((field) => ofField(before, field)),
     ...after.uniques.flatMap((names) => ofUnique(before, after, names)),
-    ...(before === undefined ? [] : ofRemovedParts(before, after)),
+    ...(before === undefined ? [] : [...ofRemovedParts(before, after), ...ofTrash(before, after)]),
   ];
 }
 
@@ -169,6 +170,19 @@ function ofUnique(
       probe: { type: 'duplicate', names },
     },
   ];
+}
+
+function ofTrash({ trash: old }: CollectionDescription, { trash }: CollectionDescription): Difference[] {
+  const warn = (message: string): Difference[] => [{ message, harm: 'warning', probe: { type: 'trashed' } }];
+  if (old === undefined)
+    return trash === undefined
+      ? []
+      : warn('It gets a trash. An older app still shows trashed rows, and its delete erases a row for good.');
+  if (trash === undefined)
+    return warn('Its trash is removed. The rows in the trash show again, with their children. Purge them first.');
+  if (trash.retentionMs >= old.retentionMs) return [];
+  const [from, to] = [retentionText(old.retentionMs), retentionText(trash.retentionMs)];
+  return warn(`Its trash keeps rows for ${to}, instead of ${from}. Members purge those that have been there longer.`);
 }
 
 function ofRemovedParts(before: CollectionDescription, after: CollectionDescription): Difference[] {

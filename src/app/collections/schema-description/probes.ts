@@ -1,11 +1,11 @@
-/** Finds the stored rows that a difference between two versions concerns (differences.ts). */
-import { ID } from '../../../../crdts/row-layout.ts';
+/** Finds the stored rows that a difference between two versions concerns (differences.ts). A trashed row counts, because it may be restored. */
+import { ID, TRASHED } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
-import type { DescribedCollection } from '../../../core/schema/catalog.ts';
+import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { FieldDescription } from '../../../core/schema/description.ts';
 import { keyOf } from '../equality.ts';
-import { hasId } from '../remote-parents.ts';
+import { hasId, hasTrashMark } from '../remote-parents.ts';
 import { isFilled } from '../unique-groups.ts';
 import { type Probe, twinIn } from './differences.ts';
 
@@ -19,10 +19,12 @@ export interface RowsToProbe {
 /** For one space. It remembers each value of a new unique field. */
 export class Prober {
   readonly #remote: RemoteRows;
+  readonly #next: Catalog;
   readonly #signal: AbortSignal | undefined;
   readonly #claims = new Set<string>();
 
-  constructor(remote: RemoteRows, signal: AbortSignal | undefined) {
+  constructor(remote: RemoteRows, next: Catalog, signal: AbortSignal | undefined) {
+    this.#next = next;
     this.#remote = remote;
     this.#signal = signal;
   }
@@ -31,6 +33,8 @@ export class Prober {
     switch (probe.type) {
       case 'all':
         return page.rows;
+      case 'trashed':
+        return page.rows.filter(hasTrashMark);
       case 'filled':
         return page.rows.filter((row) => storedIn(row, probe.field) !== undefined);
       case 'empty':
@@ -50,8 +54,11 @@ export class Prober {
       return id && `${after.under}${field.reference?.collection}/${id}`;
     };
     const keys = [...new Set(rows.flatMap((row) => parentOf(row) ?? []))];
-    const parents = await this.#remote.several(keys, { fields: [ID], signal: this.#signal });
-    const missing = new Set(parents.flatMap((parent) => (parent === undefined || hasId(parent) ? [] : parent.key)));
+    const parents = await this.#remote.several(keys, { fields: [ID, TRASHED], signal: this.#signal });
+    // A new reference to a trashed parent hides its row too, and the purge of that parent deletes it.
+    const isMissing = (parent: ListedRow): boolean =>
+      !hasId(parent) || (hasTrashMark(parent) && this.#next.collectionAt(parent.key)?.description.trash !== undefined);
+    const missing = new Set(parents.flatMap((parent) => (parent !== undefined && isMissing(parent) ? parent.key : [])));
     return rows.filter((row) => missing.has(parentOf(row) ?? ''));
   }
 

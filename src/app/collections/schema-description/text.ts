@@ -14,15 +14,29 @@ export function formatSchema(collections: readonly PublishedCollection[]): strin
   return lines.join('\n');
 }
 
-/** For example `tasks (from rules, in the spaces team:…, ordered)`. */
-function collectionTitle({ name, source, spaces, isUnderAnyPrefix, isOrdered }: PublishedCollection): string {
+/** For example `tasks (from rules, in the spaces team:…, ordered, trash for 30 days)`. */
+function collectionTitle({ name, source, spaces, isUnderAnyPrefix, isOrdered, trash }: PublishedCollection): string {
   const notes = [
     source === 'rules' ? 'from rules' : 'pushed',
     spaces !== undefined && `in the spaces ${spaces}…`,
     isUnderAnyPrefix && 'under any prefix',
     isOrdered && 'ordered',
+    trash && `trash for ${retentionText(trash.retentionMs)}`,
   ];
   return `${name} (${notes.filter(Boolean).join(', ')})`;
+}
+
+const UNITS = [
+  ['day', 86_400_000],
+  ['hour', 3_600_000],
+  ['minute', 60_000],
+  ['second', 1_000],
+] as const;
+
+/** Uses the largest unit that is exact, as in `36 hours`. */
+export function retentionText(retentionMs: number): string {
+  const [unit, ms] = UNITS.find(([, each]) => retentionMs % each === 0) ?? ['millisecond', 1];
+  return `${retentionMs / ms} ${unit}${retentionMs === ms ? '' : 's'}`;
 }
 
 /** Returns the name and a description of each field, unique group, document and folder. */
