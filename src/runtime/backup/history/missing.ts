@@ -14,12 +14,13 @@ import { isPresent } from '../../../../crdts/host.ts';
 import { endOfName, endOfPrefix, nameAt, type Path, TYPE_BYTES, typeOf } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf, ofKind } from '../../../../crdts/record.ts';
 import { restoreCounter, restoreRival, restoreSpans, restoreValue } from '../../../../crdts/restore.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { stockRecordAt } from '../../../../crdts/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { type Span, spansOf } from '../../../../crdts/types/counter-links.ts';
 import { registerValue, rivals } from '../../../../crdts/types/register.ts';
+import { turnOff } from '../../../../crdts/types/toggle.ts';
 import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
 import type { RecordReader } from '../../files/stored-contents.ts';
 
@@ -39,12 +40,24 @@ export const keyOf = (path: Path): Path => path.slice(0, endOfName(path, 0));
 
 export const idPathOf = (key: Path): Path => key + TYPE_BYTES.map + ID_SUFFIX;
 
-/** `leftover` is what a write has left of a row that was deleted. */
+/** `leftover` is what a write has left of a row that was deleted, or what a purge has. */
 export function kindOf(key: Path, read: RecordReader['entries']): 'row' | 'leftover' | 'plain' {
   const id = registerValue(read(idPathOf(key)), 0);
   if (typeof id === 'string' && nameAt(key, 0).endsWith(`/${id}`)) return 'row';
-  const edited = key + TYPE_BYTES.map + EDITED_SUFFIX;
-  return id === undefined && isPresent(edited, read(edited), 0) ? 'leftover' : 'plain';
+  const remains = [EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX].map((suffix) => key + TYPE_BYTES.map + suffix);
+  return id === undefined && remains.some((path) => isPresent(path, read(path), 0)) ? 'leftover' : 'plain';
+}
+
+/** A purged row returns to the trash. A row that exists must not, and members would delete the children of a row with the flag. */
+function wouldDelete(path: Path, isMissing: boolean): boolean {
+  const map = keyOf(path) + TYPE_BYTES.map;
+  return path === map + PURGED_SUFFIX || (!isMissing && path === map + TRASHED_SUFFIX);
+}
+
+/** Returns the edit that stops the purge of a row whose `id` comes back. */
+function purgeEndOf(path: Path, live: RecordReader): Edit[] {
+  const flag = keyOf(path) + TYPE_BYTES.map + PURGED_SUFFIX;
+  return path === idPathOf(keyOf(path)) && hasData(live, flag) ? [turnOff(flag)] : [];
 }
 
 /** Whether a record had data and still has. A counter must still have some of the same additions. */
@@ -100,11 +113,12 @@ export function editsFor(path: Path, before: readonly Entry[], live: RecordReade
       .filter(({ body }) => known.size < known.add(toByteString(body)).size)
       .map(({ body }) => replaceChunks(path, new Set(), body));
   }
-  if (isPresent(path, now, 0)) return [];
+  if (isPresent(path, now, 0) || wouldDelete(path, isMissing)) return [];
   const values = rivals(before, 0).slice(0, type === 'register' ? undefined : 1);
   // The record lives as long as its longest-lived dot, which need not be among these.
   const expires = expiryOf(before);
-  return values.map((entry, at) => (at === 0 ? restoreValue : restoreRival)(path, { ...entry, expires }));
+  const edits = values.map((entry, at) => (at === 0 ? restoreValue : restoreRival)(path, { ...entry, expires }));
+  return [...edits, ...purgeEndOf(path, live)];
 }
 
 function counterEdits(path: Path, before: readonly Entry[], now: readonly Entry[]): Edit[] {
