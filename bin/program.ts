@@ -20,6 +20,7 @@ import { defineService } from './definitions/service.ts';
 import { defineShell } from './definitions/shell.ts';
 import { defineSpaces } from './definitions/spaces.ts';
 import { defineStock } from './definitions/stock.ts';
+import { defineTrash } from './definitions/trash.ts';
 import { defineWhy } from './definitions/inspect.ts';
 import { jsonError } from './failure.ts';
 import { StrictCommand } from './strict-command.ts';
@@ -68,6 +69,7 @@ export function createProgram(version: string, isJson = false): Command {
   program.commandsGroup('Reading and writing:');
   defineData(program);
   defineStock(program);
+  defineTrash(program);
   defineFiles(program);
   defineShell(program, (isLineJson) => createProgram(version, isLineJson));
   program.commandsGroup('Compare-and-set, locks and queues:');

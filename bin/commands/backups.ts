@@ -10,6 +10,7 @@ import { placeText, rowsText, valueText } from '../records.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
 import type { At } from '../times.ts';
 import { warnOfWildcards } from '../wildcards.ts';
+import { collectionAt, collectionsFor } from './described-rows.ts';
 
 const WAIT = { waitMs: BACKUP_WAIT_MS };
 
@@ -99,6 +100,7 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
     throw new Failure(EXIT.failed, 'BackupMissing', 'The member has no backup yet.', { hint: 'See: hearsay status' });
   if (!json) for (const line of planLines(plan, latest, parts === true)) await print(line);
   if (plan.restored.count === 0) warnOfWildcards(prefix, 'hearsay undelete');
+  if (!json) await noteTrash(prefix, options);
   const doubt = doubtOf(plan);
   if (doubt !== undefined && yes && !dryRun) throw usageFailure(`${doubt[0]} Nothing was changed.`, doubt[1]);
   if (doubt !== undefined) note(doubt.join(' '));
@@ -111,6 +113,12 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
   }
   if (json) await printJson({ ...result, isDryRun: dryRun === true });
   if (result.withoutContents.count > 0) process.exitCode = EXIT.failed;
+}
+
+async function noteTrash(prefix: string, options: NodeOptions): Promise<void> {
+  const key = prefix.includes('/') ? prefix : `${prefix}/`;
+  if (collectionAt(await collectionsFor(options), key)?.trash === undefined) return;
+  note('A row in the trash is not missing, and one that the backup has in the trash returns there. See: hearsay trash');
 }
 
 /** A small, unrelated delete may have followed the mistake. */

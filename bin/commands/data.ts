@@ -5,7 +5,7 @@ import { jsonText } from '../controls.ts';
 import { apart, documentText, summary } from '../documents.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { bytesText, secondsText, shellQuote } from '../format.ts';
-import { isOmitted, withoutOmitted } from '../internal-fields.ts';
+import { isOmitted, trashSign, withoutOmitted } from '../internal-fields.ts';
 import { keyLine } from '../keys.ts';
 import { isTerminal, type Json, note, oneLine, print, printJson, table, valueCell, valueText } from '../output.ts';
 import { SessionFile } from '../session-file.ts';
@@ -225,7 +225,7 @@ async function getPages(key: string, { after, ...options }: GetOptions): Promise
 }
 
 async function* shownFields(key: string, pages: AsyncIterable<readonly Listed[]>): AsyncGenerator<readonly Listed[]> {
-  for await (const items of pages) yield items.filter((item) => !isOmitted(key, [nameOf(item)]));
+  for await (const items of pages) yield items.filter((item) => !isOmitted(key, [nameOf(item)], item.value));
 }
 
 function linesOf(type: string, value: Json): string[] {
@@ -331,7 +331,7 @@ function detailsOf(item: Listed, type: string): string[] {
   const { key = '', records, bytes = 0, isMore, isDamaged } = item;
   const value = item.value && withoutOmitted(key, type, item.value);
   if (isDamaged === true) return ['(damaged)'];
-  if (records === undefined) return [valueCell(summary(value, type, typesOf(item)))];
+  if (records === undefined) return [trashSign(key, type, value) + valueCell(summary(value, type, typesOf(item)))];
   const more = isMore === true ? '+' : '';
   return [`${records}${more}`, isTerminal ? `${bytesText(bytes)}${more}` : `${bytes}${more}`];
 }

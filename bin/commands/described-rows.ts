@@ -10,13 +10,13 @@ interface PlaceOptions extends SourceOptions {
 }
 
 /** Returns none if the schema cannot be read. The node may be older, or the token may allow only the write. */
-async function collectionsFor(options: PlaceOptions): Promise<PublishedCollection[]> {
+export async function collectionsFor(options: PlaceOptions): Promise<PublishedCollection[]> {
   await using source = await sourceOf(options);
   const answer = await source.ask<{ collections: PublishedCollection[] }>('GET', '/v1/schema').catch(() => undefined);
   return (answer?.collections ?? []).filter(({ spaces }) => spaces === undefined || Boolean(options.space));
 }
 
-function collectionAt(all: readonly PublishedCollection[], key: string): PublishedCollection | undefined {
+export function collectionAt(all: readonly PublishedCollection[], key: string): PublishedCollection | undefined {
   const path = key.slice(0, key.lastIndexOf('/'));
   return (
     all.find(({ name }) => name === path) ??
@@ -67,7 +67,7 @@ export class LeftBehind {
     const all = await this.#collections;
     const collection = collectionAt(all, key);
     if (collection === undefined || this.#noted.has(collection.name)) return;
-    const { name, documents, files } = collection;
+    const { name, documents, files, trash } = collection;
     this.#noted.add(name);
     const children = all
       .filter(({ fields }) => fields.some(({ reference }) => reference?.collection === name))
@@ -75,6 +75,8 @@ export class LeftBehind {
     const hasBelongings = documents.length + files.length > 0;
     if (children.length > 0) note(`Rows of ${children.join(' and ')} may refer to ${jsonText(key)}. They stay stored.`);
     if (hasBelongings) note(`Any documents and files of ${jsonText(key)} stay stored.`);
-    if (children.length > 0 || hasBelongings) note('To delete a row as the app does, pass --cascade.');
+    if (trash !== undefined)
+      note(`${jsonText(key)} is erased. To move a row to the trash as the app does, pass --cascade.`);
+    else if (children.length > 0 || hasBelongings) note('To delete a row as the app does, pass --cascade.');
   }
 }

@@ -47,9 +47,9 @@ export async function exportCollection(name: string, prefix: string, options: Ex
         throw notReplaced(target, `The app shows no rows of ${quoted(name)}`);
     });
   report(frame);
-  const { end: rows, orphans, hidden, invalid } = frame.counts;
+  const { end: rows, orphans, hidden, trashed, invalid } = frame.counts;
   if (target === undefined) return;
-  if (json) await printJson({ file: out, collection: name, rows, orphans, hidden, invalid });
+  if (json) await printJson({ file: out, collection: name, rows, orphans, hidden, trashed, invalid });
   else note(`${out}: ${counted(rows, 'row')}`);
 }
 
@@ -91,6 +91,8 @@ function report({ columns, counts }: Frame): void {
   if (stored.length > 0) note(`These columns have the values from before the app transforms them: ${listOf(stored)}.`);
   if (unchecked.length > 0)
     note(`The app's validators did not run. It may hide or replace some values of ${listOf(unchecked)}.`);
+  if (counts.trashed !== undefined)
+    note(`Left out, as in the app: ${counted(counts.trashed, 'row')} that a trash hides.`);
   if (counts.orphans > 0) note(`Left out, as in the app: ${counted(counts.orphans, 'row')} whose parent is missing.`);
   if (counts.hidden > 0)
     note(`Left out, as in the app: ${counted(counts.hidden, 'row')} without a valid value in a required field.`);

@@ -1,7 +1,9 @@
 /** The commands that write values to a running node. Except for `incr`, they print results only with `--json`. */
 import { fstatSync } from 'node:fs';
 import { parseValue, readInput } from '../arguments.ts';
+import { jsonText } from '../controls.ts';
 import { usageFailure } from '../failure.ts';
+import { exactCountText } from '../format.ts';
 import { keysFromInput } from '../keys.ts';
 import { type Json, note, print, printJson, valueText } from '../output.ts';
 import { shellSession } from '../shell/session.ts';
@@ -26,6 +28,7 @@ interface Written extends Removal {
   /** A counter's sum. It is unknown on a member that does not hold the space. */
   readonly value?: Json;
   readonly isSloppy?: boolean;
+  readonly isTrashed?: boolean;
   readonly warnings?: readonly string[];
 }
 
@@ -163,14 +166,24 @@ export async function del(keys: readonly string[], options: DeleteOptions): Prom
   const isOfRows = field === undefined && type === 'map';
   if (cascade && !isOfRows) throw usageFailure('--cascade deletes whole rows. Omit --field and --type.');
   const misses = new Misses<string>();
+  const trashed: string[] = [];
   const leftBehind = isOfRows && !cascade && !options.json ? new LeftBehind(options) : undefined;
   for await (const some of (await arePiped(keys, options)) ? pipedKeys(options) : [keys])
     await forEach(some, options, async (key) => {
       const answer = await ask<Written>(options, 'DELETE', key, { ...placeQuery(options), cascade });
       if (answer.dots.length > 0) await leftBehind?.note(key);
-      return misses.count(key, answer);
+      if (answer.isTrashed !== true) return misses.count(key, answer);
+      trashed.push(key);
+      return answer;
     });
+  if (!options.json) noteTrashed(trashed);
   await noteMissedKeys('del', misses, options);
+}
+
+function noteTrashed([first, ...others]: readonly string[]): void {
+  if (first === undefined) return;
+  const subject = others.length === 0 ? 'is' : `and ${exactCountText(others.length)} more are`;
+  note(`${jsonText(first)} ${subject} in the trash. "hearsay trash restore" brings a row back.`);
 }
 
 async function* pipedKeys({ json }: PlaceOptions): AsyncGenerator<readonly string[], void> {

@@ -147,7 +147,7 @@ type and its time to live, unless you pass --string or --ttl.`,
     .action(async (key: string, value: string, options: WriteOptions) => (await write()).set(key, value, options));
 
   withW(placeCommand(program, 'del', 'Delete keys: all their types, or only the one given with --type.', TYPES, KEYS))
-    .option('--cascade', 'delete a row as the app does: with its children, documents and files')
+    .option('--cascade', 'delete a row as the app does: with its children, documents and files, or into its trash')
     .addHelpText(
       'after',
       examples(

@@ -23,7 +23,7 @@ interface Example {
 }
 
 const SCHEMA = `import { defineCollection } from '${new URL('../../../dist/src/app/collections/index.js', import.meta.url).href}';
-export const chores = defineCollection('chores', { title: '' });`;
+export const chores = defineCollection('chores', { title: '' }, { trash: { retentionMs: 30 * 86_400_000 } });`;
 
 const commands = Array.from(examplesByCommand(), ([name, text]) => ({ name, examples: examplesIn(text) }));
 

@@ -1,0 +1,60 @@
+/** `hearsay trash`: lists, restores and purges the deleted rows of a collection. */
+import { TRASHED } from '../../src/api/text/internal-fields.ts';
+import { jsonText } from '../controls.ts';
+import { EXIT, Failure } from '../failure.ts';
+import { type Json, note, oneLine, print, printJson, valueCell } from '../output.ts';
+import { rowsText } from '../records.ts';
+import { type NodeOptions, type Source, sourceOf } from '../source.ts';
+import { collectionAt, collectionsFor } from './described-rows.ts';
+
+interface Row {
+  readonly key: string;
+  readonly fields: readonly { readonly field: string; readonly value?: Json }[];
+  readonly isDamaged?: true;
+}
+
+export async function list(name: string, options: NodeOptions): Promise<void> {
+  const prefix = `${name.replace(/\/$/, '')}/`;
+  if (collectionAt(await collectionsFor(options), prefix)?.trash === undefined)
+    throw new Failure(EXIT.failed, 'NotFound', `The node knows no collection ${jsonText(name)} with a trash.`, {
+      hint: 'See: hearsay schema',
+    });
+  await using source = await sourceOf(options);
+  const lines: string[][] = [];
+  for await (const row of trashedRows(source, prefix)) {
+    if (options.json) await printJson(row);
+    else lines.push(cellsOf(row));
+  }
+  for (const line of rowsText(['KEY', 'DELETED', 'ROW'], lines)) await print(line);
+  if (lines.length === 0 && !options.json) note('The trash is empty.');
+}
+
+async function* trashedRows(source: Source, prefix: string): AsyncGenerator<Row, void> {
+  let after: string | undefined;
+  do {
+    const query = { prefix, shallow: true, trashed: true, limit: 1_000, after };
+    const page = await source.ask<{ items: Row[]; next: string | null }>('GET', '/v1/rows', query);
+    yield* page.items;
+    after = page.next ?? undefined;
+  } while (after !== undefined);
+}
+
+function cellsOf({ key, fields, isDamaged }: Row): string[] {
+  if (isDamaged) return [oneLine(key), '', '(damaged)'];
+  // Any writer may have stored a number that is no time.
+  const time = new Date(Number(fields.find(({ field }) => field === TRASHED)?.value)).toJSON() ?? '';
+  const own = fields.filter(({ field }) => field !== 'id' && !field.startsWith('~'));
+  return [oneLine(key), time, valueCell(Object.fromEntries(own.map(({ field, value = null }) => [field, value])))];
+}
+
+/** Each key is a batch of its own, and the first error ends the command. */
+export async function change(op: 'restore' | 'purge', keys: readonly string[], options: NodeOptions): Promise<void> {
+  await using source = await sourceOf(options);
+  for (const key of keys) {
+    type Written = { readonly dots: readonly string[]; readonly warnings?: readonly string[] };
+    const answer = await source.ask<Written>('POST', '/v1/batch', {}, { operations: [{ key, type: 'row', op }] });
+    if (options.json) await printJson({ key, ...answer });
+    else if (answer.dots.length === 0) note(`Nothing to ${op}: ${jsonText(key)} is not in the trash.`);
+    else for (const warning of answer.warnings ?? []) note(`Restored, but not shown: ${warning}.`);
+  }
+}

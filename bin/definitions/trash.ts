@@ -1,0 +1,33 @@
+/** Definitions of the commands for the trash of a collection. */
+import type { Command } from 'commander';
+import type { NodeOptions } from '../source.ts';
+import { examples, nodeCommand, readOnlyCommand, withSpace } from './common.ts';
+
+const trash = () => import('../commands/trash.ts');
+
+const KEYS = 'the keys of rows, such as projects/7';
+
+export function defineTrash(program: Command): void {
+  const commands = program
+    .command('trash')
+    .description('List, restore and purge the deleted rows of a collection that has a trash.')
+    .addHelpText('after', '\n"hearsay del --cascade" moves a row to the trash.')
+    .addHelpText('after', examples('hearsay trash ls projects', 'hearsay trash restore projects/7'));
+
+  withSpace(readOnlyCommand(commands, 'ls', 'List the rows in the trash, by key, with the time of each delete.'))
+    .argument('<collection>', 'its name, with any prefix, as in user:7/projects')
+    .addHelpText('after', examples('hearsay trash ls projects'))
+    .action(async (name: string, options: NodeOptions) => (await trash()).list(name, options));
+
+  withSpace(nodeCommand(commands, 'restore', 'Take rows out of the trash, with all that was hidden with them.'))
+    .argument('<keys...>', KEYS)
+    .addHelpText('after', examples('hearsay trash restore projects/7'))
+    .action(async (keys: string[], options: NodeOptions) => (await trash()).change('restore', keys, options));
+
+  withSpace(
+    nodeCommand(commands, 'purge', 'Erase rows of the trash for good, with their children, documents and files.'),
+  )
+    .argument('<keys...>', KEYS)
+    .addHelpText('after', examples('hearsay trash purge projects/7'))
+    .action(async (keys: string[], options: NodeOptions) => (await trash()).change('purge', keys, options));
+}
