@@ -130,7 +130,7 @@ export function MapView({ place, changes, isWritable, hrefTo }: ViewProps): VNod
   const { key, fields } = place;
   const row = (item: Field) =>
     !isReserved(item.field) &&
-    (item.isDamaged || !isInternalField(key, [...fields, item.field])) &&
+    (item.isDamaged || !isInternalField(key, [...fields, item.field], item.value)) &&
     rowsOf(item.field, item, (type) => hrefTo({ key, fields: [...fields, item.field], type }));
   const listing = pagesOf<Field>(
     space,

@@ -1,6 +1,7 @@
 /** The open value: its path, the actions that all types have, and the view of its type. */
 import type { FunctionComponent, VNode } from 'preact';
 import { isListField } from '../../../crdts/list-fields.ts';
+import { TRASHED } from '../../api/text/internal-fields.ts';
 import type { RemoteSpace, Page } from '../../api/client/index.ts';
 import type { Catalog, DescribedCollection } from '../../core/schema/catalog.ts';
 import { confirm } from '../dialog.ts';
@@ -53,6 +54,12 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
   });
   const isWritable = canWrite(key) && !fields.some(isDocumentField);
   const remove = on(async () => {
+    if (collection?.description.trash !== undefined) {
+      const { fields: stored } = await space.rows.get(key, { fields: ['id', TRASHED] });
+      const valueOf = (name: string): unknown => stored.find(({ field }) => field === name)?.value;
+      if (typeof valueOf(TRASHED) !== 'number' && valueOf('id') !== undefined) return await trash(space, place);
+      if (valueOf('id') !== undefined) return void ((await purge(space, place)) && location.assign(hrefTo()));
+    }
     const contents = type === 'map' ? ', with all fields, lists and documents in it,' : '';
     const dependents = collection === undefined ? '' : dependentsOf(catalog, collection);
     let isCascading = false;
@@ -87,6 +94,19 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
         : html`<${collection ? RowView : (VIEWS[type] ?? Scalar)} collection=${collection} place=${place} changes=${changes} isWritable=${isWritable} on=${on} hrefTo=${hrefTo} />`
     }
   </section>`;
+}
+
+async function trash(space: RemoteSpace, place: Place): Promise<void> {
+  const body = html`The app will hide <${Path} place=${place} /> and all that belongs to it. You can restore it until it is purged.`;
+  if (await confirm({ title: 'Move this row to the trash?', body, action: 'Move to trash' }))
+    await space.batch([{ key: place.key, type: 'row', op: 'trash' }]);
+}
+
+/** Returns false if the user cancels, or somebody has restored the row meanwhile. */
+async function purge(space: RemoteSpace, place: Place): Promise<boolean> {
+  const body = html`<${Path} place=${place} /> and all that belongs to it will be erased on all members. This cannot be undone.`;
+  if (!(await confirm({ title: 'Purge this row from the trash?', body, action: 'Purge' }))) return false;
+  return (await space.batch([{ key: place.key, type: 'row', op: 'purge' }])).dots.length > 0;
 }
 
 /** Says what a cascade does beyond the row itself. Empty if nothing depends on the collection's rows. */

@@ -1,7 +1,7 @@
 /** A live, paged listing, and the rows of keys and map fields. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { isInternalField } from '../../api/text/internal-fields.ts';
+import { isInternalField, isTrashedRow } from '../../api/text/internal-fields.ts';
 import { fromAnswer, type Json } from '../../api/http/json.ts';
 import { plural } from '../format.ts';
 import { html } from '../html.ts';
@@ -61,8 +61,11 @@ export function summaryOf(
   if (isDamaged) return html`<span class="badge bad">corrupt</span>`;
   if (type === 'document' || (kinds?.length ?? 0) > 1) return '';
   if (json === undefined) return 'large';
-  if (type === 'map')
-    return plural(Object.keys(json as object).filter((name) => !isInternalField(key, [name])).length, 'field');
+  if (type === 'map' && isTrashedRow(key, json)) return html`<span class="badge warn">in the trash</span>`;
+  if (type === 'map') {
+    const shown = Object.entries(json as object).filter(([name, each]) => !isInternalField(key, [name], each));
+    return plural(shown.length, 'field');
+  }
   const value = fromAnswer(json);
   if (type === 'counter' || type === 'stock') return String(value as bigint);
   if (type?.startsWith('flag')) return 'on';

@@ -15,7 +15,7 @@ import { paramsOf, type Place, TYPE_LABELS } from '../place.ts';
 import { collectionUnder, useCatalog } from '../schema.ts';
 import { contentOf, fieldContentOf } from './contents.ts';
 import { CellEditor } from './editor.ts';
-import { cellAt, type Column, columnsOf, fieldOf, ID, isWhole, labelOf, nameOf, type Row } from './rows.ts';
+import { cellAt, type Column, columnsOf, fieldOf, ID, isTrashed, isWhole, labelOf, nameOf, type Row } from './rows.ts';
 import { isEditable } from './save.ts';
 import { RowForm } from './typed/row-form.ts';
 
@@ -119,6 +119,7 @@ export function Grid({ prefix, rows: live, empty, onSaved }: GridProps): Compone
           (row, at) => html`<tr key=${row.key}>
             <th scope="row" ...${common([row.key, ''], at === y && x === 0)}><div class="cell">
               ${row.isDamaged && html`<span class="badge bad">corrupt</span> `}
+              ${isTrashed(row, catalog.collectionAt(row.key)) && html`<span class="badge warn">in the trash</span> `}
               <a class="cell-open mono" tabindex="-1" title=${row.key} href=${hrefTo({ key: row.key, fields: [], type: 'map' })}>
                 <${Name} text=${row.key.slice(prefix.lastIndexOf('/') + 1) || row.key} /></a>
             </div></th>

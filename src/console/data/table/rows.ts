@@ -43,6 +43,8 @@ export interface Row {
 export const ID: Column = { field: 'id', type: 'register' };
 export const EDITED: Column = { field: '~edited', type: 'flag' };
 const ORDER: Column = { field: '~order', type: 'register' };
+const TRASHED: Column = { field: '~trashed', type: 'register' };
+const PURGED: Column = { field: '~purged', type: 'flag' };
 
 /** The most columns on screen. Each adds a cell to every row of the page. */
 export const COLUMNS_SHOWN_MAX = 100;
@@ -95,14 +97,19 @@ export const isWhole = ({ isDamaged, isTruncated }: Row): boolean => !isDamaged 
 /** False for the remains of a deleted row, and for a map that only stores a list or a document. */
 export const isRow = (row: Row): boolean =>
   row.isDamaged === true ||
-  (row.fields.some(({ field }) => !isReserved(field)) && (!cellAt(row, EDITED) || cellAt(row, ID) !== undefined));
+  (row.fields.some(({ field }) => !isReserved(field)) &&
+    (cellAt(row, ID) !== undefined || ![EDITED, TRASHED, PURGED].some((column) => cellAt(row, column))));
+
+/** True if the row itself is in the trash. It says nothing about the rows that it cascades from. */
+export const isTrashed = (row: Row, collection: DescribedCollection | undefined): boolean =>
+  collection?.description.trash !== undefined && typeof cellAt(row, TRASHED)?.value === 'number';
+
+const isBookkeeping = (cell: Cell): boolean =>
+  isSame(cell, EDITED) || isSame(cell, ORDER) || (isSame(cell, TRASHED) && cell.value === false);
 
 /** Leaves out the bookkeeping of collections, lists and documents, and an id that repeats the end of the key. */
 export const shownCells = (row: Row): Cell[] =>
-  row.fields.filter(
-    (cell) =>
-      !isReserved(cell.field) && !isSame(cell, EDITED) && !isSame(cell, ORDER) && !(isSame(cell, ID) && hasOwnId(row)),
-  );
+  row.fields.filter((cell) => !isReserved(cell.field) && !isBookkeeping(cell) && !(isSame(cell, ID) && hasOwnId(row)));
 
 /** A name or a title tells rows apart, so it comes first. */
 const rankOf = ({ field }: Column): number => (/^(?:name|title)$/i.test(field) ? 0 : 1);
@@ -126,6 +133,8 @@ export function columnsOf(
   }
   const described = collection?.fields.map(columnOf) ?? [];
   for (const column of described) uses.delete(nameOf(column));
+  // The key of a trashed row has a badge instead.
+  if (collection?.description.trash !== undefined) uses.delete(nameOf(TRASHED));
   const others = [...uses.values()]
     .toSorted((a, b) => b.count - a.count)
     .slice(0, COLUMNS_SHOWN_MAX)

@@ -179,3 +179,33 @@ test.skipIf(!hasChromium)('a form that is altered after a lost response does not
   await page.getByText('An earlier try was saved').waitFor();
   expect(rows.get('a')).toMatchObject({ title: 'Rice', votes: 5 });
 });
+
+test.skipIf(!hasChromium)(
+  'an operator moves a row to the trash, restores it and purges it',
+  async () => {
+    const notes = defineCollection('notes', { name: '' }, { trash: { retentionMs: 86_400_000 } });
+    const store = await openNode({ validate: [schemaRule(notes)] });
+    const rows = collection(store, notes);
+    for (const id of ['a', 'b']) await rows.insert({ id, name: 'Garden' });
+    const page = await browser.open(store, { hash: '#/data?view=table&prefix=notes/' });
+    const press = (name: string) => page.getByRole('button', { name, exact: true }).last().click();
+    const open = () => page.getByRole('link', { name: 'a', exact: true }).click();
+    await open();
+    await press('Delete');
+    await page.getByText('You can restore it').waitFor();
+    await press('Move to trash');
+    await press('Restore');
+    await poll(() => rows.get('a')).toBeDefined();
+
+    await rows.delete('a');
+    await page.goBack();
+    await poll(() => page.locator('tbody th').allInnerTexts()).toEqual([expect.stringContaining('in the trash'), 'b']);
+    expect(await page.locator('thead th').count()).toBe(2);
+    await open();
+    await press('Delete');
+    await press('Purge');
+    await poll(() => rows.trashed.get()).toEqual([]);
+    expect(rows.count().get()).toBe(1);
+  },
+  60_000,
+);

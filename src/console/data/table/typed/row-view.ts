@@ -11,15 +11,16 @@ import { ErrorNotice, Loading } from '../../../states.ts';
 import { MapView, type ViewProps } from '../../containers.ts';
 import { notify, useLive } from '../../live.ts';
 import { Name } from '../../parts.ts';
+import { useCatalog } from '../../schema.ts';
 import { fieldContentOf } from '../contents.ts';
-import { cellAt, ID, isWhole, readRow, type Row, titleOf, valueAt } from '../rows.ts';
+import { cellAt, ID, isTrashed, isWhole, readRow, type Row, titleOf, valueAt } from '../rows.ts';
 import { RowDialog } from './row-form.ts';
 
 /** The page's watch need not cover the parent's key. */
 const PARENT_POLL_MS = 5_000;
 
 export function RowView(props: ViewProps & { readonly collection: DescribedCollection }): VNode {
-  const { collection, place, changes, isWritable, hrefTo } = props;
+  const { collection, place, changes, isWritable, on, hrefTo } = props;
   const { space } = useSession();
   const { data: row, error } = useLive(changes, place.key, async () => (await readRow(space, place.key)) ?? null);
   // The form keeps the row that it was opened with, also if that changes or is deleted.
@@ -35,10 +36,15 @@ export function RowView(props: ViewProps & { readonly collection: DescribedColle
     return html`<dt><${Name} text=${name} /></dt>
       <dd>${key ? html`<${Parent} rowKey=${key} href=${hrefTo({ key, fields: [], type: 'map' })} />` : fieldContentOf(shown, field)}</dd>`;
   };
+  const restore = on(async () => void (await space.batch([{ key: place.key, type: 'row', op: 'restore' }])));
+  const trashNotice = html`<div class="row"><span class="badge warn">in the trash</span>
+    <span class="muted">The app hides this row, and all that belongs to it.</span>
+    ${isWritable && html`<button class="small" onClick=${restore}>Restore</button>`}</div>`;
   if (row === undefined && !error) return html`<${Loading} />`;
   return html`${
     row && isWhole(row) && cellAt(row, ID)
       ? html`<${ErrorNotice} error=${error} />
+        ${isTrashed(row, collection) && trashNotice}
         ${isWritable && html`<div><button onClick=${() => setEdited(row)}>Edit row</button></div>`}
         <dl class="row-fields">${collection.fields.map((field) => itemOf(row, field))}</dl>
         <details class="row-stored"><summary>Stored fields</summary><div class="stack"><${MapView} ...${props} /></div></details>`
@@ -49,7 +55,9 @@ export function RowView(props: ViewProps & { readonly collection: DescribedColle
 
 function Parent({ rowKey, href }: { readonly rowKey: string; readonly href: string }): VNode {
   const { space } = useSession();
+  const collection = useCatalog().collectionAt(rowKey);
   const { data: row } = usePoll(async () => (await readRow(space, rowKey)) ?? null, PARENT_POLL_MS, [rowKey]);
   return html`<a href=${href} title=${rowKey}><${Name} text=${(row && titleOf(row)) || rowKey} /></a>
-    ${row === null && html` <span class="badge bad">missing</span>`}`;
+    ${row === null && html` <span class="badge bad">missing</span>`}
+    ${row && isTrashed(row, collection) && html` <span class="badge warn">in the trash</span>`}`;
 }
