@@ -30,7 +30,7 @@ import { afterEachTidy, openStore, QUICK, temporaryDir } from '../../support/sto
 afterEachTidy();
 const newDatabase = hasPostgres ? withPostgres() : undefined;
 
-const projects = defineCollection('projects', { name: '' });
+const projects = defineCollection('projects', { name: '' }, { trash: { retentionMs: 86_400_000 } });
 const tasks = defineCollection('tasks', {
   title: z.string().min(1),
   finished: storedAs('done', false),
@@ -70,7 +70,7 @@ const MISTAKES = Object.entries({
   votes: 1.5,
   left: -1,
   project: 'gone',
-});
+}).concat([['project', 'trashed']]);
 
 /** Runs a command in this process, which is much faster than starting one. */
 async function command(...words: string[]): Promise<void> {
@@ -93,13 +93,14 @@ function csvOf(row: Given): string {
 async function memberWith(source: 'rules' | 'a push') {
   const validate =
     source === 'rules'
-      ? [rowRules(projects, {}), rowRules(tasks, { insert: () => true, update: () => true })]
+      ? [rowRules(projects, { delete: () => true }), rowRules(tasks, { insert: () => true, update: () => true })]
       : undefined;
   const store = await openStore({ dir: temporaryDir(), listen: { port: 0 }, pace: QUICK, validate });
   const url = `http://127.0.0.1:${store.port}`;
   const client = new Client(url);
   if (source === 'a push') await pushSchema(client, [projects, tasks]);
-  for (const id of ['7', 'roof']) await collection(store, projects).insert({ id });
+  for (const id of ['7', 'roof', 'trashed']) await collection(store, projects).insert({ id });
+  await collection(store, projects).delete('trashed');
   return { store, url, client };
 }
 
