@@ -29,6 +29,9 @@ export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
 export const TRASHED_SUFFIX = suffixOf(TRASHED, 'register');
 export const PURGED_SUFFIX = suffixOf(PURGED, 'flag');
 
+/** In a map without `id`, each of these proves that a row was there. */
+export const REMAINS_SUFFIXES: readonly Path[] = [EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX];
+
 /** A value of `~trashed` that puts its row in the trash: the wall clock time of the delete. A restore writes false. */
 export const isTrashMark = (value: unknown): value is number => typeof value === 'number';
 

@@ -128,7 +128,12 @@ export function violationsOf({ steps, refused, shown, listed }: Outcome): string
     accepted.some(
       (later) =>
         later.reverts === step ||
-        (step.op === 'delete' && later.op === 'restore' && later.user === step.user && steps.indexOf(later) > steps.indexOf(step) && later.row === step.row && !isTakenBack(later)),
+        (step.op === 'delete' &&
+          later.op === 'restore' &&
+          later.user === step.user &&
+          steps.indexOf(later) > steps.indexOf(step) &&
+          later.row === step.row &&
+          !isTakenBack(later)),
     );
   const standing = accepted.filter((step) => step.op !== 'undo' && !isTakenBack(step));
   const removals = accepted.filter(
@@ -161,7 +166,9 @@ export function violationsOf({ steps, refused, shown, listed }: Outcome): string
   }
   for (const user of [0, 1] as const) {
     const own = steps.filter((step) => step.user === user);
-    const hasLost = own.some((step) => refused.has(step) || (['insert', 'move', 'restore'].includes(step.op) && !shown.has(step.row)));
+    const hasLost = own.some(
+      (step) => refused.has(step) || (['insert', 'move', 'restore'].includes(step.op) && !shown.has(step.row)),
+    );
     if (!hasLost && listed[user].size > 0) found.push(`${'AB'[user]} lists ${[...listed[user]].join()} without cause`);
   }
   return found;

@@ -91,7 +91,16 @@ export class UndoModel {
     const add = (effect: Effect, reverts?: Batch): boolean => {
       const buildsOnRefusal = reverts !== undefined && this.#batches.some(({ isDoomed }) => isDoomed);
       const isDoomed = isBad || buildsOnRefusal;
-      this.#all.push({ user, verb, ...effect, reverts, isDoomed, isCause: isBad && !buildsOnRefusal, isJudged: false, isSkipped: false });
+      this.#all.push({
+        user,
+        verb,
+        ...effect,
+        reverts,
+        isDoomed,
+        isCause: isBad && !buildsOnRefusal,
+        isJudged: false,
+        isSkipped: false,
+      });
       return true;
     };
     const values = { title: n, [`tag ${n}`]: n };

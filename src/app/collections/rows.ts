@@ -4,12 +4,11 @@ import type { Path } from '../../../crdts/path.ts';
 import { isPosition } from '../../../crdts/positions.ts';
 import type { RowRecords } from '../../../crdts/row-access.ts';
 import {
-  EDITED_SUFFIX,
   ID,
   ID_SUFFIX,
   isTrashMark,
   ORDER_SUFFIX,
-  PURGED_SUFFIX,
+  REMAINS_SUFFIXES,
   suffixOf,
   TRASHED_SUFFIX,
 } from '../../../crdts/row-layout.ts';
@@ -70,9 +69,6 @@ export const isOrphan = ({ problem }: StoredRow): boolean =>
 /** Says whether the row that a reference names is missing. */
 export type IsMissing = (column: Column, id: string) => boolean;
 
-/** In a map without `id`, each of these proves that the row was there. */
-const REMAINS = [EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX];
-
 export class RowReader {
   /** For each counter, stock and set: its suffix, that of a register with its name, and the column. */
   readonly #twins: readonly (readonly [Path, Path, Column])[];
@@ -124,7 +120,8 @@ export class RowReader {
   /** Like `read`, for fields that come from anywhere. The result is not frozen. */
   decode(id: string, fields: FieldValues): StoredRow | 'leftovers' {
     const exists = fields.has(ID_SUFFIX);
-    if (!exists && (REMAINS.some((suffix) => fields.has(suffix)) || this.#hasOnlyRemains(fields))) return 'leftovers';
+    if (!exists && (REMAINS_SUFFIXES.some((suffix) => fields.has(suffix)) || this.#hasOnlyRemains(fields)))
+      return 'leftovers';
     const issues: Issue[] = exists ? [] : [{ field: ID, message: 'a row needs this field, set to its id' }];
     const row: { id: string; [name: string]: unknown } = { id };
     let isUsable = exists;

@@ -63,10 +63,11 @@ export function restoreRow(host: RowHost, key: string): void {
   host.write([setRegister(mapOf(key) + TRASHED_SUFFIX, false, 0), turnOn(mapOf(key) + EDITED_SUFFIX, 0)]);
 }
 
-/** Does nothing if the row is not in the trash. Members remove the children later (features/trash-purge.ts). */
+/** Does nothing if the row is not in the trash. Members remove the children later, and what this one lacks of the documents (features/trash-purge.ts). */
 export function purgeRow(host: RowHost, key: string, dependents: Dependents): void {
   if (!isMarked(host, key)) return;
   const { documents, files } = belongingsAt(key, dependents);
   for (const prefix of [mapOf(key), ...documents, ...files]) removeUnder(host, prefix);
-  if (dependents.hasReferrers) host.write([turnOn(mapOf(key) + PURGED_SUFFIX, 0)]);
+  if (dependents.hasReferrers || documents.length + files.length > 0)
+    host.write([turnOn(mapOf(key) + PURGED_SUFFIX, 0)]);
 }

@@ -14,7 +14,7 @@ import { isPresent } from '../../../../crdts/host.ts';
 import { endOfName, endOfPrefix, nameAt, type Path, TYPE_BYTES, typeOf } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf, ofKind } from '../../../../crdts/record.ts';
 import { restoreCounter, restoreRival, restoreSpans, restoreValue } from '../../../../crdts/restore.ts';
-import { EDITED_SUFFIX, ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { ID_SUFFIX, PURGED_SUFFIX, REMAINS_SUFFIXES, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { stockRecordAt } from '../../../../crdts/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
@@ -44,7 +44,7 @@ export const idPathOf = (key: Path): Path => key + TYPE_BYTES.map + ID_SUFFIX;
 export function kindOf(key: Path, read: RecordReader['entries']): 'row' | 'leftover' | 'plain' {
   const id = registerValue(read(idPathOf(key)), 0);
   if (typeof id === 'string' && nameAt(key, 0).endsWith(`/${id}`)) return 'row';
-  const remains = [EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX].map((suffix) => key + TYPE_BYTES.map + suffix);
+  const remains = REMAINS_SUFFIXES.map((suffix) => key + TYPE_BYTES.map + suffix);
   return id === undefined && remains.some((path) => isPresent(path, read(path), 0)) ? 'leftover' : 'plain';
 }
 

@@ -177,7 +177,8 @@ test('the comment on an orphan is handed back once that is dismissed, although t
   await collection(ann, comments).insert({ ...COMMENT, task: 'other' });
   await verdictOn(collection(bob, tasks).delete('a'));
   proxy.mend();
-  const hasSavedComments = (): boolean => refusalsOf(hostOf(ann).context).unlisted.some(({ key }) => key === 'comments/');
+  const hasSavedComments = (): boolean =>
+    refusalsOf(hostOf(ann).context).unlisted.some(({ key }) => key === 'comments/');
   await until(() => listedOn(ann).length === 1 && hasSavedComments());
   await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
   await until(() => listedOn(ann)[0]?.['task'] === 'b');

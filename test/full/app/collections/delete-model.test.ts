@@ -8,7 +8,15 @@ import { collection, defineCollection, ref, rowRules, unique } from '../../../..
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import { generateKey, issueToken, type Store, type Write } from '../../../../src/index.ts';
-import { FIRST_ROWS, type Step, type Story, stepsOf, stories, textOf, violationsOf } from '../../../support/delete-model.ts';
+import {
+  FIRST_ROWS,
+  type Step,
+  type Story,
+  stepsOf,
+  stories,
+  textOf,
+  violationsOf,
+} from '../../../support/delete-model.ts';
 import { EFFORT, SEED } from '../../../support/effort.ts';
 import { openLeaf, openProxied } from '../../../support/files.ts';
 import { startProxy } from '../../../support/proxy.ts';
@@ -42,8 +50,7 @@ const rulesOf = (schema: Schema) =>
     }),
   );
 
-const nameOf = (row: string) =>
-  (/^(old|new|own)/.test(row) ? 'projects' : `${row.replace(/\d/, '')}s`) as keyof Schema;
+const nameOf = (row: string) => (/^(old|new|own)/.test(row) ? 'projects' : `${row.replace(/\d/, '')}s`) as keyof Schema;
 
 /** The rows of one story on one replica. */
 class Board {
@@ -54,7 +61,8 @@ class Board {
   constructor(store: Store, schema: Schema, prefix: string) {
     this.store = store;
     this.prefix = prefix;
-    const open = <Name extends keyof Schema>(name: Name) => collection(store, (schema[name] as Schema['labels']).under(prefix));
+    const open = <Name extends keyof Schema>(name: Name) =>
+      collection(store, (schema[name] as Schema['labels']).under(prefix));
     this.#tables = Object.fromEntries(Object.keys(schema).map((name) => [name, open(name as keyof Schema)]));
   }
 
@@ -75,7 +83,9 @@ class Board {
   }
 
   get listed(): Set<string> {
-    const keys = refusedWrites(this.store).get().map(({ key }) => key);
+    const keys = refusedWrites(this.store)
+      .get()
+      .map(({ key }) => key);
     return new Set(keys.filter((key) => key.startsWith(this.prefix)).map((key) => key.split('/').at(-1)!));
   }
 }
@@ -104,7 +114,9 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
     for (const leaf of leaves) await leaf.synced();
   };
   const boards = leaves.map(boardsOn);
-  const histories = boards.map((own) => own.map(({ store, prefix }) => undoHistory(store, { prefixes: [prefix], groupMs: 0 })));
+  const histories = boards.map((own) =>
+    own.map(({ store, prefix }) => undoHistory(store, { prefixes: [prefix], groupMs: 0 })),
+  );
 
   for (const line of lines) line.cut();
   await until(() => leaves.every((leaf) => leaf.status().links.length === 0));
@@ -125,23 +137,32 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
   const found: string[] = [];
   for (const [at, story] of group.entries()) {
     const refused = new Set<Step>();
-    for (const { step, write } of played[at]!) await (await write).replicated({ copies: 1 }).catch(() => refused.add(step));
+    for (const { step, write } of played[at]!)
+      await (await write).replicated({ copies: 1 }).catch(() => refused.add(step));
     const steps = played[at]!.map(({ step }) => step);
     const { shown } = onMember[at]!;
-    const violations = violationsOf({ steps, refused, shown, listed: [boards[0]![at]!.listed, boards[1]![at]!.listed] });
-    if (boards.some((own) => [...own[at]!.shown].join() !== [...shown].join())) violations.push('the replicas differ' + boards.map((own) => [...own[at]!.shown].join()).join(' | ') + ' | ' + [...shown].join());
+    const violations = violationsOf({
+      steps,
+      refused,
+      shown,
+      listed: [boards[0]![at]!.listed, boards[1]![at]!.listed],
+    });
+    if (boards.some((own) => [...own[at]!.shown].join() !== [...shown].join())) violations.push('the replicas differ');
     found.push(...violations.map((text) => `${textOf(story)} ${text}`));
   }
 
-  for (let isDone = false; !isDone; ) {    isDone = true;
+  for (let isDone = false; !isDone; ) {
+    isDone = true;
     for (const own of histories) {
-      for (const history of own) { const w = history.undo(); if (process.env.ONE) console.log(w?.skipped, w && await (await w).replicated({copies:1}).then(()=>'ok',(e)=>e.message), [...onMember[0].shown]); if (w) isDone = false; }
+      for (const history of own) if (history.undo() !== undefined) isDone = false;
       await settle();
     }
   }
   for (const [at, story] of group.entries()) {
     const { shown } = onMember[at]!;
-    const lost = story.turns.flat().includes('purge old') ? [] : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row));
+    const lost = story.turns.flat().includes('purge old')
+      ? []
+      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row));
     if (lost.length > 0) found.push(`${textOf(story)} after undoing everything, ${lost.join()} is lost`);
   }
   await tidy();
@@ -161,14 +182,12 @@ test.each([
 ])('with %s, a delete takes only what its author meant', async (_, hasTrash, hasRules) => {
   const all = chosen(hasTrash);
   const found: string[] = [];
-  for (let at = Number(process.env.FROM ?? 0); at < Number(process.env.TO ?? all.length); at += GROUP_SIZE)
+  for (let at = 0; at < all.length; at += GROUP_SIZE)
     found.push(...(await playAll(all.slice(at, at + GROUP_SIZE), hasTrash, hasRules)));
-  console.log(all.length, found.length, found.slice(0, 60).join('\n'));
-  expect(found.length).toEqual(0);
+  expect(found).toEqual([]);
 });
 
 test('without a trash or rules, a stale delete takes a row that was moved out', async () => {
   const found = await playAll([{ turns: [['move to new'], ['delete old']] }], false, false);
   expect(found).toContain('A: move to new. B: delete old. task is lost');
 });
-test('one', async () => { console.log(await playAll([{ turns: JSON.parse(process.env.ONE) }], !!process.env.TR, !process.env.NR)); });

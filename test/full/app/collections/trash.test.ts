@@ -57,7 +57,8 @@ const tablesOf = (store: Store, { projects, tasks, comments, pins } = SCHEMA) =>
 
 /** Uses other definitions, so that the store does not learn of a trash from this. */
 async function fill(store: Store, taskCount = 2): Promise<void> {
-  const plain = (name: string) => collection(store, defineCollection(name, { name: '', title: '', rank: 0, project: '', task: '' }));
+  const plain = (name: string) =>
+    collection(store, defineCollection(name, { name: '', title: '', rank: 0, project: '', task: '' }));
   const [projects, tasks, comments] = [plain('projects'), plain('tasks'), plain('comments')];
   for (const id of ['p', 'q']) void projects.insert({ id, name: id });
   for (let rank = 0; rank < taskCount; rank++) {
@@ -120,7 +121,11 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     const history = undoHistory(store, { groupMs: 0 });
     expect((await projects.delete('p')).dots).toHaveLength(1);
     expect([shown(), tasks.count().get(), projects.count().get()]).toEqual([hidden, 1, 1]);
-    expect([projects.get('p'), projects.editable('p', 'name').get(), pins.get('pin')?.project]).toEqual([undefined, undefined, undefined]);
+    expect([projects.get('p'), projects.editable('p', 'name').get(), pins.get('pin')?.project]).toEqual([
+      undefined,
+      undefined,
+      undefined,
+    ]);
     expect([projects, tasks, comments].flatMap(({ problems }) => problems.get() as unknown[])).toEqual([]);
     expect(projects.trashed.get()).toEqual([{ row: { id: 'p', name: 'p', owner: '' }, trashedMs: expect.any(Number) }]);
     expect([tasks.trashed.get(), (await projects.delete('p')).dots]).toEqual([[], []]);
@@ -151,7 +156,10 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     await projects.delete('p');
     expect(() => projects.insert({ name: 'p' })).toThrow('a row in the trash has this value');
     expect(() => projects.insert({ id: 'p' })).toThrow('is in the trash');
-    expect([codeThrown(() => tasks.insert({ project: 'p' })), projects.getBy('name', 'p')]).toEqual(['InvalidRow', undefined]);
+    expect([codeThrown(() => tasks.insert({ project: 'p' })), projects.getBy('name', 'p')]).toEqual([
+      'InvalidRow',
+      undefined,
+    ]);
     await tasks.update('t0', { project: 'q' });
     expect(tasks.query().ids.get()).toEqual(['other', 't0']);
   });
@@ -165,7 +173,10 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     await projects.delete('p');
     expect(codeThrown(() => store.batch(() => projects.purge('p')))).toBe('InvalidOption');
     void projects.purge('p');
-    expect([codeThrown(() => projects.restore('p')), codeThrown(() => projects.insert({ id: 'p' }))]).toEqual(['NotFound', 'RowExists']);
+    expect([codeThrown(() => projects.restore('p')), codeThrown(() => projects.insert({ id: 'p' }))]).toEqual([
+      'NotFound',
+      'RowExists',
+    ]);
     await until(() => isPurged(store));
     expect([history.undo(), store.map('pins/pin').has('project')]).toEqual([undefined, false]);
     await projects.insert({ id: 'p', name: 'p' });
@@ -257,7 +268,11 @@ test('the delete rule judges the whole trash, and the hidden rows keep their own
 test('a rule sees what the trash hides only if it asks for that', async () => {
   const seen: unknown[] = [];
   const insert = ({ reader }: RowDelete<never>) =>
-    seen.push([false, true].map((includesTrash) => readRows(reader, SCHEMA.tasks, { includesTrash }).filter({ project: 'p' }).length)) > 0;
+    seen.push(
+      [false, true].map(
+        (includesTrash) => readRows(reader, SCHEMA.tasks, { includesTrash }).filter({ project: 'p' }).length,
+      ),
+    ) > 0;
   const { ann } = await setUp(rulesOf(SCHEMA, { pins: { insert } }));
   await tablesOf(ann).projects.delete('p');
   await verdictOn(tablesOf(ann).pins.insert({}));
@@ -304,29 +319,32 @@ test('at a full quota, a user can delete, restore and purge', async () => {
   await until(() => isPurged(member));
 });
 
-test.each(['a follower tab', 'a leaf that has restarted'])('in %s, a delete falls with a refused move out', async (where) => {
-  const { member, proxy } = await openProxied({ key, validate: rulesOf(SCHEMA, { tasks: { update: () => false } }) });
-  await fill(member);
-  const options = { join: [proxy.url], token: tokenOf('ann') };
-  const dir = temporaryDir();
-  const open = async (): Promise<Store> => {
-    if (where !== 'a follower tab') return openStore({ ...options, dir, role: 'leaf' });
-    const tab = await openPage({ ...options, name: 'moves' });
-    later(() => tab.close());
-    return tab;
-  };
-  let ann = await open();
-  if (where === 'a follower tab') ann = await open();
-  await until(() => tablesOf(ann).tasks.count().get() === 3);
-  proxy.cut();
-  void tablesOf(ann).tasks.update('t0', { project: 'q' });
-  if (where !== 'a follower tab') ann = await ann.close().then(open);
-  const verdict = verdictOn(tablesOf(ann).projects.delete('p'));
-  proxy.mend();
-  expect(await verdict).toContain('depends on an earlier change');
-  await until(() => tablesOf(ann).tasks.get('t0')?.project === 'p');
-  expect(await verdictOn(tablesOf(ann).projects.delete('p'))).toBe('accepted');
-});
+test.each(['a follower tab', 'a leaf that has restarted'])(
+  'in %s, a delete falls with a refused move out',
+  async (where) => {
+    const { member, proxy } = await openProxied({ key, validate: rulesOf(SCHEMA, { tasks: { update: () => false } }) });
+    await fill(member);
+    const options = { join: [proxy.url], token: tokenOf('ann') };
+    const dir = temporaryDir();
+    const open = async (): Promise<Store> => {
+      if (where !== 'a follower tab') return openStore({ ...options, dir, role: 'leaf' });
+      const tab = await openPage({ ...options, name: 'moves' });
+      later(() => tab.close());
+      return tab;
+    };
+    let ann = await open();
+    if (where === 'a follower tab') ann = await open();
+    await until(() => tablesOf(ann).tasks.count().get() === 3);
+    proxy.cut();
+    void tablesOf(ann).tasks.update('t0', { project: 'q' });
+    if (where !== 'a follower tab') ann = await ann.close().then(open);
+    const verdict = verdictOn(tablesOf(ann).projects.delete('p'));
+    proxy.mend();
+    expect(await verdict).toContain('depends on an earlier change');
+    await until(() => tablesOf(ann).tasks.get('t0')?.project === 'p');
+    expect(await verdictOn(tablesOf(ann).projects.delete('p'))).toBe('accepted');
+  },
+);
 
 describe('after the retention', () => {
   const AT_ONCE = define(0);
@@ -399,7 +417,10 @@ describe('after the retention', () => {
     for (const id of ['p', 'r']) await member.with({ w: 'all' }).map(`projects/${id}`).set('~trashed', 1);
     await until(() => other.map('projects/r').has('~trashed') && member.status().members.length === 2);
     proxy.cut();
-    const [first, second] = [member, other].sort((a, b) => (a.status().node < b.status().node ? -1 : 1)) as [Store, Store];
+    const [first, second] = [member, other].sort((a, b) => (a.status().node < b.status().node ? -1 : 1)) as [
+      Store,
+      Store,
+    ];
     await second.map('projects/r').set('~trashed', false);
     await second.map('tasks/t0').set('project', 'q');
     const { projects, comments } = tablesOf(first, AT_ONCE);

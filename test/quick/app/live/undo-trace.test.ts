@@ -32,7 +32,7 @@ function traceOf(type: 'counter' | 'register', states: Entry[][], refused: numbe
     read: () => EMPTY_RECORD,
   });
   const changes = states.slice(1).map((after, i) => {
-    const writer = { number: i + 1, write: undefined, isReversal: false, isRefused: false };
+    const writer = { number: i + 1, write: undefined, dependsOn: [], isReversal: false, isRefused: false };
     return trace.add(writer, states[i] as Entry[], after, 0);
   });
   for (const change of changes.filter(({ writer }) => refused.includes(writer.number))) {

@@ -4,15 +4,7 @@ import { readStored } from '../../../../../crdts/corruption.ts';
 import { type Host, isPresent, readRecord } from '../../../../../crdts/host.ts';
 import { endOfPrefix, keyPrefix, parsePath, type Path, typed } from '../../../../../crdts/path.ts';
 import { isPosition } from '../../../../../crdts/positions.ts';
-import {
-  EDITED_SUFFIX,
-  ID_SUFFIX,
-  isId,
-  ORDER,
-  PURGED_SUFFIX,
-  suffixOf,
-  TRASHED_SUFFIX,
-} from '../../../../../crdts/row-layout.ts';
+import { ID_SUFFIX, isId, ORDER, REMAINS_SUFFIXES, suffixOf } from '../../../../../crdts/row-layout.ts';
 import { Ledger } from '../../../../../crdts/stock-ledger.ts';
 import { counterValue } from '../../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../../crdts/types/register.ts';
@@ -21,9 +13,6 @@ import { plainNumber } from '../../../../core/inspect/reading.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import type { ApiStore } from '../../../types/api-store.ts';
-
-/** In a map without `id`, each of these proves that the row was there. */
-const REMAINS = [EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX];
 
 /** Use it within one synchronous step. Everything throws `RecordDamaged`. */
 export class StoredRow {
@@ -37,7 +26,7 @@ export class StoredRow {
     this.#host = host;
     this.map = typed(keyPrefix(`${name}/${id}`), 'map');
     if (this.#has(this.map + ID_SUFFIX)) this.state = 'present';
-    else this.state = REMAINS.some((suffix) => this.#has(this.map + suffix)) ? 'leftovers' : 'without id';
+    else this.state = REMAINS_SUFFIXES.some((suffix) => this.#has(this.map + suffix)) ? 'leftovers' : 'without id';
   }
 
   /** In the manual order. Rows without one have '', and come first. */
