@@ -11,7 +11,7 @@ import { Clock } from '../../../crdts/clock.ts';
 import { isPresent, removalsUnder } from '../../../crdts/host.ts';
 import { endOfName, endOfPrefix, parsePath, type Path } from '../../../crdts/path.ts';
 import { type Entry, NO_BYTES, ofKind } from '../../../crdts/record.ts';
-import { EDITED, ID_SUFFIX, ORDER } from '../../../crdts/row-layout.ts';
+import { EDITED, ID_SUFFIX, ORDER, PURGED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { isEntered } from '../../../crdts/timestamp.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { encodeValue, rivals } from '../../../crdts/types/register.ts';
@@ -100,7 +100,9 @@ export class OrphanRows implements OrphanFinder {
       const parent = parentIdOf(records, reference, id);
       if (parent === undefined || !table.exists(id)) continue;
       const isSaved = this.#saved.events.has(entry.actor, entry.n);
-      if (!table.isMissing(reference.column, parent) || table.isInTrash(reference.column, parent)) {
+      const isKept = (): boolean =>
+        table.isInTrash(reference.column, parent) && (isSaved || !this.#isPurgedByOther(reference, parent));
+      if (!table.isMissing(reference.column, parent) || isKept()) {
         this.hasNews ||= !isSaved;
         continue;
       }
@@ -110,6 +112,12 @@ export class OrphanRows implements OrphanFinder {
         orphan ??= this.#orphanOf(reference, id, entry);
     }
     return orphan;
+  }
+
+  /** Members are about to remove the children of such a row. */
+  #isPurgedByOther({ parent }: Reference, parentId: string): boolean {
+    const flags = ofKind(this.#table.hub.source.entries(mapOf(parent, parentId) + PURGED_SUFFIX), 'live');
+    return flags.length > 0 && !flags.some(({ actor, n }) => this.#own.has(actor, n));
   }
 
   /** A device that was offline may deliver its delete long after the row was saved. Its user has never seen the row. */

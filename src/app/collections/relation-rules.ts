@@ -89,46 +89,33 @@ export const isEdited = ({ records }: SpaceReader, { definition, id }: ProposedR
   ofKind(records.entries(mapOf(definition, id) + EDITED_SUFFIX), 'live').length > 0;
 
 /**
- * Call for a row that is refused. If the batch undoes the delete of the row's parent, and that delete has removed nothing of the
- * row here, then this has the member discard the row's values and returns true. Somebody else's delete or edit came first, and stands.
+ * Call for a row that is refused. If the batch undoes a delete that has removed nothing of this row here, then this has the member
+ * discard the row's values and returns true. Somebody else's delete or edit came first, and stands.
  */
 export function discardsWithRestore(row: ProposedRow, batch: ProposedBatch): boolean {
   const { definition, id } = row;
-  const { reader, restoreOf, discard } = batch;
+  const { restoreOf, discard } = batch;
   if (discard === undefined || restoreOf === undefined || restoreOf.wasDeletedByUser(mapOf(definition, id)))
     return false;
-  const { restored, hasVerified } = restoredRowsIn(batch);
-  const isToRestored = (reference: Reference): boolean => {
-    const added = ofKind(changeOf(row, reference)?.added ?? [], 'live');
-    const parents = added.filter((entry) => !isEntered(entry)).map(({ body }) => decodeValue(body));
-    return parents.some((parent) => isId(parent) && restored.has(`${reference.parent.name}/${parent}`));
-  };
-  // Removing what such a change has added leaves the record as it was.
-  const onlyAdds = ({ path, before, after }: Change): boolean =>
-    ofKind(isCounter(path) ? before : except(before, after), 'live').length === 0 && stockRecordAt(path) === null;
-  if (!hasVerified || !definition.references.some(isToRestored) || !valuesOf(row).every(onlyAdds)) return false;
-  discard(isEdited(reader, row) ? valuesOf(row) : row.changes);
+  const isRestoredReference = (reference: Reference): boolean =>
+    ofKind(changeOf(row, reference)?.added ?? [], 'live').some((entry) => !isEntered(entry));
+  if (!definition.references.some(isRestoredReference) || !valuesOf(row).every(onlyAdds)) return false;
+  if (!restoresRow(batch)) return false;
+  discard(row.changes);
   return true;
 }
 
-interface RestoredRows {
-  /** The keys of the rows whose id has the rank of a restored value. A device chooses that. */
-  readonly restored: ReadonlySet<string>;
-  /** True if the member has verified that this user has deleted one of them. */
-  readonly hasVerified: boolean;
-}
+/** True if removing what the change has added leaves the record as it was. */
+export const onlyAdds = ({ path, before, after }: Change): boolean =>
+  ofKind(isCounter(path) ? before : except(before, after), 'live').length === 0 && stockRecordAt(path) === null;
 
-const restoredRows = new WeakMap<ProposedBatch, RestoredRows>();
+const restoringBatches = new WeakMap<ProposedBatch, boolean>();
 
-function restoredRowsIn(batch: ProposedBatch): RestoredRows {
-  if (!restoredRows.has(batch)) {
-    const ids = batch.changes.filter(
-      ({ path, added }) => path.endsWith(ID_SUFFIX) && ofKind(added, 'live').some((entry) => !isEntered(entry)),
-    );
-    const hasVerified = ids.some(({ path }) => batch.restoreOf?.(path) !== undefined);
-    restoredRows.set(batch, { restored: new Set(ids.map(({ path }) => nameAt(path, 0))), hasVerified });
-  }
-  return restoredRows.get(batch)!;
+/** True if the member has verified that the batch brings back a row which its user has deleted. */
+function restoresRow(batch: ProposedBatch): boolean {
+  const isVerified = ({ path }: Change): boolean => path.endsWith(ID_SUFFIX) && batch.restoreOf?.(path) !== undefined;
+  if (!restoringBatches.has(batch)) restoringBatches.set(batch, batch.changes.some(isVerified));
+  return restoringBatches.get(batch)!;
 }
 
 /** A removal also takes the values that have lost a conflict. It takes none if the reference was replaced concurrently. */

@@ -6,9 +6,8 @@ import { ofKind } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Change, ProposedBatch } from '../../core/replica/rules/rule.ts';
-import { except } from '../../core/replica/rules/values.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
-import { isEdited } from './relation-rules.ts';
+import { isEdited, onlyAdds } from './relation-rules.ts';
 import { isPurged, isTrashed, mapOf } from './relations.ts';
 
 export const PURGED_REASON = 'It was removed from the trash for good, and cannot be restored.';
@@ -37,11 +36,11 @@ export const onlyMarks = (row: ProposedRow): boolean =>
   row.changes.every((change) => [TRASHED_SUFFIX, EDITED_SUFFIX].some((suffix) => changeAt(row, suffix) === change));
 
 /**
- * True for a change that a row without `id` may get although it stores a value: the flag of a purge, which `checkPurge` judges,
- * and a move to the trash that has met a purge. That one has nothing left to do, and members remove it.
+ * True for a change that a row without `id` may get although it stores a value: the flag of a purge, and a move to the trash that
+ * has met a purge. `checkPurge` judges both.
  */
 export function isTrashRemains(row: ProposedRow, change: Change): boolean {
-  if (row.definition.trash === undefined) return false;
+  if (row.definition.trash === undefined || isRemoval(change)) return false;
   if (change === changeAt(row, PURGED_SUFFIX)) return true;
   return row.before === null && change === changeAt(row, TRASHED_SUFFIX) && writesMark(change);
 }
@@ -54,15 +53,16 @@ export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | strin
   if (row.existsAfter && flag !== undefined) return BEING_PURGED;
   if (row.existsAfter) return before !== null || !isPurged(records, definition, id) || BEING_PURGED;
   if (definition.trash === undefined || (before !== null && isTrashed(records, definition, id))) return true;
-  const isFlagged = flag !== undefined && !isRemoval(flag);
-  if (before === null) return !isFlagged || checkRepeatedPurge(flag, batch);
+  if (before === null) return checkTooLate(row, batch);
   if (isEdited(after, row) && changeAt(row, TRASHED_SUFFIX) !== undefined) return RESTORED;
-  return !isFlagged || NOT_IN_TRASH;
+  return flag === undefined || isRemoval(flag) || NOT_IN_TRASH;
 }
 
-/** Two users may purge a row at once. No function can judge the second, and its flag is not needed. */
-function checkRepeatedPurge(flag: Change, { discard }: ProposedBatch): true | string {
-  if (discard === undefined || ofKind(except(flag.before, flag.after), 'live').length > 0) return NOT_IN_TRASH;
-  discard([flag]);
+/** The row is gone already, so a further delete or purge has nothing to do. No function can judge it, and it leaves nothing. */
+function checkTooLate(row: ProposedRow, { discard }: ProposedBatch): true | string {
+  const remains = row.changes.filter((change) => isTrashRemains(row, change));
+  if (remains.length === 0) return true;
+  if (discard === undefined || !remains.every(onlyAdds)) return NOT_IN_TRASH;
+  discard(remains);
   return true;
 }

@@ -77,10 +77,11 @@ export class UnsentMoves {
     this.#search(unsent);
     const suffix = suffixOfReference(reference);
     const dots: Dot[] = [];
-    for (const path of this.#moves.keys()) {
-      const move = path.endsWith(suffix) ? this.#unjudgedAt(path, unsent) : null;
+    for (const [path, { left }] of this.#moves) {
+      if (!path.endsWith(suffix) || left?.some(isDeleted) === false) continue;
+      const move = this.#unjudgedAt(path, unsent);
       if (move === undefined) this.#moves.delete(path);
-      else if (move !== null && (move.left?.some(isDeleted) ?? true)) dots.push(...move.dots);
+      else dots.push(...move.dots);
     }
     return dots;
   }
@@ -99,9 +100,9 @@ export class UnsentMoves {
     const found = this.#observed?.engine.walk(unsent.minus(this.#searched), Number.POSITIVE_INFINITY) ?? [];
     this.#searched = unsent;
     const suffixes = this.#references.map(suffixOfReference);
-    for (const { path } of found) {
+    for (const { path, ...dot } of found) {
       const isReference = path.startsWith(this.#table.prefix) && suffixes.includes(path.slice(endOfName(path, 0) + 1));
-      if (isReference && !this.#moves.has(path)) this.#moves.set(path, UNKNOWN);
+      if (isReference && this.#moves.get(path)?.write?.hasMade(dot) !== true) this.#moves.set(path, UNKNOWN);
     }
   }
 

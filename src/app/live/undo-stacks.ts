@@ -100,7 +100,7 @@ export class Stacks {
     this.#rebuild();
   }
 
-  /** Marks the batches that were refused, and returns those that are new. `isCause`: one was refused for its own sake. */
+  /** Marks the batches that were refused, and returns those that are new. `isCause` is false for one that fell with an earlier batch. */
   refuse(isRefused: (writer: Writer) => boolean, isCause = (_: Writer): boolean => false): Batch[] {
     const refused = [...this.#batches.keys()].filter(({ writer }) => !writer.isRefused && isRefused(writer));
     for (const { writer, changes } of refused) {

@@ -76,7 +76,7 @@ export function* storedChildren(
   const stored = new RowRelations(host, catalog).candidates(child, [field], signatureOf([field], () => parentId)!);
   if (stored === undefined)
     throw overLimit('BatchTooLarge', `The number of rows in ${child.name}`, ENTRIES_MAX, "use the collection's delete");
-  for (const id of new Set([...stored, ...drafted])) {
+  for (const id of drafted.length === 0 ? stored : new Set([...stored, ...drafted])) {
     const row = { collection: child, id };
     const key = keyOf(row);
     if (registerAt(host, key, storedName) === parentId && exists(host, key)) yield row;

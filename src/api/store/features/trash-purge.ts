@@ -12,18 +12,26 @@
  * with half of its tasks. The flags are replicated, so any member continues after a crash.
  *
  * Before each slice, the member reads from all other holders. It therefore knows of each restore, and of each move out
- * of the row, that a member has accepted. The holders take turns by rank. If two purge one row, no harm is done.
+ * of the row, that a member has accepted. The holders take turns by rank. Two may still purge one row, and remove the same records.
  */
 import { HearsayError } from '../../../../crdts/error.ts';
 import { removalsUnder } from '../../../../crdts/host.ts';
 import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
 import type { Edit } from '../../../../crdts/records.ts';
-import { ID, isTrashMark, PURGED_SUFFIX, suffixOf, TRASHED, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import {
+  ID,
+  ID_SUFFIX,
+  isTrashMark,
+  PURGED_SUFFIX,
+  suffixOf,
+  TRASHED,
+  TRASHED_SUFFIX,
+} from '../../../../crdts/row-layout.ts';
 import { removeRecord } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
 import type { TrashNotes } from '../../../core/replica/data/trash-notes.ts';
 import { awaitsIndex } from '../../../core/replica/rules/reader.ts';
-import { Catalog } from '../../../core/schema/catalog.ts';
+import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import { soon } from '../../../platform/system/timers.ts';
 import { belongingsOf, storedChildren } from '../../http/data/row-cascade.ts';
@@ -107,26 +115,44 @@ export class Purge {
     const dueMs = this.#dueMsOf(map);
     if (dueMs === Number.POSITIVE_INFINITY) return this.#forget(map);
     if (dueMs > Date.now()) return dueMs;
-    await this.#purge(this.#rowAt(map)!);
-    return undefined;
+    const row = this.#rowAt(map)!;
+    if (!this.#isPurged(map) || !this.#hasId(row)) return this.#purge(row);
+    // A late purge has met a new row with the same id, or a restore from a backup.
+    this.#write([removeRecord(map + PURGED_SUFFIX)]);
+    return Date.now();
   }
 
   /** Returns the wall clock time at which this member purges the row. It is infinite if the row has no mark. */
   #dueMsOf(map: Path): number {
     const note = this.#notes.get(map);
+    const mark = registerAt(this.#space.host, nameAt(map, 0), TRASHED);
     const isPurged = this.#isPurged(map);
-    if (note === undefined || !(isPurged || isTrashMark(registerAt(this.#space.host, nameAt(map, 0), TRASHED))))
-      return Number.POSITIVE_INFINITY;
+    if (note === undefined || !(isPurged || isTrashMark(mark))) return Number.POSITIVE_INFINITY;
     const nowMs = Date.now();
-    // A wall clock that was ahead at the time must not keep the row for as long.
-    const seenMs = Math.min(note.seenMs ?? nowMs, nowMs);
-    if (seenMs !== note.seenMs) this.#space.node.keepAll(() => this.#notes.put(map, seenMs));
+    const seenMs = note.seenMs ?? nowMs;
+    if (note.seenMs === null) this.#space.node.keepAll(() => this.#notes.put(map, seenMs));
     const row = this.#rowAt(map);
-    const retentionMs = row && (isPurged ? 0 : row.collection.description.trash?.retentionMs);
-    if (retentionMs === undefined && nowMs - seenMs > UNKNOWN_WARN_MS) this.#warnOfUnknown(map);
+    const retentionMs = row?.collection.description.trash?.retentionMs;
+    const isKnown = row !== undefined && (isPurged ? this.#mayBePurged(row.collection) : retentionMs !== undefined);
+    if (!isKnown && nowMs - seenMs > UNKNOWN_WARN_MS) this.#warnOfUnknown(map);
     const { rank } = this.#notes;
-    if (retentionMs === undefined || rank === undefined) return nowMs + UNKNOWN_POLL_MS;
-    return seenMs + retentionMs + rank * TURN_MS;
+    if (!isKnown || rank === undefined) return nowMs + UNKNOWN_POLL_MS;
+    if (isPurged) return Math.min(seenMs, nowMs) + rank * TURN_MS;
+    // If this member's wall clock was behind when it got the mark, the device's is the better one.
+    return Math.max(seenMs, Number(mark) || 0) + retentionMs! + rank * TURN_MS;
+  }
+
+  /** True if the collection has a trash, or cascades from one that has. */
+  #mayBePurged(collection: DescribedCollection): boolean {
+    const reached = new Map([[collection.name, collection]]);
+    for (const { under, description } of reached.values()) {
+      if (description.trash !== undefined) return true;
+      for (const { reference } of description.fields) {
+        const parent = reference?.onDelete === 'cascade' && this.#catalog.collection(under + reference.collection);
+        if (parent && !reached.has(parent.name)) reached.set(parent.name, parent);
+      }
+    }
+    return false;
   }
 
   #warnOfUnknown(map: Path): void {
@@ -156,7 +182,7 @@ export class Purge {
 
   // ---------------------------------------------------------------- purging
 
-  async #purge(root: RowName): Promise<void> {
+  async #purge(root: RowName): Promise<undefined> {
     const map = mapOf(root);
     if (this.#hasId(root)) this.#erase(root, true);
     // A device has removed only what it had. Fields that are left are edits, which their devices hand back.
@@ -165,13 +191,21 @@ export class Purge {
     else this.#write([removeRecord(map + TRASHED_SUFFIX)]);
     const flagged = this.#isPurged(map) ? [root] : [];
     for (let row = flagged.pop(); row !== undefined; row = flagged.pop()) {
-      while (!this.#removeSomeBelow(row, flagged)) {
+      // A row that was inserted again meanwhile keeps its children.
+      while (!this.#hasId(row) && !this.#removeSomeBelow(row, flagged)) {
         await this.#endSlice();
         await this.#hearHolders();
       }
-      this.#write([TRASHED_SUFFIX, PURGED_SUFFIX].map((suffix) => removeRecord(mapOf(row) + suffix)));
-      this.#forget(mapOf(row));
+      this.#end(row);
     }
+    if (!this.#hasId(root)) this.#forget(map);
+  }
+
+  #end(row: RowName): void {
+    const map = mapOf(row);
+    this.#write([removeRecord(map + PURGED_SUFFIX)]);
+    if (this.#hasId(row)) return;
+    this.#write([removeRecord(map + TRASHED_SUFFIX)]);
     this.#forget(map);
   }
 
@@ -205,12 +239,21 @@ export class Purge {
     this.#rowsLeft--;
   }
 
-  /** The fields go last, so that the next run finds a row again if a write throws. */
+  /** If a write throws, the next run must find the row again: by its flag, or else by its fields. */
   #erase(row: RowName, isFlagged: boolean): RowName {
     const map = mapOf(row);
     const flag = map + PURGED_SUFFIX;
-    const removals = [...this.#removalsOfBelongings(row), ...removalsUnder(this.#space.host, map)];
-    this.#write([...(isFlagged ? [turnOn(flag, 0)] : []), ...removals.filter(({ path }) => path !== flag)]);
+    const belongings = this.#removalsOfBelongings(row);
+    const fields = removalsUnder(this.#space.host, map).filter(({ path }) => path !== flag);
+    // The flag and the removal of `id` are in one batch, because a flag beside an `id` is void.
+    if (isFlagged)
+      this.#write([
+        turnOn(flag, 0),
+        removeRecord(map + ID_SUFFIX),
+        ...fields.filter(({ path }) => path !== map + ID_SUFFIX),
+        ...belongings,
+      ]);
+    else this.#write([...belongings, ...fields]);
     this.#rowsLeft--;
     return row;
   }

@@ -92,7 +92,7 @@ class Trash implements TrashFeature {
     const space = this.#space;
     try {
       this.#purge ??= new (await this.#parts.loadPurge())(space);
-      const nextMs = await this.#purge.run([...this.#used.values(), ...this.#parts.known()]);
+      const nextMs = await this.#purge.run([...this.#parts.known(), ...this.#used.values()]);
       this.#retryMs = RETRY_MS.min;
       if (nextMs === undefined) return Number.POSITIVE_INFINITY;
       return Math.min(Math.max(nextMs - Date.now(), this.#purge.pauseMs), SLEEP_MS_MAX);

@@ -3,7 +3,7 @@
  *
  *     h T <path of the row's map> → when this member last got a mark for the row
  *
- * The retention runs from that time, and not from the time in the mark. A device may upload its delete after weeks offline,
+ * The retention runs from that time, unless the time in the mark is later. A device may upload its delete after weeks offline,
  * or have a wrong clock, and the other users must still get the whole retention. The notes also spare a scan of all records.
  * They need no schema, so they include the marks that arrive before the member knows one.
  *

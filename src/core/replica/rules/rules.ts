@@ -13,6 +13,7 @@ import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
 import { type Entry, namesOf, ofKind, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
+import { EDITED_SUFFIX } from '../../../../crdts/row-layout.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { resetCounter } from '../../../../crdts/types/counter.ts';
 import type { Grant } from '../../cluster/grants.ts';
@@ -66,6 +67,9 @@ const REISSUE_DOTS = 64;
 
 /** Reads for each changed record that a leaf does not pay for. They cost about as much as joining the record. */
 const FREE_READS = 32;
+
+/** One round discards rows, and the next their children. Each asks the rules about the whole batch. */
+const DISCARD_ROUNDS_MAX = 2;
 
 /** The writer does not get the error, which may contain secrets. */
 const FAILED = 'A write rule failed. The log of the member has the error.';
@@ -208,7 +212,7 @@ export class Rules {
     try {
       const refusal =
         this.#checkUndos(changes) ??
-        (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf, earlier, changes === whole)) ??
+        (this.#rules.length === 0 ? null : this.#askUntilKept(changes, token, leaf, earlier, changes === whole)) ??
         (token?.quotaBytes === undefined ? null : this.#checkQuota(changes.concat(earlier), token, token.quotaBytes)) ??
         this.#barriers.check(changes);
       // A refusal restores the old values, so none of them may be corrupt.
@@ -237,13 +241,32 @@ export class Rules {
     return this.#rules.some((rule) => typeof rule !== 'function') && changes.some(isBlind);
   }
 
+  /**
+   * The rules have seen a discarded change in `reader.after`, and may have allowed others because of it. So they are asked
+   * again without it. The changes of a batch that is not whole here are not those that are joined, and cannot be discarded.
+   */
+  #askUntilKept(
+    submitted: readonly Change[],
+    token: Grant | null,
+    leaf: string | undefined,
+    earlier: readonly Change[],
+    isWhole: boolean,
+  ): Refusal | null {
+    for (let changes = submitted, round = 0; ; round++) {
+      const mayDiscard = isWhole && leaf !== undefined && round < DISCARD_ROUNDS_MAX;
+      const refusal = this.#askRules(changes, token, leaf, earlier, mayDiscard);
+      if (refusal !== null || !changes.some((change) => this.isDiscarded(change))) return refusal;
+      changes = changes.filter((change) => !this.isDiscarded(change));
+    }
+  }
+
   /** ⚑ refusal-closed: only `true` allows a write. */
   #askRules(
     submitted: readonly Change[],
     token: Grant | null,
     leaf: string | undefined,
     earlier: readonly Change[],
-    isWhole: boolean,
+    mayDiscard: boolean,
   ): Refusal | null {
     const first = submitted.find(isAsked);
     if (first === undefined) return null;
@@ -259,8 +282,7 @@ export class Rules {
     let { path } = first;
     const restoreOf = this.restores?.in(changes, token, reader);
     const [space, rules] = [this.#core.space?.name, this.#rules];
-    // The changes of a part are not those that are joined.
-    const discard = leaf !== undefined && isWhole ? this.#markDiscarded : undefined;
+    const discard = mayDiscard ? this.#markDiscarded : undefined;
     const batch = { token, space, changes: changes.filter(isAsked), reader, isOwn, restoreOf, discard, rules };
     this.#isEvaluating = true;
     try {
@@ -300,8 +322,11 @@ export class Rules {
 
   /** Call once the changes are joined. These are ordinary deletes, so the leaf takes them for those of another user. */
   discard(changes: readonly Change[]): void {
-    for (const { path, added } of changes)
+    for (const { path, before, added } of changes) {
+      // This flag has replaced that of an edit, by which a leaf finds what it must hand back.
+      if (path.endsWith(EDITED_SUFFIX) && ofKind(before, 'live').length > 0) continue;
       this.#write(isCounter(path) ? resetCounter(path) : replaceChunks(path, namesOf(added)));
+    }
   }
 
   /** The rules per record come first, so a rule for the batch sees only records that they allow. */

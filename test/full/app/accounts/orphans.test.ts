@@ -18,7 +18,14 @@ import { hostOf } from '../../../../src/app/live/source.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
-import { generateKey, issueToken, type OpenOptions, type Store, type Write } from '../../../../src/index.ts';
+import {
+  generateKey,
+  issueToken,
+  type OpenOptions,
+  type SpaceReader,
+  type Store,
+  type Write,
+} from '../../../../src/index.ts';
 import { openLeaf, openProxied } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
 import { spacesOption } from '../../../support/spaces.ts';
@@ -206,6 +213,61 @@ test("the task's rules judge a cascade over other users' rows, and its undo", as
     { ...COMMENT, id: 'c', task: 'b' },
     'b',
   ]);
+});
+
+test('the undo of a cascade brings back all but the rows that somebody else had deleted first, and those count for no rule', async () => {
+  const seen: boolean[] = [];
+  const watching = ({ key }: { key: string }, reader: SpaceReader): true => {
+    if (key === 'comments/kept') seen.push(reader.after.has('comments/gone'));
+    return true;
+  };
+  const { hub, ann, bob, proxy } = await setUp([...RULES, watching], 'bob');
+  await ann.batch(() => [
+    ...['kept', 'gone'].map((id) => collection(ann, comments).insert({ ...COMMENT, id })),
+    collection(ann, pins).insert({ id: 'gone', task: 'a', author: 'ann' }),
+  ]);
+  await until(() => shownOn(bob) === 2);
+  proxy.cut();
+  const history = undoHistory(bob);
+  await collection(bob, tasks).delete('a');
+  const verdict = verdictOn(history.undo());
+  await verdictOn(ann.batch(() => [collection(ann, comments).delete('gone'), collection(ann, pins).delete('gone')]));
+  proxy.mend();
+  expect(await verdict).toBe('accepted');
+  await until(() => shownOn(bob) === 1);
+  expect([[...hub.keys()], listedOn(bob), seen.includes(true), seen.at(-1)]).toEqual([
+    ['comments/kept', 'tasks/a'],
+    [],
+    true,
+    false,
+  ]);
+});
+
+test('an undo that is refused twice no longer blocks the earlier steps', async () => {
+  const { hub, ann, bob } = await setUp(RULES, 'bob');
+  const rows = collection(bob, tasks);
+  await rows.insert({ id: 'b', author: 'bob', slug: 'tea' });
+  const history = undoHistory(bob);
+  for (const id of ['a', 'b']) await verdictOn(rows.delete(id));
+  await until(() => collection(ann, tasks).count().get() === 0);
+  await verdictOn(collection(ann, tasks).insert({ id: 'c', author: 'ann', slug: 'tea' }));
+  for (const verdict of ['another row', 'another row', 'accepted']) {
+    expect(await verdictOn(history.undo())).toContain(verdict);
+    await bob.synced();
+  }
+  expect(collection(hub, tasks).query().ids.get()).toEqual(['a', 'c']);
+});
+
+test('an undo does not move a row back under a deleted parent', async () => {
+  const { ann, bob } = await setUp(undefined, 'bob');
+  const rows = collection(ann, tasks);
+  await rows.insert({ id: 'b', above: 'a' });
+  const history = undoHistory(ann);
+  await rows.update('b', { above: undefined, slug: 'tea' });
+  await until(() => collection(bob, tasks).get('b')?.slug === 'tea');
+  await collection(bob, tasks).delete('a');
+  await until(() => rows.get('a') === undefined);
+  expect([history.undo()?.skipped, rows.get('b')]).toMatchObject([['tasks/b'], { above: undefined, slug: '' }]);
 });
 
 test('a move into a cycle is refused, and the rows of a cycle are not deleted without a rule', async () => {

@@ -6,7 +6,6 @@ import { expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, ref, rowRules, unique } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { hostOf } from '../../../../src/app/live/source.ts';
 import { generateKey, issueToken, type Store, type Write } from '../../../../src/index.ts';
 import {
   FIRST_ROWS,
@@ -90,9 +89,6 @@ class Board {
   }
 }
 
-const clockOf = (store: Store) => hostOf(store).context!.observed!.engine.clock;
-const hasAllOf = (store: Store, other: Store): boolean => clockOf(store).contains(clockOf(other));
-
 /** Returns the violations, each with its story. */
 async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boolean): Promise<string[]> {
   const [key, schema] = [generateKey(), define(hasTrash)];
@@ -110,7 +106,8 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
     leaves.push(await openLeaf(url, { token: issueToken(key, { user: 'AB'[user]!, write: [''] }) }));
   const settle = async (): Promise<void> => {
     for (const leaf of leaves) await leaf.synced();
-    await until(() => leaves.every((leaf) => hasAllOf(leaf, member) && hasAllOf(member, leaf)));
+    // `synced` covers only what the member has advertised.
+    for (const leaf of leaves) await leaf.refresh('', { isPrefix: true, r: 'all' });
     for (const leaf of leaves) await leaf.synced();
   };
   const boards = leaves.map(boardsOn);
