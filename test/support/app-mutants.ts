@@ -24,6 +24,7 @@ const VOTING: board.BoardOptions = { isOnlyVoting: true, hasUndo: false };
 const VOTING_TEAMS: board.BoardOptions = { spaces: TEAMS, isOnlyVoting: true, hasRules: false, hasUndo: false };
 const ORPHANS: board.BoardOptions = { relations: 'orphans', hasRules: false, hasUndo: false };
 const DUPLICATES: board.BoardOptions = { relations: 'duplicates', hasUndo: false };
+const TRASH: board.BoardOptions = { trash: 'all', hasUndo: false };
 
 export const APP_MUTANTS: readonly AppMutant[] = [
   {
@@ -268,6 +269,46 @@ export const APP_MUTANTS: readonly AppMutant[] = [
         'ids.flatMap((id) => table.current(id)?.row ?? []).reverse()',
       ],
     ],
+  },
+  {
+    law: 'Law11',
+    fault: 'the children of a row in the trash are shown',
+    options: TRASH,
+    seed: 1,
+    replay: [1, 2],
+    patches: [
+      [
+        'app/collections/relations',
+        '!hasId(source, definition, id) || isTrashed(source, definition, id)',
+        '!hasId(source, definition, id)',
+      ],
+    ],
+  },
+  {
+    law: 'Law5',
+    fault: 'a member purges a row before its retention is over',
+    options: TRASH,
+    seed: 1,
+    replay: [1, 2],
+    patches: [['api/store/features/trash-purge', 'seenMs + retentionMs', 'seenMs']],
+  },
+  {
+    law: 'Law5',
+    fault: 'a delete stands although the move out of its row is refused',
+    options: TRASH,
+    seed: 1,
+    replay: [1, 2, 3, 4, 5, 6, 7, 8],
+    patches: [['app/collections/unsent-moves', 'move.left?.some(isDeleted) ?? true', 'false']],
+  },
+  {
+    law: 'Law4',
+    fault: 'an undo moves a row back under a missing parent',
+    options: { trash: 'all', hasRules: false },
+    seed: 4,
+    replay: [
+      1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31,
+    ],
+    patches: [['app/live/undo-plan', 'this.#spareMovedRows(units)', 'null']],
   },
   {
     law: 'Law13',

@@ -21,6 +21,11 @@ export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count:
   ['an app with relations', { relations: 'all' }, 1],
   ['an app with relations and no rules', { relations: 'all', hasRules: false }, 1],
   ['an app with relations, in two tabs with redo', { relations: 'all', tabs: 2, hasRedo: true }, 1],
+  ['an app with a trash', { trash: 'all' }, 2],
+  ['an app with a trash and no rules', { trash: 'all', hasRules: false }, 1],
+  ['an app with a trash, in two tabs with redo', { trash: 'all', tabs: 2, hasRedo: true }, 1],
+  ['an app with a trash, in a space of two members', { trash: 'all', space: 'team:7', members: 2 }, 1],
+  ['an app whose deletes meet moves and undos', { trash: 'none' }, 1],
   ['an app with scripts', { hasScripts: true }, 1],
   [
     'an app with scripts and no rules, in a space of two members that stop',
@@ -29,5 +34,5 @@ export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count:
   ],
 ];
 
-export const isWholeBoard = ({ relations, isOnlyEditing, hasScripts }: BoardOptions): boolean =>
-  relations === undefined && !isOnlyEditing && !hasScripts;
+export const isWholeBoard = ({ relations, trash, isOnlyEditing, hasScripts }: BoardOptions): boolean =>
+  relations === undefined && trash === undefined && !isOnlyEditing && !hasScripts;

@@ -14,6 +14,7 @@ import { type AppTestReport, testApp } from '../../src/testing/app/test-app.ts';
 import type { Random } from '../../src/testing/kit/random.ts';
 import { relatedApp, type RelatedOptions } from './related-app.ts';
 import { scriptedApp } from './scripted-app.ts';
+import { trashApp, type TrashOptions } from './trash-app.ts';
 
 const common = {
   title: z.string().trim().min(1),
@@ -163,6 +164,8 @@ export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | '
   readonly hasScripts?: boolean;
   /** Runs the app of related-app.ts instead. */
   readonly relations?: NonNullable<RelatedOptions['relations']>;
+  /** Runs the app of trash-app.ts instead. */
+  readonly trash?: NonNullable<TrashOptions['trash']>;
 }
 
 type Runs = Pick<AppTestOptions, 'seed' | 'runs' | 'steps' | 'replay'>;
@@ -178,6 +181,7 @@ const EDITING: Partial<AppTestOptions<Current, Editor, Previous>> = {
 
 export function testBoard(options: BoardOptions, runs: Runs): Promise<AppTestReport> {
   if (options.hasScripts) return testApp({ ...scriptedApp(options), ...runs });
+  if (options.trash !== undefined) return testApp({ ...trashApp(options), ...runs });
   if (options.relations !== undefined) return testApp({ ...relatedApp(options), ...runs });
   return testApp({
     ...boardApp(options),

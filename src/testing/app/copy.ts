@@ -14,10 +14,12 @@ import { Disk } from './disk.ts';
 import { Forwarded } from './forwarded.ts';
 import { violation } from './laws.ts';
 import { type Batch, describe } from './ledger.ts';
+import { noteMoves } from './moves.ts';
 import type { AppDevice, Version, Collections, Definitions } from './options.ts';
 import { checkReceipt } from './receipts.ts';
 import type { RelationCheck } from './relations.ts';
 import type { Process } from './scheduler.ts';
+import { StoredRows } from './stored-rows.ts';
 import type { TestedSpace } from './tested-space.ts';
 import { UndoCheck } from './undo.ts';
 import { dataOf, isDocument, nameOf, NOTHING } from './values.ts';
@@ -95,10 +97,10 @@ export class Copy {
   readonly #isDurable = (batch: Batch): boolean => this.#commits.get(batch)?.isDurable() === true;
 
   /** Records what the app writes through `data`, and what is handed back. */
-  open(data: Store | Space, hasUndo: boolean): Opened {
-    const undo = hasUndo ? new UndoCheck(data, this.space.ledger) : undefined;
+  open(data: Store | Space, version: Version, hasUndo: boolean): Opened {
+    const undo = hasUndo ? new UndoCheck(data, this.space.ledger, version) : undefined;
     if (undo !== undefined) this.undoChecks.push(undo);
-    if (!this.#followed.has(sourceOf(data))) this.#follow(data);
+    if (!this.#followed.has(sourceOf(data))) this.#follow(data, version);
     const [tab, opened] = [this.#parts.tab(), { data, undo }];
     for (const list of [refusedWrites(data), withheldWrites(data)])
       list.subscribe(() => this.tabs.get(tab) === opened && this.work.collect(data));
@@ -106,7 +108,7 @@ export class Copy {
     return opened;
   }
 
-  #follow(data: Store | Space): void {
+  #follow(data: Store | Space, version: Version): void {
     const { space, who, note } = this.#parts;
     this.#followed.add(sourceOf(data));
     space.ledger.follow(data, who + space.where, (batch, write) => {
@@ -115,13 +117,14 @@ export class Copy {
       const commit = disk instanceof Disk ? disk.nextCommit : 0;
       const isDurable = (): boolean => disk instanceof Disk && disk.isDurable(commit);
       note(`${batch.name}: ${describe(batch)}`, 'batches written');
+      noteMoves(batch, this.batches, version, StoredRows.of(data));
       this.#commits.set(batch, {
         writtenMs: tab.scheduler.nowMs,
         holder: batch.isApplied ? tab : undefined,
         isDurable,
       });
       this.forwarded.written(batch);
-      if (batch.isRecorded) this.work.add(batch);
+      if (batch.isRecorded || this.work.isUsersPurge(batch)) this.work.add(batch);
       this.tabs.get(tab)?.undo?.written(batch);
       throughStalls(() => write)
         .then(

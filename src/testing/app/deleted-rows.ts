@@ -1,14 +1,14 @@
-/** Law 5 for rows: finds in the ledger the accepted edits that a delete has hidden. Call when nothing is in transit. */
+/** Laws 5 and 11 for rows: finds in the ledger the accepted writes that a delete has hidden. Call when nothing is in transit. */
 import { ORDER } from '../../../crdts/row-layout.ts';
 import { isEntered } from '../../../crdts/timestamp.ts';
-import { type Batch, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
+import { type Batch, isEditedFlag, isRowId, isTrashing, type Ledger, type Write } from './ledger.ts';
 import { isCounter, isDocument, NOTHING } from './values.ts';
 
 /** Whether this is a user's last value for a field of a row that was deleted before it arrived, and has stayed so. */
 export function isHiddenByDelete(ledger: Ledger, write: Write): boolean {
   const { batch, entry, fields, key, path } = write;
   const isValue = entry.kind === 'live' && isEntered(entry) && !isEditedFlag(write) && fields[0] !== ORDER;
-  if (!isValue || isDocument(path) || !batch.isAccepted || !isUpdateOf(batch, key)) return false;
+  if (!isValue || isTrashing(write) || isDocument(path) || !batch.isAccepted || !isUpdateOf(batch, key)) return false;
   const ids = idsOf(ledger, key).filter((id) => id.batch.isStored);
   const isEarlier = (id: Write): boolean => (id.batch.verdictNumber ?? Infinity) < (batch.verdictNumber ?? 0);
   const deletes = ids.filter((id) => id.after === NOTHING && id.batch.isAccepted && isEarlier(id));
@@ -27,6 +27,27 @@ export function isHiddenByDelete(ledger: Ledger, write: Write): boolean {
 export function mayLackRow(ledger: Ledger, write: Write): boolean {
   const removes = ({ writes }: Batch): boolean => writes.some(({ seen }) => seen.has(write));
   return idsOf(ledger, write.key).some(({ after, batch }) => (after === NOTHING ? !removes(batch) : !batch.isAccepted));
+}
+
+/** Whether the undo of a delete has written this reference, with its row. The user has entered nothing then. */
+export const isRestoredWithRow = ({ batch, key }: Write): boolean =>
+  batch.writes.some(
+    (write) => write.key === key && isRowId(write) && write.after !== NOTHING && !isEntered(write.entry),
+  );
+
+/**
+ * Whether a reference may have been saved while its parent was there, so that the row is no lost work. That takes a parent whose
+ * deletes are all later than the reference, by their timestamps and on the device's member.
+ */
+export function mayBeSavedBeforeDelete(ledger: Ledger, write: Write, parentKey: string, isOneMember: boolean): boolean {
+  const ids = idsOf(ledger, parentKey).filter(({ batch }) => batch.isStored);
+  const deletes = ids.filter((id) => id.after === NOTHING && id.batch.isAccepted);
+  const inForce = deletes.filter((id) => !ids.some((other) => other.after !== NOTHING && other.seen.has(id)));
+  const isLater = ({ batch, entry }: Write): boolean =>
+    !(isEntered(write.entry) && entry.time < write.entry.time) &&
+    // With several members, the order of the verdicts does not say what the device's member had.
+    (!isOneMember || (batch.verdictNumber ?? 0) > (write.batch.verdictNumber ?? Infinity));
+  return write.batch.isStored && ids.length > 0 && inForce.every(isLater);
 }
 
 const idsOf = ({ batches }: Ledger, key: string): Write[] =>

@@ -230,7 +230,7 @@ export class Device {
     store.on('error', (error) => this.#failed(`The store of ${who}`, error));
     this.#run = this.#runs[index] = { process, store, version, pending: new Set() };
     if (this.named.length === 0) await this.#enter(this.home, store);
-    else this.home.open(store, false);
+    else this.home.open(store, version, false);
   }
 
   #openInNode(drive: Drive, options: OpenOptions): Promise<Store> {
@@ -243,7 +243,7 @@ export class Device {
   async #enter(copy: Copy, space: Store | Space): Promise<void> {
     const { store, version } = this.#run;
     const collections = collectionsOf(space, version);
-    const opened = copy.open(space, this.#parts.app.hasUndo);
+    const opened = copy.open(space, version, this.#parts.app.hasUndo);
     const { process } = this;
     opened.relations = new RelationCheck(`The device of ${this.#where}${copy.space.where}`, space, version);
     opened.relations.follow(() => copy.tabs.get(process) === opened);
@@ -469,8 +469,9 @@ export class Device {
       for (const [tab, { data, relations }] of tabs) {
         if (tab.isDead || relations === undefined) continue;
         tab.run(() => {
-          relations.check(this.readableIn(space));
-          work.checkOrphans(space.ledger, data, relations.orphans);
+          const prefixes = this.readableIn(space);
+          relations.check(prefixes);
+          work.checkOrphans(space.ledger, data, relations.orphans(prefixes));
         });
       }
   }

@@ -11,7 +11,7 @@ import type { Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, namesOf } from '../../../crdts/record.ts';
-import { EDITED, ID } from '../../../crdts/row-layout.ts';
+import { EDITED, ID, TRASHED } from '../../../crdts/row-layout.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { amountOf, isLink, readLink, type Spans } from '../../../crdts/types/counter-links.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
@@ -47,12 +47,23 @@ export interface Write {
   isRefused: boolean;
 }
 
+/** An earlier move on the device of a delete (moves.ts). */
+export interface Move {
+  readonly write: Write;
+  /** The row has left one that the delete takes. */
+  readonly isOut: boolean;
+  /** The device has not moved the row again. */
+  readonly isLast: boolean;
+  /** The deleting tab knows which parent the row has left. */
+  readonly isKnown: boolean;
+}
+
 export class Batch {
   readonly number: number;
   readonly author: string;
   /** The device's clock after the write. */
   readonly clock: Clock;
-  /** False for what the library writes by itself, such as the removal of a deleted row's leftovers, and for an undo. */
+  /** False for what the library writes by itself, such as the removal of a deleted row's leftovers, for an undo, and for a purge. */
   readonly isRecorded: boolean;
   /** The process that has made it. */
   readonly tab = currentProcess() as Process;
@@ -65,6 +76,12 @@ export class Batch {
   isErased = false;
   /** Its place in the order in which batches first got a verdict. */
   verdictNumber: number | undefined;
+  /** The wall clock time of that verdict. */
+  verdictMs: number | undefined;
+  /** The rules have refused it. Other batches are refused with an earlier one, or for a lost right. */
+  isAgainstRules = false;
+  /** If it deletes rows: the moves that it may depend on. */
+  readonly moves: Move[] = [];
   /** The clock of the first member that refused it, including the corrections. */
   correction: Clock | undefined;
 
@@ -87,6 +104,13 @@ export class Batch {
     return this.isStored && !this.isRefused;
   }
 
+  /** It erases a row that is in the trash, outside the undo history. */
+  get isPurge(): boolean {
+    const removals = this.intended.filter(({ before, after }) => before !== NOTHING && after === NOTHING);
+    const keys = removals.filter((write) => isTrashField(write) && write.before !== 'false').map(({ key }) => key);
+    return !this.isRecorded && removals.some((write) => isRowId(write) && keys.includes(write.key));
+  }
+
   get name(): string {
     return `batch ${this.number} of ${this.author}`;
   }
@@ -94,6 +118,9 @@ export class Batch {
 
 export const isEditedFlag = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === EDITED;
 export const isRowId = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === ID;
+const isTrashField = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === TRASHED;
+/** A restore writes false. */
+export const isTrashing = (write: Write): boolean => isTrashField(write) && ![NOTHING, 'false'].includes(write.after);
 
 export const engineOf = (store: object): Engine => hostOf(store).context?.observed?.engine as Engine;
 
@@ -134,25 +161,50 @@ export class Ledger {
       const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
       batch.isApplied = hostOf(source.store).unapplied === undefined;
       for (const [path, before] of touched)
-        if (path[0] !== SYSTEM) this.#add(batch, source.store, path, before, write.dots);
-      if (batch.writes.length === 0) return;
-      this.#batchCount++;
-      this.#batches.push(batch);
-      written(batch, write);
+        if (path[0] !== SYSTEM)
+          this.#add(batch, engineOf(store), path, before, hostOf(source.store).entries(path), write.dots);
+      if (this.#keep(batch)) written(batch, write);
     });
   }
 
-  #add(batch: Batch, store: object, path: Path, before: readonly Entry[], dots: readonly Dot[]): void {
-    const after = hostOf(store).entries(path);
+  /** Calls `write`, with which a member changes `paths` by itself, and records that. Returns undefined if nothing has changed. */
+  record(engine: Engine, author: string, paths: readonly Path[], write: () => void): Batch | undefined {
+    const before = new Map(paths.map((path) => [path, [...engine.read(path).entries]]));
+    write();
+    const batch = new Batch(this.#batchCount + 1, author, engine.clock.clone(), false);
+    for (const [path, entries] of before) {
+      const after = engine.read(path).entries;
+      this.#add(batch, engine, path, entries, after, addedTo(entries, after));
+      // A discard replaces only the values that it names.
+      const seen = batch.writes.find((each) => each.path === path)?.seen as Set<Write> | undefined;
+      for (const kept of isCounter(path) ? [] : after.flatMap((entry) => this.writeOf(entry) ?? [])) seen?.delete(kept);
+    }
+    return this.#keep(batch) ? batch : undefined;
+  }
+
+  #keep(batch: Batch): boolean {
+    if (batch.writes.length === 0) return false;
+    this.#batchCount++;
+    this.#batches.push(batch);
+    return true;
+  }
+
+  #add(
+    batch: Batch,
+    engine: Engine,
+    path: Path,
+    before: readonly Entry[],
+    after: readonly Entry[],
+    dots: readonly Dot[],
+  ): void {
     const isMade = ({ actor, n }: Dot): boolean => dots.some((dot) => dot.actor === actor && dot.n === n);
     // A host shows only a summary of a large counter.
-    const stored = batch.isApplied && isCounter(path) ? engineOf(store).read(path).entries.filter(isMade) : undefined;
+    const stored = batch.isApplied && isCounter(path) ? engine.read(path).entries.filter(isMade) : undefined;
     const added = addedTo(before, stored ?? after);
     const entry = added.at(-1);
     if (entry === undefined ? after.length < before.length : entry.kind === 'live' && entry.expires !== 0)
       this.#untracked.add(path);
     if (entry === undefined) return;
-    const engine = engineOf(store);
     const coverage = engine.coverage(engine.read(path), path);
     const earlier = this.byPath.get(path) ?? [];
     const isReset = isCounter(path) && added.some((each) => each.kind === 'ghost' && !isLink(each));
@@ -266,6 +318,7 @@ export function describe({ writes }: Batch): string {
     if (isRowId(write)) return `${after === NOTHING ? 'deletes' : 'inserts'} ${key}`;
     if (isEditedFlag(write) || rows.get(key) === true) return [];
     const name = rows.has(key) ? nameOf(path).slice(key.length + 1) : nameOf(path);
+    if (isTrashField(write)) return `${isTrashing(write) ? 'trashes' : 'unmarks'} ${key}`;
     if (isDocument(path)) return `edits ${name}`;
     if (isCounter(path) && !isReset) return `${name} += ${amount}`;
     return after === NOTHING ? `removes ${name}` : `${name} = ${after}`;

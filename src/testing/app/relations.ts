@@ -1,6 +1,7 @@
 /**
- * Laws 11 and 12, for what one replica shows. They compare the answers of its collections with each other, so they hold
- * at every step, whatever has arrived. Law 1 then makes all replicas agree in the end. work.ts checks what is handed back.
+ * Laws 11 and 12, for what one replica shows. They compare the answers of its collections with each other and with its
+ * records, so they hold at every step, whatever has arrived. Law 1 then makes all replicas agree in the end.
+ * work.ts checks what is handed back.
  */
 import { hasCode } from '../../../crdts/error.ts';
 import { keyPrefix, typed } from '../../../crdts/path.ts';
@@ -19,6 +20,7 @@ import { hostOf } from '../../app/live/source.ts';
 import { violation } from './laws.ts';
 import type { Version } from './options.ts';
 import { currentProcess, type Process } from './scheduler.ts';
+import { cascadingOf, isReadable, pathOfField, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { printed } from './values.ts';
 
 /** A stored row that a replica hides, with the reference that leads to no row. */
@@ -43,6 +45,7 @@ export class RelationCheck {
   readonly #who: string;
   readonly #data: Store | Space;
   readonly #definitions: readonly Definition[];
+  readonly #hasTrash: boolean;
   /** A live value that is collected would be read anew, which hides a missed update and makes a story vary. */
   readonly #held = new Set<object>();
 
@@ -50,10 +53,12 @@ export class RelationCheck {
   constructor(who: string, data: Store | Space, { collections }: Version) {
     this.#who = who;
     this.#data = data;
-    this.#definitions = Object.values(collections).filter((each) => each.references.length + each.uniques.length > 0);
+    const all = Object.values(collections);
+    this.#hasTrash = all.some(({ trash }) => trash !== undefined);
+    this.#definitions = all.filter(({ references, uniques, trash }) => references.length + uniques.length > 0 || trash);
   }
 
-  /** The app has no reference and no unique field. */
+  /** The app has no reference, no unique field and no trash. */
   get isIdle(): boolean {
     return this.#definitions.length === 0;
   }
@@ -79,12 +84,14 @@ export class RelationCheck {
     for (const definition of this.#inUse()) {
       this.#checkReferences(definition, (key) => prefixes.some((prefix) => key.startsWith(prefix)));
       this.#checkWinners(definition);
+      if (this.#hasTrash) this.#checkTrash(definition, this.#stored(prefixes));
     }
   }
 
   /** Call on the only member, for the collections that its rules judge. */
   checkNoDuplicates(judged: readonly Definition[]): void {
     for (const definition of judged) {
+      if (this.#hasTrash) this.#checkKeptValues(definition);
       const [{ field, ids } = {}] = this.#groupsOf(definition).filter(({ ids }) => ids.length > 1);
       if (ids !== undefined)
         throw violation(
@@ -94,18 +101,75 @@ export class RelationCheck {
     }
   }
 
-  get orphans(): Orphan[] {
-    return this.#inUse().flatMap((definition) =>
-      this.#problemsOf(definition).flatMap(({ id, issues }) =>
-        definition.references
-          .filter(({ column }) => issues.some(({ field, message }) => field === column.name && message === ORPHANED))
-          .map((reference) => {
-            const entry = this.#winnerOf(reference, id) as Entry;
-            const parentKey = `${reference.parent.name}/${decodeValue(entry.body) as string}`;
-            return { key: `${definition.name}/${id}`, entry, parentKey };
-          }),
-      ),
+  /** Returns the stored rows under a lost parent, also those that are in the trash. */
+  orphans(prefixes: readonly string[]): Orphan[] {
+    const stored = this.#stored(prefixes);
+    return this.#inUse()
+      .flatMap((definition) => this.#storedRowsOf(definition, stored))
+      .flatMap((row) =>
+        cascadingOf(row).flatMap((reference) => {
+          const parent = stored.parentOf(row, reference);
+          if (parent === undefined || !stored.isLost(parent)) return [];
+          return { key: row.key, entry: this.#winnerOf(reference, row.id) as Entry, parentKey: parent.key };
+        }),
+      );
+  }
+
+  #stored(prefixes: readonly string[]): StoredRows {
+    const { source } = hubOf(this.#data);
+    return new StoredRows(
+      (path) => source.entries(path),
+      (key) => prefixes.some((prefix) => key.startsWith(prefix)),
     );
+  }
+
+  #storedRowsOf(definition: Definition, stored: StoredRows): RowName[] {
+    const ids = Array.from(this.#data.keys(`${definition.name}/`), (key) => key.slice(definition.name.length + 1));
+    return ids.map((id) => rowNamed(definition, id)).filter((row) => !row.id.includes('/') && stored.hasId(row));
+  }
+
+  /** A trash hides exactly the marked rows and those that cascade from them, and lists the marked ones that a restore would show. */
+  #checkTrash(definition: Definition, stored: StoredRows): void {
+    const known = new Set([...this.#rowsOf(definition), ...this.#problemsOf(definition)].map(({ id }) => id));
+    const trashed = definition.trash ? this.#hold(this.#collectionOf(definition).trashed).get() : [];
+    const unchecked = new Set(trashed.map(({ row }) => row.id));
+    for (const row of this.#storedRowsOf(definition, stored)) {
+      const isHidden = stored.isHidden(row);
+      if (isHidden && known.has(row.id))
+        throw violation(11, `${this.#who} shows ${row.key} or lists it as a problem, but it is in the trash.`);
+      if (!isHidden && !known.has(row.id))
+        throw violation(11, `${this.#who} hides ${row.key}, but neither it nor a parent is in the trash.`);
+      const parents = cascadingOf(row).flatMap((reference) => stored.parentOf(row, reference) ?? []);
+      if (stored.markOf(row) === undefined || parents.some((parent) => stored.isMissing(parent))) continue;
+      if (!unchecked.delete(row.id) && isReadable(this.#data, row))
+        throw violation(11, `${this.#who} has ${row.key} in the trash, but \`trashed\` does not list it.`);
+    }
+    for (const id of unchecked)
+      throw violation(
+        11,
+        `${this.#who} lists ${definition.name}/${id} in \`trashed\`, but a restore would not show it.`,
+      );
+  }
+
+  /** A row in the trash keeps its unique values, so that a restore meets no duplicate. */
+  #checkKeptValues(definition: Definition): void {
+    const stored = this.#stored(['']);
+    const rows = definition.uniques.length === 0 ? [] : this.#storedRowsOf(definition, stored);
+    for (const fields of definition.uniques) {
+      const columns = [...definition.columns.values()].filter(({ name }) => fields.includes(name));
+      const holders = new Map<string, RowName>();
+      for (const row of rows) {
+        const values = columns.map((column) => stored.valueAt(pathOfField(row, column)) ?? '');
+        if (values.includes('') || !isReadable(this.#data, row)) continue;
+        const other = holders.get(printed(values));
+        if (other !== undefined && [row, other].some((each) => stored.isHidden(each)))
+          throw violation(
+            12,
+            `${this.#who} has accepted one ${fields.join(' and ')} for ${other.key} and ${row.key}, of which one is in the trash.`,
+          );
+        holders.set(printed(values), row);
+      }
+    }
   }
 
   /** Also those of `definition.under(prefix)`. */

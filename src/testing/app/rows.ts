@@ -12,6 +12,7 @@ import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { violation } from './laws.ts';
 import type { Version } from './options.ts';
+import { isReadable, rowNamed, StoredRows } from './stored-rows.ts';
 import { nameOf, printed, shown } from './values.ts';
 
 interface Found {
@@ -99,10 +100,13 @@ export function checkRowsWhole(store: Store | Space, versions: readonly Version[
   const found = versions.flatMap(({ collections }) =>
     Object.values(collections).flatMap((each) => rowsOf(store, each)),
   );
-  const isWhole = ({ id, rows }: Found): boolean =>
+  // A collection says nothing about a hidden row, but a restore must not show half of one.
+  const isWholeInTrash = ({ id, rows: { definition } }: Found): boolean =>
+    StoredRows.of(store).isHidden(rowNamed(definition, id)) && isReadable(store, rowNamed(definition, id));
+  const isShown = ({ id, rows }: Found): boolean =>
     rows.get(id) !== undefined ||
     rows.problems.get().some((each) => each.id === id && each.issues.every(({ message }) => message === ORPHANED));
-  const whole = new Set(found.filter(isWhole).map(({ key }) => key));
+  const whole = new Set(found.filter((each) => isShown(each) || isWholeInTrash(each)).map(({ key }) => key));
   const broken = found.find(({ key }) => !whole.has(key));
   if (broken === undefined) return;
   const issues = broken.rows.problems.get().find(({ id }) => id === broken.id)?.issues;

@@ -3,16 +3,19 @@
  * against them. A redo is the undo of an undo. Each step is in one of three states:
  *
  *     certain    the tab has got no other write to some of its records    undo must not pass it, and must revert those exactly
- *     gone       it was undone or passed, or is known to be refused       undo must pass it
+ *     gone       it was undone, passed or given up, or is known refused   undo must pass it
  *     open       anything else                                            undo may revert some of its records, or pass it
  *
  * In every state, an undo writes only the records of one step, and never replaces somebody else's later value. An undo
  * that changes only files must revert a change of each that is later than every certain step.
+ *
+ * A step is given up once the rules have refused two of its undos. No undo moves a row back under a missing parent.
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { encodeValue } from '../../../crdts/types/register.ts';
+import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
+import type { Reference } from '../../app/collections/definition.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { type FileChange, UndoFiles } from '../../app/live/undo-files.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';
@@ -22,6 +25,8 @@ import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { violation } from './laws.ts';
 import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
+import type { Version } from './options.ts';
+import { cascadingOf, pathOfField, rowAt, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, textOfBody, textOfSum } from './values.ts';
 
 type Verb = 'undo' | 'redo';
@@ -39,6 +44,8 @@ interface Step {
   isOpen: boolean;
   /** Its latest undo. If a member refuses that, the step is in force again. */
   undo?: Batch | undefined;
+  /** The undos that can have reverted no other step. */
+  readonly sureUndos: Batch[];
 }
 
 interface Undone {
@@ -48,6 +55,9 @@ interface Undone {
   /** The keys of the files that the undo has changed. */
   readonly fileKeys: readonly string[];
 }
+
+/** The number of refused undos after which a step is given up. */
+const REFUSALS_MAX = 2;
 
 const changesOf = (batch: Batch | undefined): Write[] =>
   batch?.writes.filter((write) => write.before !== write.after && !isEditedFlag(write) && !isDocument(write.path)) ??
@@ -60,6 +70,7 @@ const sumOf = (text: string): bigint => (text === NOTHING ? 0n : BigInt(text));
 export class UndoCheck {
   readonly #store: Store | Space;
   readonly #ledger: Ledger;
+  readonly #version: Version;
   readonly #history: UndoHistory;
   /** Oldest first. */
   readonly #steps: Step[] = [];
@@ -73,7 +84,8 @@ export class UndoCheck {
   /** Each undo of a certain step. */
   readonly #undos: { readonly step: Step; readonly undo: Batch }[] = [];
 
-  constructor(store: Store | Space, ledger: Ledger) {
+  constructor(store: Store | Space, ledger: Ledger, version: Version) {
+    this.#version = version;
     this.#store = store;
     this.#ledger = ledger;
     this.#history = undoHistory(store, { groupMs: 0, stepsMax: 100_000, bytesMax: 2 ** 30 });
@@ -101,7 +113,7 @@ export class UndoCheck {
     if (!batch.isRecorded || batch.writes.every(({ path }) => isDocument(path))) return;
     this.#own.add(batch);
     this.#endRedo(changesOf(batch).length > 0);
-    this.#steps.push({ batch, verb: 'undo', changes: changesOf(batch), isOpen: false });
+    this.#steps.push({ batch, verb: 'undo', changes: changesOf(batch), isOpen: false, sureUndos: [] });
   }
 
   /** A new change discards the steps that could be redone. */
@@ -114,7 +126,7 @@ export class UndoCheck {
   revert(verb: Verb): Undone {
     const isLeft = ({ batch, undo, isGone }: Step): boolean =>
       !isGone && !this.#isKnownRefused(batch) && (undo === undefined || undo.isRefused || undo.isErased);
-    const steps = this.#steps.filter((step) => step.verb === verb && isLeft(step));
+    const steps = this.#steps.filter((step) => step.verb === verb && isLeft(step) && !this.#isGivenUp(step));
     const expectations = new Map(steps.map((step) => [step, this.#expectation(step)]));
     const count = this.#ledger.batches.length;
     const inForce = [...this.#fileSteps].filter(([change]) => this.#isInForce(change));
@@ -122,6 +134,7 @@ export class UndoCheck {
     write?.catch(() => {});
     const batch = this.#ledger.batches[count];
     if (batch !== undefined) this.#own.add(batch);
+    if (batch !== undefined) this.#checkMoves(batch);
     const reverted = inForce.filter(([change]) => !this.#isInForce(change));
     const fileKeys = reverted.map(([{ key }]) => key);
     if (verb === 'undo' && reverted.length > 0)
@@ -143,6 +156,11 @@ export class UndoCheck {
       throw violation(4, `The undo, ${batch.name}, reverts no accepted step of this history.`);
     const target = open ?? certain;
     if (target !== undefined) target.undo = batch;
+    if (
+      batch !== undefined &&
+      this.#steps.every((step) => step === target || step.verb !== verb || !reaches(step, batch))
+    )
+      target?.sureUndos.push(batch);
     for (const passed of above.slice(open === undefined ? 0 : above.indexOf(open) + 1)) {
       passed.isOpen = true;
       // The history may not know yet that the step is in force again.
@@ -157,6 +175,7 @@ export class UndoCheck {
         origin: target,
         changes: changesOf(batch),
         isOpen: open !== undefined,
+        sureUndos: [],
       });
     }
     if (certain !== undefined) return { batch, kind: open === undefined ? 'certain' : 'later', fileKeys };
@@ -172,6 +191,41 @@ export class UndoCheck {
     this.#undoneFiles.pop();
     for (const change of changes) this.#fileSteps.set(change, this.#steps.length);
     return keys;
+  }
+
+  #isGivenUp({ sureUndos }: Step): boolean {
+    return sureUndos.filter((undo) => undo.isAgainstRules && this.#isKnownRefused(undo)).length >= REFUSALS_MAX;
+  }
+
+  /** Returns the row and the reference, if the write changes a cascading reference of a row that its batch keeps. */
+  #moveOf({ batch, key, path }: Write): readonly [RowName, Reference] | undefined {
+    const row = rowAt(this.#version, key);
+    const reference = row && cascadingOf(row).find(({ column }) => pathOfField(row, column) === path);
+    const isMove = reference !== undefined && !batch.writes.some((write) => write.key === key && isRowId(write));
+    return isMove ? [row as RowName, reference] : undefined;
+  }
+
+  #checkMoves(undo: Batch): void {
+    const rows = StoredRows.of(this.#store);
+    for (const move of changesOf(undo).map((write) => this.#moveOf(write))) {
+      const parent = move && rows.hasId(move[0]) ? rows.parentOf(...move) : undefined;
+      if (parent !== undefined && rows.isMissing(parent))
+        throw violation(
+          4,
+          `The undo, ${undo.name}, moves ${move?.[0].key} back under ${parent.key}, which is missing.`,
+        );
+    }
+  }
+
+  /** Whether the write has moved a row out of a parent that is missing now. */
+  #hasLeftMissingRow(write: Write): boolean {
+    const [, reference] = this.#moveOf(write) ?? [];
+    if (reference === undefined) return false;
+    const values = this.#reverted(write);
+    return [...write.seen].some(({ after, entry }) => {
+      const id = after !== NOTHING && values.includes(after) ? decodeValue(entry.body) : undefined;
+      return typeof id === 'string' && StoredRows.of(this.#store).isMissing(rowNamed(reference.parent, id));
+    });
   }
 
   #openBeside(writes: readonly Write[]): void {
@@ -268,7 +322,7 @@ export class UndoCheck {
     const expected = new Map(
       changes
         .filter(isPlain)
-        .filter(isKept)
+        .filter((write) => isKept(write) && !this.#hasLeftMissingRow(write))
         .map((write) => [write.path, this.#reverted(write)]),
     );
     return [...expected].some(([path, values]) => !values.includes(this.#read(path))) ? expected : undefined;

@@ -16,7 +16,9 @@ import { descriptionIn } from '../../core/protocol/files.ts';
 import type { Change, ReadingRule } from '../../core/replica/rules/rule.ts';
 import type { Rules } from '../../core/replica/rules/rules.ts';
 import { violation } from './laws.ts';
-import type { Batch, Ledger, Write } from './ledger.ts';
+import { type Batch, describe, type Ledger, type Write } from './ledger.ts';
+import { checkDiscard } from './member-deletes.ts';
+import { fallsWithMove } from './moves.ts';
 import { dataOf, isCounter, isDocument, nameOf } from './values.ts';
 
 /** The outcomes of this many disputed batches are tried in all combinations. */
@@ -26,7 +28,7 @@ export interface VerdictsParts {
   readonly ledger: Ledger;
   readonly hasRules: boolean;
   readonly isOneMember: boolean;
-  readonly note: (text: string, counted: string) => void;
+  readonly note: (text: string, counted?: string) => void;
   /** A member would catch an error that is thrown inside its work. */
   readonly fail: (error: Error) => void;
 }
@@ -46,6 +48,10 @@ export class Verdicts {
   constructor(parts: VerdictsParts) {
     this.#parts = parts;
     this.#ledger = parts.ledger;
+  }
+
+  get isOneMember(): boolean {
+    return this.#parts.isOneMember;
   }
 
   /** Observes the calls of one member's replica to its rules. It changes none of their results. */
@@ -70,9 +76,22 @@ export class Verdicts {
         this.#decided(batch, `${member} refuses ${batch.name}: ${refusal.reason}`, 'refused');
       for (const batch of batches) this.#checkRefusal(member, batch, writes, isAllowed);
       for (const write of writes) write.isRefused = true;
+      for (const write of writes) write.batch.isAgainstRules ||= isAllowed.get(write) === false;
       const result = revert(changes, refusal, ...rest);
       for (const batch of batches) batch.correction ??= engine.clock.clone();
       return result;
+    };
+    const discard = rules.discard.bind(rules);
+    rules.discard = (changes) => {
+      const paths = changes.map(({ path }) => path);
+      const batch = this.#ledger.record(engine, `the rules of ${member}`, paths, () => discard(changes));
+      if (batch === undefined) return;
+      this.writtenOnMember(batch, 'discards by members');
+      try {
+        checkDiscard(this.#ledger, batch, changes);
+      } catch (error) {
+        this.#parts.fail(error as Error);
+      }
     };
     rules.changed = (path, before, after) => {
       changed(path, before, after);
@@ -89,6 +108,13 @@ export class Verdicts {
     };
   }
 
+  /** A member's own batch is accepted at once. */
+  writtenOnMember(batch: Batch, counted?: string): void {
+    this.#parts.note(`${batch.name}: ${describe(batch)}`, counted);
+    this.#number(batch);
+    for (const write of batch.writes) write.isStored = true;
+  }
+
   /** The number of members that have all events of the batch. */
   holderCountOf({ writes }: Batch): number {
     const hasAll = ({ clock }: Engine): boolean =>
@@ -96,7 +122,10 @@ export class Verdicts {
     return [...this.#engines.values()].filter(hasAll).length;
   }
 
-  /** Law 9: the rules have refused the whole batch, or it builds on work of its device that no member has accepted. */
+  /**
+   * Law 9: the rules have refused the whole batch, or it builds on work of its device that no member has accepted. A delete
+   * builds on the moves out of its row.
+   */
   #checkRefusal(member: string, batch: Batch, judged: readonly Write[], isAllowed: ReadonlyMap<Write, boolean>): void {
     if (batch.isRefused || batch.isStored) return;
     const fail = (why: string): void => this.#parts.fail(violation(9, `${member} refuses ${batch.name}, ${why}.`));
@@ -110,7 +139,7 @@ export class Verdicts {
     if (isSplit && !judged.some((write) => isAllowed.has(write))) return;
     const missing = batch.writes.find((write) => write.entry.kind === 'live' && !judged.includes(write));
     if (missing !== undefined) return fail(`without having seen its ${nameOf(missing.path)}`);
-    if (batch.writes.some((write) => isAllowed.get(write) === false)) return;
+    if (batch.writes.some((write) => isAllowed.get(write) === false) || fallsWithMove(batch)) return;
     const mayDepend = !batch.isRecorded || batch.writes.some(({ path }) => isDocument(path));
     const keys = new Set(batch.intended.map(({ key }) => key));
     const isCause = (other: Batch): boolean =>
@@ -126,8 +155,13 @@ export class Verdicts {
   }
 
   #decided(batch: Batch, text: string, verdict: string): void {
-    batch.verdictNumber ??= ++this.#count;
+    this.#number(batch);
     this.#parts.note(text, `batches ${verdict}`);
+  }
+
+  #number(batch: Batch): void {
+    batch.verdictNumber ??= ++this.#count;
+    batch.verdictMs ??= Date.now();
   }
 
   #judging(member: string, writes: readonly Write[]): void {

@@ -19,7 +19,7 @@ import { WITHHELD } from '../../core/replica/outcomes/withholding.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { keyOfId } from '../../api/store/space/withheld-items.ts';
-import { isHiddenByDelete, mayLackRow } from './deleted-rows.ts';
+import { isHiddenByDelete, isRestoredWithRow, mayBeSavedBeforeDelete, mayLackRow } from './deleted-rows.ts';
 import { violation } from './laws.ts';
 import { type Batch, isRowId, type Ledger, type Write } from './ledger.ts';
 import type { IsKept } from './options.ts';
@@ -57,7 +57,12 @@ export class Work {
   }
 
   add(batch: Batch): void {
-    this.#batches.push(batch);
+    if (!this.#batches.includes(batch)) this.#batches.push(batch);
+  }
+
+  /** The library erases a row in the trash too, if it has handed that row back as an orphan. */
+  isUsersPurge(batch: Batch): boolean {
+    return batch.isPurge && !batch.intended.some((write) => isRowId(write) && this.#wasListed(write.key));
   }
 
   erase(batch: Batch): void {
@@ -139,9 +144,11 @@ export class Work {
     const isStored = (key: string): boolean => store.map(key).field(ID).register().get() !== undefined;
     for (const { key, entry, parentKey } of orphans) {
       // A row under a stored orphan returns with it, or is handed back once that is removed.
-      const batch = isStored(parentKey) ? undefined : ledger.writeOf(entry)?.batch;
-      if (batch !== undefined && this.#batches.includes(batch) && !this.#wasListed(key))
-        throw violation(11, `${batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`);
+      const write = isStored(parentKey) ? undefined : ledger.writeOf(entry);
+      if (write === undefined || !this.#batches.includes(write.batch) || this.#wasListed(key)) continue;
+      if (isRestoredWithRow(write) || mayBeSavedBeforeDelete(ledger, write, parentKey, this.#verdicts.isOneMember))
+        continue;
+      throw violation(11, `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`);
     }
     for (const { id, key, reason } of refusedWrites(store).get()) {
       const [actor, n] = dotOfId(id);

@@ -21,7 +21,8 @@ import { Disk } from './disk.ts';
 import { Drive } from './drive.ts';
 import { replaceGlobals } from './globals.ts';
 import { violation } from './laws.ts';
-import { type Batch, describe } from './ledger.ts';
+import { checkPurge, watchedPurge } from './member-deletes.ts';
+import { checkMoves } from './moves.ts';
 import { FAST, Line, type Network, SLOW } from './network.ts';
 import type { App, AppMember, Version } from './options.ts';
 import { RelationCheck } from './relations.ts';
@@ -202,15 +203,10 @@ export class World {
     // With scripts, the ledger follows all writes of the members already.
     const stop = this.#scripts
       ? undefined
-      : space.ledger.follow(space.data, `setup${space.where}`, this.#writtenOnMember);
+      : space.ledger.follow(space.data, `setup${space.where}`, (batch) => space.verdicts.writtenOnMember(batch));
     await this.#onMember('`setup`', space, (member) => this.#app.setup?.(member));
     stop?.();
   }
-
-  readonly #writtenOnMember = (batch: Batch): void => {
-    this.#note(`${batch.name}: ${describe(batch)}`);
-    for (const write of batch.writes) write.isStored = true;
-  };
 
   async #startMember(index: number, key: ClusterKey, disk = new Disk()): Promise<Member> {
     const { rules, spaces } = this.#app;
@@ -223,6 +219,7 @@ export class World {
         this.#spaceNamed(parts.core.space?.name)?.verdicts.watch(name, role.rules, parts.core.engine);
       return role;
     };
+    const loadPurge = async () => this.#purgeOf(name);
     const authorize: Authorize = ({ user, space }) => {
       const answer = this.#spaceNamed(space)?.rights.get(user);
       return process.sleep(AUTHORIZE_MS).then(() => answer);
@@ -238,10 +235,26 @@ export class World {
       authorize: spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const store = await process.run(() => openIn({ ...line.environment, roleWith }, options));
+    const store = await process.run(() => openIn({ ...line.environment, roleWith, loadPurge }, options));
     store.on('error', (error) => this.#scheduler.fail(thrownBy(`The store of ${name}`, error)));
     process.run(() => this.#scripts?.serve(addressOf(index), line));
     return { name, line, process, store, restart: () => this.#startMember(index, key, disk) };
+  }
+
+  #purgeOf(member: string): ReturnType<typeof watchedPurge> {
+    return watchedPurge(({ replica }, paths, write) => {
+      const space = this.#spaceNamed(replica.spaceName);
+      if (space === undefined) return write();
+      const { ledger, verdicts, where } = space;
+      try {
+        checkPurge(member + where, ledger, replica.engine, this.#app.versions[0], paths);
+      } catch (error) {
+        // The purge would catch it, and try again.
+        this.#scheduler.fail(error);
+      }
+      const batch = ledger.record(replica.engine, `the purge of ${member}${where}`, paths, write);
+      if (batch !== undefined) verdicts.writtenOnMember(batch, 'purges by members');
+    });
   }
 
   async #addDevice(owner: string, user: string, drive: Device['drive'], version: number): Promise<void> {
@@ -390,7 +403,7 @@ export class World {
 
   #followWrites({ name }: Member, space: TestedSpace, data: Store | Space): void {
     space.ledger.follow(data, name + space.where, (batch) => {
-      this.#writtenOnMember(batch);
+      space.verdicts.writtenOnMember(batch);
       this.#scripts?.written(space, data, batch);
     });
   }
@@ -402,7 +415,8 @@ export class World {
     const relations = new RelationCheck(`The store of ${name}${space.where}`, data, versions[0]);
     if (relations.isIdle) return;
     // A member that reads a collection also removes its leftovers.
-    if (this.#scripts === undefined) space.ledger.follow(data, name + space.where, this.#writtenOnMember, true);
+    if (this.#scripts === undefined)
+      space.ledger.follow(data, name + space.where, (batch) => space.verdicts.writtenOnMember(batch), true);
     relations.follow(
       () => !space.isDeleted,
       () => relations.checkNoDuplicates(judged),
@@ -602,6 +616,7 @@ export class World {
       if (opened !== undefined && !space.isDeleted) work.checkDeletedRows(space.ledger);
     for (const device of devices) device.checkOrphans();
     for (const { work, batches } of copies) work.checkRemoved(batches);
+    for (const { batches } of copies) checkMoves(batches);
     for (const check of copies.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
     for (const { data } of this.#existing) process.run(() => checkRowsWhole(data, versions));
     for (const { space, work, opened, tab } of copies.filter((copy) => !copy.space.isDeleted))

@@ -1,0 +1,98 @@
+/**
+ * Law 5 for what members delete by themselves: the purge of a trash, and the rows that they discard from a restore. Both
+ * bypass the store's handles, so the ledger is told of them here.
+ */
+import type { Engine } from '../../../crdts/engine.ts';
+import { parsePath, type Path } from '../../../crdts/path.ts';
+import { PURGED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { Purge } from '../../api/store/features/trash-purge.ts';
+import type { LocalSpace } from '../../api/store/space/local-space.ts';
+import type { Change } from '../../core/replica/rules/rule.ts';
+import { isRestoredWithRow } from './deleted-rows.ts';
+import { violation } from './laws.ts';
+import { type Batch, isRowId, type Ledger } from './ledger.ts';
+import type { Version } from './options.ts';
+import { cascadingOf, pathOfField, rowAt, type RowName, StoredRows } from './stored-rows.ts';
+import { isDocument, nameOf, NOTHING, shown } from './values.ts';
+
+type PurgeWatcher = (space: LocalSpace, paths: readonly Path[], write: () => void) => void;
+
+/** Returns the real purge, with `around` called for each of its writes. */
+export const watchedPurge = (around: PurgeWatcher): typeof Purge =>
+  class extends Purge {
+    constructor(space: LocalSpace) {
+      const write: LocalSpace['node']['write'] = (edits) => {
+        let written: ReturnType<typeof write> | undefined;
+        const paths = edits.map(({ path }) => path);
+        around(space, paths, () => void (written = space.node.write(edits)));
+        return written as ReturnType<typeof write>;
+      };
+      super(overridden(space, { node: overridden(space.node, { write }) }));
+    }
+  };
+
+const overridden = <Target extends object>(target: Target, overrides: Partial<Target>): Target =>
+  new Proxy(target, {
+    get(_, name) {
+      const value: unknown = Reflect.get(Object.hasOwn(overrides, name) ? overrides : target, name);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
+
+/**
+ * Call before a purge writes `paths`. It may erase a row whose retention is over, or whose parent is being purged. Of any other
+ * row, it may only clear the references to a row that is being purged.
+ */
+export function checkPurge(
+  member: string,
+  ledger: Ledger,
+  engine: Engine,
+  version: Version,
+  paths: readonly Path[],
+): void {
+  const rows = new StoredRows((path) => engine.read(path).entries);
+  const isDue = (row: RowName): boolean => {
+    const mark = rows.markOf(row);
+    const sinceMs = mark && (ledger.writeOf(mark)?.batch.verdictMs ?? 0);
+    return sinceMs !== undefined && Date.now() >= sinceMs + (row.definition.trash?.retentionMs ?? 0);
+  };
+  for (const path of paths) {
+    const row = rowAt(version, parsePath(path).key);
+    if (row === undefined || !rows.hasId(row) || isDue(row)) continue;
+    const cleared = row.definition.references.filter(({ column }) => pathOfField(row, column) === path);
+    const parents = [...cascadingOf(row), ...cleared].flatMap((reference) => rows.parentOf(row, reference) ?? []);
+    if (parents.some((parent) => rows.isBeingPurged(parent))) continue;
+    const why = rows.markOf(row) ? 'its retention is not over' : 'neither it nor a parent is purged or in the trash';
+    throw violation(5, `The purge of ${member} changes ${row.key}, but ${why}.`);
+  }
+}
+
+/**
+ * Call after a member has discarded `changes`, which it does by `discard`. It may drop what an undo has restored, and the flag of
+ * a purge. If that concerns a whole row, somebody else must have deleted it. Each record must then read as before.
+ */
+export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly Change[]): void {
+  for (const { path, before, added } of changes) {
+    const after = discard.writes.find((write) => write.path === path)?.after;
+    if (after !== undefined && !isDocument(path) && after !== shown(path, before))
+      throw violation(5, `${discard.name} leaves ${nameOf(path)} as ${after}, but it was ${shown(path, before)}.`);
+    for (const write of added.flatMap((entry) => ledger.writeOf(entry) ?? [])) {
+      const { batch, key } = write;
+      const isFlag = batch.isPurge && path.endsWith(PURGED_SUFFIX);
+      const isRestore = !batch.isRecorded && batch.writes.some(isRestoredWithRow);
+      const deletes = (other: Batch): boolean =>
+        other !== discard &&
+        other !== batch &&
+        (isFlag || other.author !== batch.author) &&
+        other.isStored &&
+        other.writes.some((each) => each.key === key && isRowId(each) && each.after === NOTHING);
+      if (!isFlag && !isRestore)
+        throw violation(5, `${discard.name} discards ${nameOf(path)} of ${batch.name}, which is no undo of a delete.`);
+      if ((isFlag || isRowId(write)) && !ledger.batches.some(deletes))
+        throw violation(
+          5,
+          `${discard.name} discards ${nameOf(path)} of ${batch.name}, but nobody else had deleted that row.`,
+        );
+    }
+  }
+}

@@ -1,0 +1,60 @@
+/**
+ * A delete stands or falls with its device's moves out of the deleted row. A *move* changes a cascading reference of a row that
+ * exists. Law 9 lets members refuse a delete with such a move, and law 5 demands that they do.
+ *
+ * A tab knows which parent a row has left only for the moves that it has made with `update`. So any other move may take a
+ * delete with it, if its collection can cascade from the deleted one.
+ */
+import { decodeValue } from '../../../crdts/types/register.ts';
+import type { Definition } from '../../app/collections/definition.ts';
+import { violation } from './laws.ts';
+import { type Batch, isRowId, isTrashing, type Write } from './ledger.ts';
+import type { Version } from './options.ts';
+import { cascadingOf, pathOfField, rowAt, rowNamed, type StoredRows } from './stored-rows.ts';
+import { NOTHING } from './values.ts';
+
+/** Sets `batch.moves`. Call when the batch is written, with the `earlier` ones of its device. */
+export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Version, rows: StoredRows): void {
+  const deleted = batch.intended
+    .filter((write) => isTrashing(write) || (isRowId(write) && write.after === NOTHING))
+    .flatMap(({ key }) => rowAt(version, key) ?? []);
+  if (deleted.length === 0) return;
+  const keys = new Set(deleted.map(({ key }) => key));
+  const below = new Set<Definition>(deleted.map(({ definition }) => definition));
+  for (const { referrers } of below)
+    for (const { child, onDelete } of referrers) if (onDelete === 'cascade') below.add(child);
+
+  const open = earlier.filter(({ correction }) => correction === undefined || !batch.clock.contains(correction));
+  for (const write of open.flatMap(({ intended }) => intended)) {
+    const row = rowAt(version, write.key);
+    const reference = row && cascadingOf(row).find(({ column }) => pathOfField(row, column) === write.path);
+    if (row === undefined || reference === undefined || !rows.hasId(row)) continue;
+    if (write.batch.intended.some((other) => other.key === write.key && isRowId(other))) continue;
+    const left = [...write.seen].find(({ after }) => after === write.before && after !== NOTHING);
+    const leftId = left && decodeValue(left.entry.body);
+    const isOut =
+      typeof leftId === 'string' && rows.lineOf(rowNamed(reference.parent, leftId)).some(({ key }) => keys.has(key));
+    const isLast = !earlier.some(({ intended }) => intended.some(({ seen }) => seen.has(write)));
+    const isKnown = write.batch.tab === batch.tab && write.batch.isRecorded;
+    if (isOut || [...below].some(({ name }) => name === reference.parent.name))
+      batch.moves.push({ write, isOut, isLast, isKnown });
+  }
+}
+
+/** Law 9: whether a move that no member has accepted explains the refusal of the batch. */
+export function fallsWithMove({ moves }: Batch): boolean {
+  const isOn = ({ path }: Write): boolean =>
+    moves.some(({ write, isOut, isKnown }) => write.path === path && (isOut || !isKnown));
+  return moves.some(({ write }) => !write.batch.isAccepted && isOn(write));
+}
+
+/** Law 5. Call in the end, with the batches of a user. */
+export function checkMoves(batches: readonly Batch[]): void {
+  for (const batch of batches.filter(({ isAccepted, isRecorded, isPurge }) => isAccepted && (isRecorded || isPurge)))
+    for (const { write, isOut, isLast } of batch.moves)
+      if (isOut && isLast && write.batch.tab === batch.tab && write.batch.isRefused && !write.batch.isStored)
+        throw violation(
+          5,
+          `A member refused ${write.batch.name}, which moves ${write.key} out of a row. But it accepted the delete of that row, ${batch.name}.`,
+        );
+}
