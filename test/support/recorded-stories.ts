@@ -154,4 +154,12 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     law: 'Threw',
     patches: [['testing/app/device', 'this.process.run(() => data.status())', 'data.status()']],
   },
+  {
+    name: 'a restore that arrives during a purge is handed back',
+    options: { trash: 'all', hasRules: false },
+    seed: 1_001,
+    replay: Array.from({ length: 40 }, (_, i) => i + 1),
+    law: 'Law5',
+    patches: [['api/store/features/trash-purge', 'this.#isMarked(mapOf(row))', 'true']],
+  },
 ];

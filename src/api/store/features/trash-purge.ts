@@ -168,6 +168,10 @@ export class Purge {
     return collection && { collection, id: key.slice(collection.name.length + 1) };
   }
 
+  #isMarked(map: Path): boolean {
+    return isTrashMark(registerAt(this.#space.host, nameAt(map, 0), TRASHED));
+  }
+
   #isPurged(map: Path): boolean {
     return isOn(this.#space.host.entries(map + PURGED_SUFFIX), 0);
   }
@@ -205,7 +209,8 @@ export class Purge {
     const map = mapOf(row);
     this.#write([removeRecord(map + PURGED_SUFFIX)]);
     if (this.#hasId(row)) return;
-    this.#write([removeRecord(map + TRASHED_SUFFIX)]);
+    // A restore that has arrived meanwhile stays, because its device has yet to hand it back.
+    if (this.#isMarked(mapOf(row))) this.#write([removeRecord(map + TRASHED_SUFFIX)]);
     this.#forget(map);
   }
 
