@@ -162,4 +162,12 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     law: 'Law5',
     patches: [['api/store/features/trash-purge', 'this.#isMarked(mapOf(row))', 'true']],
   },
+  {
+    name: 'an abandoned batch does not make a delete depend on an unrelated move',
+    options: { trash: 'all' },
+    seed: 1_001,
+    replay: [9, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27],
+    law: 'Law9',
+    patches: [['app/collections/unsent-moves', 'write.currentDots.length === 0', 'false']],
+  },
 ];

@@ -65,9 +65,18 @@ export class UnsentMoves {
     });
     const written = write();
     if (this.#moves.size >= this.#pruneAt) this.#prune(unsent);
-    for (const [at, reference] of changed.entries())
-      this.#moves.set(pathOf(reference), { left: left[at]!, write: written });
+    for (const [at, reference] of changed.entries()) this.#note(pathOf(reference), left[at]!, written);
     return written;
+  }
+
+  /** A batch that throws writes nothing, so the previous move is the last one again. A batch ends in the turn in which it began. */
+  #note(path: Path, left: Move['left'], write: Write): void {
+    const previous = this.#moves.get(path) ?? UNKNOWN;
+    this.#moves.set(path, { left, write });
+    if (!this.#table.hub.source.isWriting) return;
+    queueMicrotask(() => {
+      if (write.currentDots.length === 0 && this.#moves.get(path)?.write === write) this.#moves.set(path, previous);
+    });
   }
 
   /** Returns an event of each move that may have taken a row out of a parent for which `isDeleted` is true. */
