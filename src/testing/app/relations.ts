@@ -4,7 +4,7 @@
  * work.ts checks what is handed back.
  */
 import { hasCode } from '../../../crdts/error.ts';
-import { keyPrefix, typed } from '../../../crdts/path.ts';
+import { keyPrefix, keysPrefix, nameAt, typed } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { suffixOf } from '../../../crdts/row-layout.ts';
 import { decodeValue, rivals } from '../../../crdts/types/register.ts';
@@ -13,6 +13,7 @@ import type { Store } from '../../api/store/store.ts';
 import { type Collection, collection } from '../../app/collections/collection.ts';
 import type { Definition, Reference } from '../../app/collections/definition.ts';
 import type { Fields } from '../../app/collections/fields.ts';
+import { rowsUnder } from '../../app/collections/row-records.ts';
 import { type AnyRow, ORPHANED, type Problem } from '../../app/collections/rows.ts';
 import { type Values, valuesIn } from '../../app/collections/unique-groups.ts';
 import { hubOf } from '../../app/live/hub.ts';
@@ -124,7 +125,9 @@ export class RelationCheck {
   }
 
   #storedRowsOf(definition: Definition, stored: StoredRows): RowName[] {
-    const ids = Array.from(this.#data.keys(`${definition.name}/`), (key) => key.slice(definition.name.length + 1));
+    // `keys()` may be ahead of what live values read.
+    const maps = rowsUnder(hubOf(this.#data).source, keysPrefix(`${definition.name}/`));
+    const ids = Array.from(maps, ({ map }) => nameAt(map, 0).slice(definition.name.length + 1));
     return ids.map((id) => rowNamed(definition, id)).filter((row) => !row.id.includes('/') && stored.hasId(row));
   }
 
@@ -201,7 +204,8 @@ export class RelationCheck {
         if (isGone && row !== undefined && reference.onDelete === 'cascade')
           throw violation(11, `${this.#who} shows ${key}, which belongs to ${parentKey}, but not that row.`);
         const isCleared = row !== undefined && row[column.name] === undefined && issue === undefined;
-        if (isGone || !(isCleared || issue === ORPHANED)) continue;
+        // A correction may put back a field before its row's `id`. No row is hidden then, and the issues of those remains may lag.
+        if (isGone || !(isCleared || (issue === ORPHANED && hidden.get(id)?.stored['id'] !== undefined))) continue;
         const why = mayRead(parentKey) ? 'it shows that row' : 'it may not read that row';
         throw violation(11, `${this.#who} takes the ${column.name} of ${key}, ${parentKey}, for deleted, but ${why}.`);
       }
