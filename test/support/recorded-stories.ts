@@ -170,4 +170,12 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     law: 'Law9',
     patches: [['app/collections/unsent-moves', 'write.currentDots.length === 0', 'false']],
   },
+  {
+    name: 'a delete does not depend on the undo of an unrelated delete',
+    options: { trash: 'all' },
+    seed: 2_014,
+    replay: [16, 21, 27, 28],
+    law: 'Law9',
+    patches: [['app/collections/unsent-moves', 'cameWith(entry, id)', "id.kind === 'live' && cameWith(entry, id)"]],
+  },
 ];

@@ -123,8 +123,8 @@ export class UnsentMoves {
   /** Returns the last move of a reference, unless a member has it, or has replaced it with a correction. */
   #unjudgedAt(path: Path, unsent: Clock): (Pick<Move, 'left'> & { readonly dots: readonly Dot[] }) | undefined {
     const { source } = this.#table.hub;
-    const ids = source.entries(path.slice(0, endOfName(path, 0) + 1) + ID_SUFFIX).filter(({ kind }) => kind === 'live');
-    if (ids.length === 0) return undefined;
+    const ids = source.entries(path.slice(0, endOfName(path, 0) + 1) + ID_SUFFIX);
+    if (!ids.some(({ kind }) => kind === 'live')) return undefined;
     const entries = source.entries(path);
     const { left, write } = this.#moves.get(path) ?? UNKNOWN;
     const isUnsent = ({ actor, n }: Entry): boolean => unsent.has(actor, n);
@@ -136,6 +136,9 @@ export class UnsentMoves {
   }
 }
 
-/** Whether an insert, or the undo of a delete, has written both. On a leaf, the entered values of a batch share their timestamp. */
+/**
+ * Whether an insert, or the undo of a delete, has written both. On a leaf, the entered values of a batch share their timestamp,
+ * and so do the tombstones that an undo writes beside the restored values.
+ */
 const cameWith = (entry: Entry, id: Entry): boolean =>
   entry.actor === id.actor && (entry.time === id.time || (!isEntered(entry) && !isEntered(id)));
