@@ -290,7 +290,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: TRASH,
     seed: 1,
     replay: [1, 2],
-    patches: [['api/store/features/trash-purge', 'seenMs + retentionMs', 'seenMs']],
+    patches: [['api/store/features/trash-purge', 'sinceMs + retentionMs!', 'sinceMs']],
   },
   {
     law: 'Law5',
@@ -298,7 +298,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: TRASH,
     seed: 1,
     replay: [1, 2, 3, 4, 5, 6, 7, 8],
-    patches: [['app/collections/unsent-moves', 'move.left?.some(isDeleted) ?? true', 'false']],
+    patches: [['app/collections/unsent-moves', 'left?.some(isDeleted) === false', 'true']],
   },
   {
     law: 'Law4',

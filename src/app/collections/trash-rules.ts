@@ -51,6 +51,9 @@ export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | strin
   const { records, after } = batch.reader;
   const flag = changeAt(row, PURGED_SUFFIX);
   if (row.existsAfter && flag !== undefined) return BEING_PURGED;
+  // Only members end a purge. Its remaining children would otherwise stay, and a new row with the id would get them.
+  if (before === null && isPurged(records, definition, id) && !isPurged(after.records, definition, id))
+    return BEING_PURGED;
   if (row.existsAfter) return before !== null || !isPurged(records, definition, id) || BEING_PURGED;
   if (definition.trash === undefined || (before !== null && isTrashed(records, definition, id))) return true;
   if (before === null) return checkTooLate(row, batch);

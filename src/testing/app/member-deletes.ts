@@ -10,7 +10,7 @@ import type { LocalSpace } from '../../api/store/space/local-space.ts';
 import type { Change } from '../../core/replica/rules/rule.ts';
 import { isRestoredWithRow } from './deleted-rows.ts';
 import { violation } from './laws.ts';
-import { type Batch, isRowId, type Ledger } from './ledger.ts';
+import { type Batch, isRowId, isTrashing, type Ledger } from './ledger.ts';
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, type RowName, StoredRows } from './stored-rows.ts';
 import { isDocument, nameOf, NOTHING, shown } from './values.ts';
@@ -50,6 +50,8 @@ export function checkPurge(
   version: Version,
   paths: readonly Path[],
 ): void {
+  // A purge sets a flag only with the removal of `id`. So this removes one, which changes no row.
+  if (paths.length === 1 && paths[0]!.endsWith(PURGED_SUFFIX)) return;
   const rows = new StoredRows((path) => engine.read(path).entries);
   const isDue = (row: RowName): boolean => {
     const mark = rows.markOf(row);
@@ -68,8 +70,8 @@ export function checkPurge(
 }
 
 /**
- * Call after a member has discarded `changes`, which it does by `discard`. It may drop what an undo has restored, and the flag of
- * a purge. If that concerns a whole row, somebody else must have deleted it. Each record must then read as before.
+ * Call after a member has discarded `changes`, which it does by `discard`. It may drop what an undo has restored, a late mark and
+ * the flag of a purge. If that concerns a whole row, somebody else must have deleted it. Each record must then read as before.
  */
 export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly Change[]): void {
   for (const { path, before, added } of changes) {
@@ -78,7 +80,7 @@ export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly C
       throw violation(5, `${discard.name} leaves ${nameOf(path)} as ${after}, but it was ${shown(path, before)}.`);
     for (const write of added.flatMap((entry) => ledger.writeOf(entry) ?? [])) {
       const { batch, key } = write;
-      const isFlag = batch.isPurge && path.endsWith(PURGED_SUFFIX);
+      const isFlag = isTrashing(write) || (batch.isPurge && path.endsWith(PURGED_SUFFIX));
       const isRestore = !batch.isRecorded && batch.writes.some(isRestoredWithRow);
       const deletes = (other: Batch): boolean =>
         other !== discard &&

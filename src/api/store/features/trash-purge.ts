@@ -110,11 +110,15 @@ export class Purge {
 
   /** Returns when to look at the row again, or undefined if its note is gone. */
   async #visit(map: Path): Promise<number | undefined> {
-    if (this.#dueMsOf(map) <= Date.now()) await this.#hearHolders();
-    // A holder may have had a restore.
-    const dueMs = this.#dueMsOf(map);
+    let dueMs = this.#dueMsOf(map);
+    const isDue = dueMs <= Date.now();
+    if (isDue) {
+      await this.#hearHolders();
+      // A holder may have had a restore.
+      dueMs = this.#dueMsOf(map);
+    }
     if (dueMs === Number.POSITIVE_INFINITY) return this.#forget(map);
-    if (dueMs > Date.now()) return dueMs;
+    if (!isDue || dueMs > Date.now()) return dueMs;
     const row = this.#rowAt(map)!;
     if (!this.#isPurged(map) || !this.#hasId(row)) return this.#purge(row);
     // A late purge has met a new row with the same id, or a restore from a backup.
@@ -138,8 +142,9 @@ export class Purge {
     const { rank } = this.#notes;
     if (!isKnown || rank === undefined) return nowMs + UNKNOWN_POLL_MS;
     if (isPurged) return Math.min(seenMs, nowMs) + rank * TURN_MS;
-    // If this member's wall clock was behind when it got the mark, the device's is the better one.
-    return Math.max(seenMs, Number(mark) || 0) + retentionMs! + rank * TURN_MS;
+    // If this member's wall clock was behind when it got the mark, the device's is the better one, unless that is in the future.
+    const sinceMs = Number(mark) <= nowMs ? Math.max(seenMs, Number(mark)) : seenMs;
+    return sinceMs + retentionMs! + rank * TURN_MS;
   }
 
   /** True if the collection has a trash, or cascades from one that has. */

@@ -175,7 +175,7 @@ export class Judge {
   /** Whether the verdict may not be carried out yet. `lacking` is as for `mustWait`. */
   isPostponed({ changed, refusal }: Verdict, lacking: Clock): boolean {
     const isUnclear = (change: Change): boolean =>
-      this.mayBeCorrection(change) || (!lacking.isEmpty && lacksCause(change));
+      this.mayBeCorrection(change) || this.#evaluator.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
     const mayWait = refusal !== null || this.#evaluator.mayBeEarly(changed) || changed.some(isUnclear);
     const isCrowded = refusal !== null && !this.#evaluator.mayRefuse(this.#link);
     return (mayWait && this.mustWait(changed, lacking)) || isCrowded;

@@ -135,9 +135,9 @@ describe.each(['rules', 'a push', 'nowhere'] as const)('a client, with a schema 
   });
 
   test('purges only a trashed row, with its documents', async () => {
-    const { client, stored } = await memberWith(source);
+    const { store, client, stored } = await memberWith(source);
     const rows = collection(client, projects);
-    if (source !== 'rules') await client.key('projects/a/notes').register().set('text');
+    await store.register('projects/a/notes').set('text');
     expect((await rows.purge('a')).dots).toEqual([]);
     await rows.delete('a');
     await rows.purge('a');

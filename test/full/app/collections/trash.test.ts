@@ -1,4 +1,4 @@
-/** The trash: what it hides, how rules judge it, and how members purge it. delete-model.test.ts has the stories of two users. */
+/** The trash: what it hides, how rules judge it, and how members purge it. The daily delete-model.test.ts has stories of two users. */
 import 'fake-indexeddb/auto';
 import { writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, test, vi } from 'vitest';
@@ -23,6 +23,7 @@ import { generateKey, issueToken, type OpenOptions, restore, type Store, type Wr
 import { openLeaf, openMember, openProxied } from '../../../support/files.ts';
 import { indexed, reading } from '../../../support/indexes.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
+import { startProxy } from '../../../support/proxy.ts';
 import { spacesOption } from '../../../support/spaces.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -299,6 +300,48 @@ test('a purge that meets a saved restore is refused, and two purges are both acc
   await until(() => isPurged(member));
 });
 
+test('a delete that reaches a member before its row waits for that row', async () => {
+  const options = { key, validate: rulesOf(SCHEMA) };
+  const { member, proxy } = await openProxied(options);
+  const line = await startProxy(member.port!);
+  later(() => line.close());
+  const other = await openMember({ ...options, join: [proxy.url] });
+  await until(() => other.status().members.length === 2);
+  proxy.cut();
+  await until(() => other.status().links.length === 0);
+  const dir = temporaryDir();
+  const openAt = (url: string) => openStore({ dir, role: 'leaf', join: [url], token: tokenOf('ann') });
+  await tablesOf(member).projects.insert({ id: 'p', name: 'p' });
+  let ann = await openAt(line.url);
+  await until(() => ann.has('projects/p'));
+  line.cut();
+  await ann.close();
+  ann = await openAt(`ws://127.0.0.1:${other.port}`);
+  const verdict = verdictOn(tablesOf(ann).projects.delete('p'));
+  await until(() => ann.status().links.length > 0);
+  await ann.refresh('other', { r: 1 });
+  proxy.mend();
+  expect(await verdict).toBe('accepted');
+  await until(() => other.has('projects/p'));
+  expect(tablesOf(other).projects.trashed.get()).toHaveLength(1);
+});
+
+test('a device cannot end a purge that waits for a member', async () => {
+  const options = { key, validate: rulesOf(SCHEMA) };
+  const member = await openMember(options);
+  const url = `ws://127.0.0.1:${member.port}`;
+  const other = await openMember({ ...options, join: [url] });
+  await fill(member);
+  await until(() => member.status().members.length === 2);
+  await other.close();
+  const ann = await openLeaf(url, { token: tokenOf('ann') });
+  const { projects } = tablesOf(ann);
+  await projects.delete('p');
+  expect(await verdictOn(projects.purge('p'))).toBe('accepted');
+  expect(await verdictOn(ann.delete('projects/p'))).toContain('still being purged');
+  expect(member.map('projects/p').has('~purged')).toBe(true);
+});
+
 test('members remove the part of a document that the purging device lacked', async () => {
   const notes = defineCollection('notes', {}, { trash: { retentionMs: DAY_MS }, documents: ['text'] });
   const { member, proxy } = await openProxied({ key, validate: schemaRule(notes) });
@@ -419,6 +462,13 @@ describe('after the retention', () => {
       expect(tablesOf(store).projects.trashed.get()).toHaveLength(1);
       await store.close();
     }
+  });
+
+  test('a mark in the future does not keep a row', async () => {
+    const store = await openMember({ validate: rulesOf(AT_ONCE) });
+    await fill(store);
+    await store.map('projects/p').set('~trashed', Date.now() * 1_000);
+    await until(() => isPurged(store));
   });
 
   test('the rules purge under a prefix, also if the program uses the collection', async () => {

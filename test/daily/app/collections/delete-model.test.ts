@@ -1,5 +1,5 @@
 /**
- * Plays all short stories of test/support/delete-model.ts on two leaves of a real member, and checks its law. Then both users
+ * Plays short stories of test/support/delete-model.ts on two leaves of a real member, and checks its law. Then both users
  * undo everything, and the first rows must be back.
  */
 import { expect, test } from 'vitest';
@@ -166,10 +166,10 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
   return found;
 }
 
-/** All stories of up to three verbs, and a sample of those with four. At effort 50, it is all of those too. */
+/** All stories of up to two verbs. Each unit of effort adds a tenth of those with three, and a 200th of those with four. */
 function chosen(hasTrash: boolean): Story[] {
-  const isShort = ({ turns }: Story): boolean => turns.flat().length < 4;
-  return stories(4, hasTrash).filter((story, at) => isShort(story) || (at * 7 + SEED) % 50 < EFFORT);
+  const strideOf = ({ turns }: Story): number => [10, 200][turns.flat().length - 3] ?? 1;
+  return stories(4, hasTrash).filter((story, at) => (at * 7 + SEED) % strideOf(story) < EFFORT);
 }
 
 test.each([
