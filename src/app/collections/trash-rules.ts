@@ -2,10 +2,11 @@
  * What a trash adds to the rules of a row (row-rules.ts). The function `delete` judges each change of the mark, so whoever may
  * delete a row may also restore it. Its `action` tells the two apart, and both from a purge.
  */
-import { ofKind } from '../../../crdts/record.ts';
+import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Change, ProposedBatch } from '../../core/replica/rules/rule.ts';
+import { except } from '../../core/replica/rules/values.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { isEdited, onlyAdds } from './relation-rules.ts';
 import { isPurged, isTrashed, mapOf } from './relations.ts';
@@ -18,8 +19,10 @@ const BEING_PURGED = 'A row with this id is still being purged.';
 const changeAt = ({ definition, id, changes }: ProposedRow, suffix: string): Change | undefined =>
   changes.find(({ path }) => path.endsWith(suffix) && path === mapOf(definition, id) + suffix);
 
-const writesMark = ({ added }: Change): boolean =>
-  ofKind(added, 'live').some(({ body }) => isTrashMark(decodeValue(body)));
+const hasMark = (entries: readonly Entry[]): boolean =>
+  ofKind(entries, 'live').some(({ body }) => isTrashMark(decodeValue(body)));
+
+const writesMark = ({ added }: Change): boolean => hasMark(added);
 
 /** Returns what the batch does to the mark of a row. A batch that writes two values does both. */
 export function trashActionsOf(row: ProposedRow): ('trash' | 'restore')[] {
@@ -55,10 +58,18 @@ export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | strin
   if (before === null && isPurged(records, definition, id) && !isPurged(after.records, definition, id))
     return BEING_PURGED;
   if (row.existsAfter) return before !== null || !isPurged(records, definition, id) || BEING_PURGED;
-  if (definition.trash === undefined || (before !== null && isTrashed(records, definition, id))) return true;
+  if (definition.trash === undefined) return true;
+  if (before !== null && isTrashed(records, definition, id))
+    return flag === undefined || !isTrashed(after.records, definition, id) || removesMark(row) || RESTORED;
   if (before === null) return checkTooLate(row, batch);
   if (isEdited(after, row) && changeAt(row, TRASHED_SUFFIX) !== undefined) return RESTORED;
   return flag === undefined || isRemoval(flag) || NOT_IN_TRASH;
+}
+
+/** False if the batch has seen only marks that a restore has replaced since. */
+function removesMark(row: ProposedRow): boolean {
+  const change = changeAt(row, TRASHED_SUFFIX);
+  return change !== undefined && hasMark(except(change.before, change.after));
 }
 
 /** The row is gone already, so a further delete or purge has nothing to do. No function can judge it, and it leaves nothing. */

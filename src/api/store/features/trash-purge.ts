@@ -133,12 +133,14 @@ export class Purge {
     const isPurged = this.#isPurged(map);
     if (note === undefined || !(isPurged || isTrashMark(mark))) return Number.POSITIVE_INFINITY;
     const nowMs = Date.now();
-    const seenMs = note.seenMs ?? nowMs;
-    if (note.seenMs === null) this.#space.node.keepAll(() => this.#notes.put(map, seenMs));
     const row = this.#rowAt(map);
     const retentionMs = row?.collection.description.trash?.retentionMs;
     const isKnown = row !== undefined && (isPurged ? this.#mayBePurged(row.collection) : retentionMs !== undefined);
-    if (!isKnown && nowMs - seenMs > UNKNOWN_WARN_MS) this.#warnOfUnknown(map);
+    const seenMs = note.seenMs ?? nowMs;
+    // Without a trash, the row shows and may be in use. If the trash returns, the row gets the whole retention.
+    const kept = row !== undefined && !isKnown ? null : seenMs;
+    if (kept !== note.seenMs) this.#space.node.keepAll(() => this.#notes.put(map, kept));
+    if (!isKnown && nowMs - Math.min(seenMs, Number(mark) || seenMs) > UNKNOWN_WARN_MS) this.#warnOfUnknown(map);
     const { rank } = this.#notes;
     if (!isKnown || rank === undefined) return nowMs + UNKNOWN_POLL_MS;
     if (isPurged) return Math.min(seenMs, nowMs) + rank * TURN_MS;

@@ -177,7 +177,9 @@ function ofTrash({ trash: old }: CollectionDescription, { trash }: CollectionDes
   if (old === undefined)
     return trash === undefined
       ? []
-      : warn('It gets a trash. An older app still shows trashed rows, and its delete erases a row for good.');
+      : warn(
+          'It gets a trash. An older app still shows trashed rows, and its delete erases a row for good. Rows from an earlier trash are hidden again.',
+        );
   if (trash === undefined)
     return warn('Its trash is removed. The rows in the trash show again, with their children. Purge them first.');
   if (trash.retentionMs >= old.retentionMs) return [];

@@ -62,7 +62,9 @@ export class TrashNotes {
     this.markCount++;
   }
 
-  put(map: Path, seenMs: number): void {
+  /** With null, the retention has yet to start. */
+  put(map: Path, seenMs: number | null): void {
+    if (seenMs === null) return this.#core.engine.store.put(TRASH_NOTES + map, NO_BYTES);
     const writer = new Writer();
     writer.varint(Math.max(0, Math.floor(seenMs)));
     this.#core.engine.store.put(TRASH_NOTES + map, withChecksum(writer.finish()));

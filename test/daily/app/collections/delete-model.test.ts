@@ -38,15 +38,22 @@ function define(hasTrash: boolean) {
 }
 type Schema = ReturnType<typeof define>;
 
-/** Nobody may insert a row in another user's name, so an undo depends on what the member can verify. */
+/**
+ * Nobody may insert a row in another user's name, so an undo depends on what the member can verify. By default, a member
+ * refuses the undo of a delete that has missed an edit. The law needs an app that allows it.
+ */
 const rulesOf = (schema: Schema) =>
   Object.values(schema).map((definition) =>
-    rowRules(definition as Schema['labels'], {
-      insert: ({ user, after }) => after.author === user,
-      update: () => true,
-      delete: () => true,
-      restore: () => true,
-    }),
+    rowRules(
+      definition as Schema['labels'],
+      {
+        insert: ({ user, after }) => after.author === user,
+        update: () => true,
+        delete: () => true,
+        restore: () => true,
+      },
+      { allowsInexactRestores: true },
+    ),
   );
 
 const nameOf = (row: string) => (/^(old|new|own)/.test(row) ? 'projects' : `${row.replace(/\d/, '')}s`) as keyof Schema;

@@ -286,6 +286,7 @@ test('a purge that meets a saved restore is refused, and two purges are both acc
   const [hers, his] = [tablesOf(ann), tablesOf(bob)];
   for (const [concurrent, verdict] of [
     [his.projects.restore, 'restored it'],
+    [(id: string) => (void his.projects.restore(id), his.projects.delete(id)), 'restored it'],
     [his.projects.purge, 'accepted'],
   ] as const) {
     await verdictOn(his.projects.delete('p'));
@@ -295,7 +296,9 @@ test('a purge that meets a saved restore is refused, and two purges are both acc
     await verdictOn(concurrent('p'));
     proxy.mend();
     expect(await late).toContain(verdict);
-    if (verdict !== 'accepted') await until(() => hers.tasks.count().get() === 3);
+    if (verdict === 'accepted') continue;
+    await his.projects.restore('p');
+    await until(() => hers.tasks.count().get() === 3);
   }
   await until(() => isPurged(member));
 });
@@ -449,6 +452,26 @@ describe('after the retention', () => {
     await store.close();
     setClockAhead(62 * DAY_MS);
     store = await start(copy);
+    await until(() => isPurged(store));
+  });
+
+  test('the time starts anew if a collection loses its trash and gets it back', async () => {
+    const dir = temporaryDir();
+    const plain = { projects: defineCollection('projects', { name: '', owner: '' }), tasks: SCHEMA.tasks };
+    for (const [days, schema] of [
+      [0, SCHEMA],
+      [1, plain],
+      [40, SCHEMA],
+    ] as const) {
+      setClockAhead(days * DAY_MS);
+      const store = await openStore({ dir, validate: rulesOf(schema as Schema) });
+      if (days === 0) await fill(store).then(() => tablesOf(store).projects.delete('p'));
+      await purgeProbe(store);
+      expect(store.has('comments/c0')).toBe(true);
+      await store.close();
+    }
+    setClockAhead(71 * DAY_MS);
+    const store = await openStore({ dir, validate: rulesOf(SCHEMA) });
     await until(() => isPurged(store));
   });
 
