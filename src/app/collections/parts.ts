@@ -45,7 +45,9 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (hub.source.isLeaf && definition.references.some(isCascading))
     parts.held.push(new Orphans(table, new OrphanRows(table)));
   if (hub.source.isLeaf && definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
-  if (mayBePurged(definition)) hostOf(hub.source.store).context?.trash?.use({ description: outlineOf(definition) });
+  const trash = hostOf(hub.source.store).context?.trash;
+  if (mayBePurged(definition)) trash?.use({ description: outlineOf(definition) });
+  else trash?.useWithoutTrash(definition.name);
   return parts;
 }
 

@@ -59,10 +59,13 @@ export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | strin
     return BEING_PURGED;
   if (row.existsAfter) return before !== null || !isPurged(records, definition, id) || BEING_PURGED;
   if (definition.trash === undefined) return true;
-  if (before !== null && isTrashed(records, definition, id))
-    return flag === undefined || !isTrashed(after.records, definition, id) || removesMark(row) || RESTORED;
   if (before === null) return checkTooLate(row, batch);
-  if (isEdited(after, row) && changeAt(row, TRASHED_SUFFIX) !== undefined) return RESTORED;
+  const mayHaveMetRestore = isEdited(after, row) && changeAt(row, TRASHED_SUFFIX) !== undefined;
+  if (isTrashed(records, definition, id)) {
+    const isTrashedAgain = isTrashed(after.records, definition, id) && !removesMark(row);
+    return !(isTrashedAgain && (flag !== undefined || mayHaveMetRestore)) || RESTORED;
+  }
+  if (mayHaveMetRestore) return RESTORED;
   return flag === undefined || isRemoval(flag) || NOT_IN_TRASH;
 }
 

@@ -94,6 +94,8 @@ export interface IndexesFeature extends Feature, RuleIndexes, ApiIndexes {}
 export interface TrashFeature extends Feature {
   /** Tells it of a collection that the member's program uses, which the schema may lack. */
   use(collection: KnownCollection): void;
+  /** The program uses this collection, and has no trash for it. */
+  useWithoutTrash(name: string): void;
 }
 
 /** The features that code outside the store uses. A space lacks those that do not work in it. */

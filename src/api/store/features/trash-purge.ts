@@ -138,14 +138,14 @@ export class Purge {
     const isKnown = row !== undefined && (isPurged ? this.#mayBePurged(row.collection) : retentionMs !== undefined);
     const seenMs = note.seenMs ?? nowMs;
     // Without a trash, the row shows and may be in use. If the trash returns, the row gets the whole retention.
-    const kept = row !== undefined && !isKnown ? null : seenMs;
+    const kept = row !== undefined && !isKnown && !isPurged ? null : seenMs;
     if (kept !== note.seenMs) this.#space.node.keepAll(() => this.#notes.put(map, kept));
     if (!isKnown && nowMs - Math.min(seenMs, Number(mark) || seenMs) > UNKNOWN_WARN_MS) this.#warnOfUnknown(map);
     const { rank } = this.#notes;
     if (!isKnown || rank === undefined) return nowMs + UNKNOWN_POLL_MS;
     if (isPurged) return Math.min(seenMs, nowMs) + rank * TURN_MS;
-    // If this member's wall clock was behind when it got the mark, the device's is the better one, unless that is in the future.
-    const sinceMs = Number(mark) <= nowMs ? Math.max(seenMs, Number(mark)) : seenMs;
+    // If this member's wall clock was behind when it got the mark, the device's is the better one, unless that is far ahead.
+    const sinceMs = Number(mark) <= nowMs + retentionMs! ? Math.max(seenMs, Number(mark)) : seenMs;
     return sinceMs + retentionMs! + rank * TURN_MS;
   }
 

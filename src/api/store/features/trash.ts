@@ -6,6 +6,7 @@
  *       ▲                                                                              ▲            │
  *       └───────────────────────────no row is left─────────────────────────────────────┴─next due───┘
  */
+import { keysPrefix } from '../../../../crdts/path.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { LocalSpace } from '../space/local-space.ts';
@@ -52,6 +53,15 @@ class Trash implements TrashFeature {
   use(collection: KnownCollection): void {
     this.#used.set(collection.description.name, collection);
     this.#wake();
+  }
+
+  /** It matters only for the marks of an earlier trash, whose retention must stop. */
+  useWithoutTrash(name: string): void {
+    const hasNotes = this.#isRunning || this.#dueMs !== Number.POSITIVE_INFINITY;
+    if (!hasNotes || this.#isClosed || this.#used.has(name)) return;
+    const prefix = keysPrefix(`${name}/`);
+    if (this.#space.replica.trashNotes!.page(prefix, 1)[0]?.startsWith(prefix))
+      this.use({ description: { name, fields: [], uniques: [], documents: [], files: [] } });
   }
 
   pathsChanged(): void {

@@ -25,7 +25,7 @@ const TRASH_NOTES: Key = 'h\0\0T';
 
 export interface TrashNote {
   readonly map: Path;
-  /** Wall clock time. Null after a restore from a backup, and if the note is corrupt. */
+  /** Wall clock time. Null after a restore from a backup, while the collection has no trash, and if the note is corrupt. */
   readonly seenMs: number | null;
 }
 

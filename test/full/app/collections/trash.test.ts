@@ -303,14 +303,29 @@ test('a purge that meets a saved restore is refused, and two purges are both acc
   await until(() => isPurged(member));
 });
 
+test('a stale purge of a row without dependents is refused too', async () => {
+  const todos = defineCollection('todos', {}, { trash: { retentionMs: DAY_MS } });
+  const { member, proxy } = await openProxied({ key, validate: rowRules(todos, { delete: yes }) });
+  const theirs = collection(member, todos);
+  await theirs.insert({ id: 't' });
+  await theirs.delete('t');
+  const hers = collection(await openLeaf(proxy.url, { token: tokenOf('ann') }), todos);
+  proxy.cut();
+  const late = verdictOn(hers.purge('t'));
+  await theirs.restore('t');
+  await theirs.delete('t');
+  proxy.mend();
+  expect([await late, theirs.trashed.get().length]).toEqual([expect.stringContaining('restored it'), 1]);
+});
+
 test('a delete that reaches a member before its row waits for that row', async () => {
   const options = { key, validate: rulesOf(SCHEMA) };
   const { member, proxy } = await openProxied(options);
   const line = await startProxy(member.port!);
   later(() => line.close());
-  const other = await openMember({ ...options, join: [proxy.url] });
+  const { member: other, proxy: otherProxy } = await openProxied({ ...options, join: [proxy.url] });
   await until(() => other.status().members.length === 2);
-  proxy.cut();
+  for (const each of [proxy, otherProxy]) each.cut();
   await until(() => other.status().links.length === 0);
   const dir = temporaryDir();
   const openAt = (url: string) => openStore({ dir, role: 'leaf', join: [url], token: tokenOf('ann') });
@@ -455,23 +470,30 @@ describe('after the retention', () => {
     await until(() => isPurged(store));
   });
 
-  test('the time starts anew if a collection loses its trash and gets it back', async () => {
+  test.each(['rules', 'program'])('the time starts anew if a trash leaves the %s and returns', async (where) => {
     const dir = temporaryDir();
-    const plain = { projects: defineCollection('projects', { name: '', owner: '' }), tasks: SCHEMA.tasks };
+    const plain = { ...SCHEMA, projects: defineCollection('projects', { name: '', owner: '' }) } as unknown as Schema;
+    const start = async (days: number, schema: Schema): Promise<Store> => {
+      setClockAhead(days * DAY_MS);
+      const store = await openStore({ dir, validate: where === 'rules' ? rulesOf(schema) : undefined });
+      if (where === 'rules') return store;
+      collection(store, schema.projects);
+      if (schema === SCHEMA) tablesOf(store);
+      else collection(store, defineCollection('tasks', {}, { trash: { retentionMs: DAY_MS } }));
+      return store;
+    };
     for (const [days, schema] of [
       [0, SCHEMA],
       [1, plain],
       [40, SCHEMA],
     ] as const) {
-      setClockAhead(days * DAY_MS);
-      const store = await openStore({ dir, validate: rulesOf(schema as Schema) });
+      const store = await start(days, schema);
       if (days === 0) await fill(store).then(() => tablesOf(store).projects.delete('p'));
       await purgeProbe(store);
       expect(store.has('comments/c0')).toBe(true);
       await store.close();
     }
-    setClockAhead(71 * DAY_MS);
-    const store = await openStore({ dir, validate: rulesOf(SCHEMA) });
+    const store = await start(71, SCHEMA);
     await until(() => isPurged(store));
   });
 
