@@ -155,14 +155,6 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     patches: [['testing/app/device', 'this.process.run(() => data.status())', 'data.status()']],
   },
   {
-    name: 'a restore that arrives during a purge is handed back',
-    options: { trash: 'all', hasRules: false },
-    seed: 1_001,
-    replay: Array.from({ length: 40 }, (_, i) => i + 1),
-    law: 'Law5',
-    patches: [['api/store/features/trash-purge', 'this.#isMarked(mapOf(row))', 'true']],
-  },
-  {
     name: 'an abandoned batch does not make a delete depend on an unrelated move',
     options: { trash: 'all' },
     seed: 1_001,

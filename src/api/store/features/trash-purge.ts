@@ -196,8 +196,8 @@ export class Purge {
   async #purge(root: RowName): Promise<undefined> {
     const map = mapOf(root);
     if (this.#hasId(root)) this.#erase(root, true);
-    // A device has removed only what it had. Fields that are left are edits, which their devices hand back.
-    else if (this.#isPurged(map)) this.#write(this.#removalsOfBelongings(root));
+    // A device has removed only what it had. The fields and files that are left are handed back by their devices.
+    else if (this.#isPurged(map)) this.#write(this.#removalsUnder(belongingsOf(root).documents));
     // The mark has met a delete without a trash. The orphans of that one are not ours to remove.
     else this.#write([removeRecord(map + TRASHED_SUFFIX)]);
     const flagged = this.#isPurged(map) ? [root] : [];
@@ -255,7 +255,8 @@ export class Purge {
   #erase(row: RowName, isFlagged: boolean): RowName {
     const map = mapOf(row);
     const flag = map + PURGED_SUFFIX;
-    const belongings = this.#removalsOfBelongings(row);
+    const { documents, files } = belongingsOf(row);
+    const belongings = this.#removalsUnder([...documents, ...files]);
     const fields = removalsUnder(this.#space.host, map).filter(({ path }) => path !== flag);
     // The flag and the removal of `id` are in one batch, because a flag beside an `id` is void.
     if (isFlagged)
@@ -270,9 +271,8 @@ export class Purge {
     return row;
   }
 
-  #removalsOfBelongings(row: RowName): Edit[] {
-    const { documents, files } = belongingsOf(row);
-    return [...documents, ...files].flatMap((prefix) => removalsUnder(this.#space.host, prefix));
+  #removalsUnder(prefixes: readonly Path[]): Edit[] {
+    return prefixes.flatMap((prefix) => removalsUnder(this.#space.host, prefix));
   }
 
   /** It bypasses the host, so that no undo history of the member's program records it. */

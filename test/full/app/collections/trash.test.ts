@@ -523,6 +523,20 @@ describe('after the retention', () => {
     await until(() => !store.has('u/projects/p'));
   });
 
+  test('a restore that arrives during a purge stays, so that its device can hand it back', async () => {
+    const store = await openStore();
+    await fill(store);
+    tablesOf(store);
+    const row = store.map('projects/p');
+    await store.batch(() => [
+      store.delete('projects/p'),
+      row.field('~purged').flag().enable(),
+      row.set('~trashed', false),
+    ]);
+    await until(() => !row.has('~purged'));
+    expect([row.toObject(), store.has('tasks/t0')]).toEqual([{ '~trashed': false }, false]);
+  });
+
   test('the flag of a late purge does not take a new row with the same id', async () => {
     const store = await openStore();
     await fill(store);
