@@ -70,7 +70,7 @@ export interface ExportEnd {
   end: number;
   orphans: number;
   hidden: number;
-  /** The rows in the trash, and those that cascade from them or from a purged row. Absent if there are none. */
+  /** Rows in the trash, and the descendants of trashed or purged rows. Absent if there are none. */
   trashed?: number;
   /** The fields with a stored value that the app rejects, and the first of them. The file has what the app shows instead. */
   invalid?: { count: number; id: string; field: string };

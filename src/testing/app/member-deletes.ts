@@ -89,7 +89,7 @@ export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly C
         other.isStored &&
         other.writes.some((each) => each.key === key && isRowId(each) && each.after === NOTHING);
       if (!isFlag && !isRestore)
-        throw violation(5, `${discard.name} discards ${nameOf(path)} of ${batch.name}, which is no undo of a delete.`);
+        throw violation(5, `${discard.name} discards ${nameOf(path)} of ${batch.name}, which does not undo a delete.`);
       if ((isFlag || isRowId(write)) && !ledger.batches.some(deletes))
         throw violation(
           5,
