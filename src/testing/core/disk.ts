@@ -38,8 +38,16 @@ export class SimulatedDisk implements OrderedStore {
   batchChanges = 0;
 
   constructor(backup?: Backup, watch?: DiskWatch) {
-    if (backup !== undefined) for (const [key, value] of backup) this.#store.put(key, value);
+    for (const [key, value] of backup ?? []) this.#store.put(key, value);
+    // The real backup code returns new bytes (rebuilt.ts).
+    for (const [key, value] of backup ?? []) this.#noteIfSplit(key, value);
     this.#watch = watch;
+  }
+
+  #noteIfSplit(key: Key, value: Uint8Array): void {
+    if (!key.startsWith('r') || !isHead(value) || splitRows.has(value)) return;
+    const { entries, causalContext } = new SplitRecord(value, this, `n${key.slice(1)}`, (read) => read());
+    splitRows.set(value, { entries, causalContext });
   }
 
   get(key: Key): Uint8Array | undefined {
@@ -56,10 +64,7 @@ export class SimulatedDisk implements OrderedStore {
     this.#keys.push(key);
     this.#before.push(this.#store.get(key));
     this.#store.put(key, value);
-    if (key.startsWith('r') && isHead(value)) {
-      const { entries, causalContext } = new SplitRecord(value, this, `n${key.slice(1)}`, (read) => read());
-      splitRows.set(value, { entries, causalContext });
-    }
+    this.#noteIfSplit(key, value);
     this.#watch?.(this, key, value);
   }
 
