@@ -164,8 +164,12 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       const states = [shown()];
       let at = 0;
       const undoAll = steps.map(() => ({ what: 'undo', pick: 0, isRefused: false }));
-      for (const { what, pick, isRefused } of [...steps, ...undoAll]) {
+      /** A second refusal gives a step up, and leaves a state that was never shown. support/undo-model.ts covers that. */
+      const refusedOnce = new Set<string>();
+      for (const { what, pick, ...step } of [...steps, ...undoAll]) {
         const isRevert = what === 'undo' || what === 'redo';
+        const isRefused = !refusedOnce.delete(`${what} ${at}`) && step.isRefused;
+        if (isRevert && isRefused) refusedOnce.add(`${what} ${at}`);
         const act = (): unknown => (isRevert ? history[what]() : write(what, pick, ++value, false));
         if (isRefused) await refused(act);
         else await act();
