@@ -133,6 +133,9 @@ test('the writes of a device that was offline survive, and the next move takes t
   const leaf = await openStore({ storage: 'memory', role: 'leaf' });
   const late = await openStore({ storage: 'memory', role: 'leaf' });
   await leaf.register('t/both').set('older');
+  // Within one millisecond, either write may win.
+  const olderMs = Date.now();
+  await until(() => Date.now() > olderMs);
   await store.register('t/both').set('newer');
   leaf.join(String(store.address));
   await leaf.synced();
