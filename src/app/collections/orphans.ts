@@ -125,7 +125,9 @@ export class Orphans {
       this.#areNotesDue = true;
     });
     this.#suspect(this.#finder.search(observed));
-    for (const id of this.#areNotesDue ? [...notes.keys(), ...this.#noted] : []) this.#suspects.add(id);
+    for (const id of this.#areNotesDue ? notes.keys() : []) this.#suspects.add(id);
+    // A note may be gone before the refusals report their change.
+    for (const id of this.#noted) if (!notes.has(id)) this.#suspects.add(id);
     this.#noted = [...notes.keys()];
     this.#areNotesDue = false;
     const isDecided = (): boolean => this.#source.store.status().leaf?.onlyHere === 0;
