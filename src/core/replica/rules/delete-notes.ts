@@ -40,7 +40,7 @@ export interface DeleteNote {
   readonly user: Digest;
   /** How the row, or else the deleted records, read before. For a row that was restored since, its incarnation. */
   readonly state: Digest;
-  /** The values and amounts that may return, and the paths that must. */
+  /** The values and amounts that may return, or the origins of such values, and the paths that must. */
   readonly values: readonly Digest[];
   readonly paths: readonly Digest[];
 }

@@ -46,6 +46,11 @@ export class Digests {
     return this.of(path, String(amount));
   }
 
+  /** Names a record of one row, among all rows that have had its id (replaced-values.ts). No value has this digest. */
+  ofOrigin(path: Path, incarnation: string): Digest {
+    return this.of(path, 'origin', incarnation);
+  }
+
   /** Equal for records that read the same. Throws `RecordDamaged`. */
   ofState(records: readonly PathEntries[]): Digest {
     const digests = records.flatMap(([path, entries]) => readStored(path, () => this.#visibleIn(path, entries)));

@@ -4,8 +4,9 @@
  *
  *     the title is "a"      Bob: "b"      Ann, offline: deletes the row, and undoes that, which writes "a"
  *
- * A leaf's tombstone names the timestamp of the value that it saw (crdts/deleted-names.ts), so that is the key for the lookup.
- * The key also has the dots of the row's id, so a value never passes for one of a later row with the same id.
+ * A member cannot tell which earlier value the device had. Its tombstone may name a refused edit, which no member has
+ * stored. So the lookup is by value. It returns the *origin*: the record, with the dots of its row's id at that time. A
+ * value therefore never passes for one of a later row with the same id.
  *
  * Each member sees the edits itself, so the table is local. It has fixed slots and needs no sweep: a new value takes the
  * place of an arbitrary old one. A slot that is lost or corrupt matches nothing.
@@ -25,7 +26,7 @@ import { except } from './values.ts';
 /** Followed by two bytes, so there are 65,536 slots of 32 bytes. */
 const SLOTS: Key = 'h\0\0y';
 
-const slotOf = (name: Digest): Key => SLOTS + name.slice(0, 2);
+const slotOf = (value: Digest): Key => SLOTS + value.slice(0, 2);
 
 /** Tells a row from earlier ones with its id. `id` is the record of that field. Empty if the row does not exist. */
 export const incarnationOf = (id: readonly Entry[]): string => [...namesOf(ofKind(id, 'live'))].sort().join();
@@ -47,16 +48,15 @@ export class ReplacedValues {
     const incarnation = incarnationOf(this.#engine.storedRecord(unit + ID_SUFFIX)?.entries ?? []);
     if (incarnation === '') return;
     for (const entry of except(ofKind(before, 'live'), after)) {
-      const name = this.#digests.of(path, incarnation, String(entry.time));
-      this.#engine.store.put(slotOf(name), fromByteString(name + this.#digests.ofValue(path, entry)));
+      const value = this.#digests.ofValue(path, entry);
+      this.#engine.store.put(slotOf(value), fromByteString(value + this.#digests.ofOrigin(path, incarnation)));
     }
   }
 
-  /** Returns the digest of the replaced value that had this timestamp. */
-  find(path: Path, incarnation: string, time: number): Digest | undefined {
-    const name = this.#digests.of(path, incarnation, String(time));
-    const stored = this.#engine.store.get(slotOf(name));
+  /** Returns undefined if no edit is known to have replaced the value. */
+  originOf(value: Digest): Digest | undefined {
+    const stored = this.#engine.store.get(slotOf(value));
     const slot = stored?.length === 2 * DIGEST_BYTES ? toByteString(stored) : '';
-    return slot.startsWith(name) ? slot.slice(DIGEST_BYTES) : undefined;
+    return slot.startsWith(value) ? slot.slice(DIGEST_BYTES) : undefined;
   }
 }

@@ -12,6 +12,7 @@
  */
 import { toByteString } from '../../../../crdts/bytes.ts';
 import { readStored } from '../../../../crdts/corruption.ts';
+import { isDotName } from '../../../../crdts/deleted-names.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import { type Engine, isCorruptionError } from '../../../../crdts/engine.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
@@ -127,7 +128,9 @@ export class Restores {
       return !hasValue(after) || amounts.some((amount) => values.has(this.#digests.ofAmount(path, amount)));
     }
     const held = new Set(this.#valuesIn(path, before));
-    return this.#valuesIn(path, added).every((value) => values.has(value) || held.has(value));
+    return this.#valuesIn(path, added).every(
+      (value) => values.has(value) || held.has(value) || values.has(this.#replaced.originOf(value) ?? ''),
+    );
   }
 
   // ---------------------------------------------------------------- noting
@@ -208,10 +211,13 @@ export class Restores {
     };
   }
 
-  /** Returns what the device has deleted, if an edit had got here first. */
+  /** Returns the amount that the device has deleted, or the record's origin if it has deleted a value that is not here. */
   #seenBy({ path, before, after, added }: Change, incarnation: string): Digest | Digest[] {
     if (isCounter(path)) return this.#digests.ofAmount(path, counterValue(before) - counterValue(after));
-    return ofKind(added, 'ghost').flatMap(({ expires }) => this.#replaced.find(path, incarnation, expires) ?? []);
+    const held = new Set(ofKind(before, 'live').map(({ time }) => time));
+    const names = ofKind(added, 'ghost').map(({ expires }) => expires);
+    const isStale = names.some((name) => name !== 0 && !isDotName(name) && !held.has(name));
+    return isStale ? this.#digests.ofOrigin(path, incarnation) : [];
   }
 
   #valuesIn(path: Path, entries: readonly Entry[]): Digest[] {

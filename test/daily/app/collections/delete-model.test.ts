@@ -139,16 +139,11 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
   await settle();
 
   const found: string[] = [];
-  /** The stories in which a member cannot verify B's undo, and hands the rows back (docs/reference/CONSISTENCY.md#known-faults). */
-  const unverifiable = new Set<Story>();
   for (const [at, story] of group.entries()) {
     const refused = new Set<Step>();
     for (const { step, write } of played[at]!)
       await (await write).replicated({ copies: 1 }).catch(() => refused.add(step));
     const steps = played[at]!.map(({ step }) => step);
-    const moves = steps.filter(({ op }) => op === 'move');
-    const hasMetMove = moves.some((step) => step.user === 0) && moves.some((step) => refused.has(step));
-    if (!hasTrash && hasMetMove && story.turns[1].includes('delete task')) unverifiable.add(story);
     const { shown } = onMember[at]!;
     const violations = violationsOf({
       steps,
@@ -169,10 +164,9 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
   }
   for (const [at, story] of group.entries()) {
     const { shown } = onMember[at]!;
-    const handedBack = unverifiable.has(story) ? boards[1]![at]!.listed : new Set();
     const lost = story.turns.flat().includes('purge old')
       ? []
-      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row) && !handedBack.has(row));
+      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row));
     if (lost.length > 0) found.push(`${textOf(story)} after undoing everything, ${lost.join()} is lost`);
   }
   await tidy();

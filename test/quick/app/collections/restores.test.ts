@@ -152,6 +152,19 @@ test.each([
   expect(read(ID)).toBe(id);
 });
 
+test('a restore is verified although its delete saw only a refused edit, and missed an accepted one', () => {
+  const { stage, a, leaf, write, read } = start();
+  stage.disconnect(leaf);
+  write(a, EDIT);
+  write(leaf, [set(TEXT, 'refused')], DELETE);
+  stage.connect(leaf, a);
+  expect(read(ID)).toBe('');
+  write(leaf, ROW.with(1, set(TEXT, 'refused')));
+  expect(read(ID)).toBe('');
+  write(leaf, ROW);
+  expect(read(ID)).toBe('a');
+});
+
 test('a value from before an edit that the delete has seen is no restore', () => {
   const { a, leaf, write, read } = start();
   write(a, EDIT);
