@@ -21,11 +21,11 @@ import { isPosition } from '../../../crdts/positions.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import type { Edit } from '../../../crdts/records.ts';
 import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../crdts/restore.ts';
-import { EDITED_SUFFIX, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { EDITED_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { generationAt } from '../../../crdts/stock-records.ts';
 import { isEntered, justBefore } from '../../../crdts/timestamp.ts';
 import { addToCounter, counterValue, isCounterPresent, isSummary } from '../../../crdts/types/counter.ts';
-import { decodeValue, registerValue, rivals, writeTombstone } from '../../../crdts/types/register.ts';
+import { decodeValue, registerValue, rivals, setRegister, writeTombstone } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { type DeletedDocument, deleteDocumentAgain, restoreDocument } from './deleted-documents.ts';
@@ -234,7 +234,10 @@ export class Plan {
     const isThere =
       isSame(value, visible(path, entries, this.#nowMs)) &&
       (foreign.length > 0 || isAlike(path, before, entries, this.#nowMs));
-    return isThere ? { value, edits: [] } : this.#writing(path, value, foreign.length > 0 ? foreign : before);
+    if (isThere) return { value, edits: [] };
+    // It is written as `restore` writes it, so that it is handed back if it meets a purge (../collections/trash.ts).
+    if (isOutOfTrash(path, value)) return { value, edits: [setRegister(path, false, 0)] };
+    return this.#writing(path, value, foreign.length > 0 ? foreign : before);
   }
 
   /** If `value` has won a conflict among `entries`, the other values return too. */
@@ -284,6 +287,7 @@ export class Plan {
     const stock = this.#stocks.get(path);
     if (stock !== undefined && generationAt(hostOf(this.#source.store), path).amount !== stock.left) return false;
     if (isEditedFlag(this.#source, path)) return true;
+    if (change === undefined && isOutOfTrash(path, visible(path, entries, this.#nowMs))) return true;
     // A backfill is nobody's change.
     if (change !== undefined) return change.trace.foreign(entries, this.#nowMs).every(isDefault);
     return entries.length > 0 && entries.every(isDefault);
@@ -404,6 +408,9 @@ function unlessOutranked(foreign: readonly Entry[], returning: readonly Entry[])
   const isOutranked = foreign.every(isDefault) && !ofKind(returning, 'live').every(isDefault);
   return isOutranked ? [] : foreign;
 }
+
+const isOutOfTrash = (path: Path, value: Entry | undefined): boolean =>
+  path.endsWith(TRASHED_SUFFIX) && (value === undefined || !isTrashMark(decodeValue(value.body)));
 
 const originsOf = (change: Change): readonly Dot[] =>
   isCounter(change.trace.path) && !isReset(change)

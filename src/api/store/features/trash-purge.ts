@@ -13,7 +13,10 @@
  *
  * Before each slice, the member reads from all other holders. It therefore knows of each restore, and of each move out
  * of the row, that a member has accepted. The holders take turns by rank. Two may still purge one row, and remove the same records.
+ *
+ * A child that arrives after the first step stays, like one that arrives after the last. Its device hands it back.
  */
+import { Clock } from '../../../../crdts/clock.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { removalsUnder } from '../../../../crdts/host.ts';
 import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
@@ -27,7 +30,7 @@ import {
   TRASHED,
   TRASHED_SUFFIX,
 } from '../../../../crdts/row-layout.ts';
-import { removeRecord } from '../../../../crdts/types/register.ts';
+import { removeRecord, rivals } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
 import type { TrashNotes } from '../../../core/replica/data/trash-notes.ts';
 import { awaitsIndex } from '../../../core/replica/rules/reader.ts';
@@ -69,6 +72,8 @@ export class Purge {
   #catalog = new Catalog([]);
   /** The rows that may still be removed before the next check of the holders. */
   #rowsLeft = 0;
+  /** The events that this member had at the last check of the holders. */
+  #heard = new Clock();
   #hasWarned = false;
 
   constructor(space: LocalSpace) {
@@ -195,6 +200,7 @@ export class Purge {
 
   async #purge(root: RowName): Promise<undefined> {
     const map = mapOf(root);
+    const known = this.#heard;
     if (this.#hasId(root)) this.#erase(root, true);
     // A device has removed only what it had. The fields and files that are left are handed back by their devices.
     else if (this.#isPurged(map)) this.#write(this.#removalsUnder(belongingsOf(root).documents));
@@ -203,7 +209,7 @@ export class Purge {
     const flagged = this.#isPurged(map) ? [root] : [];
     for (let row = flagged.pop(); row !== undefined; row = flagged.pop()) {
       // A row that was inserted again meanwhile keeps its children.
-      while (!this.#hasId(row) && !this.#removeSomeBelow(row, flagged)) {
+      while (!this.#hasId(row) && !this.#removeSomeBelow(row, known, flagged)) {
         await this.#endSlice();
         await this.#hearHolders();
       }
@@ -221,14 +227,15 @@ export class Purge {
     this.#forget(map);
   }
 
-  /** Returns true once no reference to `parent` is left. It adds the children that get a flag to `flagged`. */
-  #removeSomeBelow(parent: RowName, flagged: RowName[]): boolean {
+  /** Returns true once no reference to `parent` is left among the `known` events. It adds the children that get a flag to `flagged`. */
+  #removeSomeBelow(parent: RowName, known: Clock, flagged: RowName[]): boolean {
     try {
       for (const referrer of this.#catalog.referrersOf(parent.collection)) {
         const { storedName, reference } = referrer.field.description;
         for (const child of storedChildren(this.#space.host, this.#catalog, referrer, parent.id)) {
           if (this.#rowsLeft <= 0) return false;
           if (reference?.onDelete === 'clear') this.#clear(child, storedName);
+          else if (!this.#isAmong(known, child, storedName)) continue;
           else if (this.#isReferredTo(child)) flagged.push(this.#erase(child, true));
           else this.#erase(child, false);
         }
@@ -238,6 +245,11 @@ export class Purge {
       if (awaitsIndex(error)) return false;
       throw error;
     }
+  }
+
+  #isAmong(events: Clock, row: RowName, storedName: string): boolean {
+    const [value] = rivals(this.#space.host.entries(mapOf(row) + suffixOf(storedName, 'register')), Date.now());
+    return value !== undefined && events.has(value.actor, value.n);
   }
 
   #isReferredTo({ collection, id }: RowName): boolean {
@@ -296,6 +308,7 @@ export class Purge {
     await this.#space.refresh('', { isPrefix: true, r: 'all', timeoutMs: READ_TIMEOUT_MS });
     if (!this.#notes.areHoldersPresent)
       throw new HearsayError('NotReady', 'A member that holds the space is not connected, or its wall clock differs.');
+    this.#heard = this.#space.replica.engine.clock.clone();
     this.#rowsLeft = SLICE_ROWS;
   }
 }

@@ -18,6 +18,7 @@ import {
 } from '../../../../src/app/collections/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
+import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
 import { openLeaf, openMember, openProxied } from '../../../support/files.ts';
@@ -90,9 +91,9 @@ const listedOn = (store: Store) =>
     .flatMap(({ rows }) => rows.map(({ kind, id }) => `${kind} ${id}`));
 
 /** Ann reaches the member through `proxy`, and Bob directly. */
-async function setUp(validate: OpenOptions['validate']) {
+async function setUp(validate: OpenOptions['validate'], taskCount?: number) {
   const { member, proxy } = await openProxied({ key, validate });
-  await fill(member);
+  await fill(member, taskCount);
   const ann = await openLeaf(proxy.url, { token: tokenOf('ann') });
   const bob = await openLeaf(`ws://127.0.0.1:${member.port}`, { token: tokenOf('bob') });
   return { member, proxy, ann, bob };
@@ -227,14 +228,49 @@ describe.each([
     expect([his.tasks.get('t0')?.title, member.has('projects/p/body'), listedOn(ann)]).toEqual(['Mate', true, []]);
   });
 
-  test('a restore that comes too late is listed, and a delete that does is not', async () => {
+  test('a row that arrives during the purge of its parent is handed back', async () => {
+    const { member, proxy, ann, bob } = await setUp(validate, 150);
+    const [hers, his] = [tablesOf(ann), tablesOf(bob)];
+    tablesOf(member);
+    proxy.cut();
+    await hers.tasks.insert({ id: 'late', title: 'An hour of work', project: 'p' });
+    const refresh = Reflect.get(LocalSpace.prototype, 'refresh');
+    vi.spyOn(LocalSpace.prototype, 'refresh').mockImplementation(async function (this: LocalSpace, ...args) {
+      if ([...member.keys('tasks/')].length < 150) {
+        proxy.mend();
+        await ann.synced();
+      }
+      return refresh.apply(this, args);
+    });
+    await verdictOn(his.projects.delete('p'));
+    await his.projects.purge('p');
+    await until(() => !member.has('projects/p') && [...member.keys('comments/')].length === 0);
+    await until(() => listedOn(ann).length > 0);
+    expect([listedOn(ann), member.has('tasks/late')]).toEqual([['insert late'], validate === undefined]);
+    const refused = refusedActions(ann, Object.values(SCHEMA));
+    await refused.dismiss(refused.get()[0]!.id);
+    await until(() => isPurged(member));
+  });
+
+  test('an insert can be undone after the undo of its delete', async () => {
+    const { member, ann } = await setUp(validate);
+    const [{ projects }, history] = [tablesOf(ann), undoHistory(ann, { groupMs: 0 })];
+    await projects.insert({ id: 'r', name: 'r' });
+    await projects.delete('r');
+    for (const step of ['undo', 'undo', 'redo', 'redo', 'undo', 'undo'] as const)
+      expect(await verdictOn(history[step]())).toBe('accepted');
+    expect([member.has('projects/r'), history.canUndo.get()]).toEqual([false, false]);
+  });
+
+  test.each(['restore', 'undo'])('a late %s is listed, and a late delete is not', async (how) => {
     const { member, proxy, ann, bob } = await setUp(validate);
     const [hers, his] = [tablesOf(ann), tablesOf(bob)];
     tablesOf(member);
-    await verdictOn(his.projects.delete('p'));
-    await until(() => hers.projects.trashed.get().length === 1);
+    const history = undoHistory(ann);
+    await verdictOn((how === 'undo' ? hers : his).projects.delete('p'));
+    await until(() => [hers, his].every(({ projects }) => projects.trashed.get().length === 1));
     proxy.cut();
-    await hers.projects.restore('p');
+    await (how === 'undo' ? history.undo() : hers.projects.restore('p'));
     await hers.tasks.delete('t0');
     await verdictOn(his.projects.purge('p'));
     await until(() => isPurged(member));
