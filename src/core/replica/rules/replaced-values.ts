@@ -4,11 +4,11 @@
  *
  *     the title is "a"      Bob: "b"      Ann, offline: deletes the row, and undoes that, which writes "a"
  *
- * A member cannot tell which earlier value the device had. Its tombstone may name a refused edit, which no member has
- * stored. So the lookup is by value. It returns the *origin*: the record, with the dots of its row's id at that time. A
- * value therefore never passes for one of a later row with the same id.
+ * A leaf's tombstone names the timestamp of the value that it saw (crdts/deleted-names.ts), so that is the key of one table.
+ * It may name a refused edit, which no member has stored. The undo then writes some earlier value, so a second table has the
+ * *origin* of each value: its record. Both include the dots of the row's id, so a value never passes for one of a later row.
  *
- * Each member sees the edits itself, so the table is local. It has fixed slots and needs no sweep: a new value takes the
+ * Each member sees the edits itself, so the tables are local. They have fixed slots and need no sweep: a new value takes the
  * place of an arbitrary old one. A slot that is lost or corrupt matches nothing.
  */
 import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
@@ -23,10 +23,12 @@ import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import { isCounter } from './rule.ts';
 import { except } from './values.ts';
 
-/** Followed by two bytes, so there are 65,536 slots of 32 bytes. */
+/** Followed by two bytes and the table's suffix, so each table has 65,536 slots of 32 bytes. */
 const SLOTS: Key = 'h\0\0y';
 
-const slotOf = (value: Digest): Key => SLOTS + value.slice(0, 2);
+const [BY_TIME, BY_VALUE] = ['', 'v'];
+
+const slotOf = (table: string, name: Digest): Key => SLOTS + name.slice(0, 2) + table;
 
 /** Tells a row from earlier ones with its id. `id` is the record of that field. Empty if the row does not exist. */
 export const incarnationOf = (id: readonly Entry[]): string => [...namesOf(ofKind(id, 'live'))].sort().join();
@@ -49,14 +51,28 @@ export class ReplacedValues {
     if (incarnation === '') return;
     for (const entry of except(ofKind(before, 'live'), after)) {
       const value = this.#digests.ofValue(path, entry);
-      this.#engine.store.put(slotOf(value), fromByteString(value + this.#digests.ofOrigin(path, incarnation)));
+      this.#put(BY_TIME, this.#digests.of(path, incarnation, String(entry.time)), value);
+      this.#put(BY_VALUE, value, this.#digests.ofOrigin(path, incarnation));
     }
+  }
+
+  /** Returns the digest of the replaced value that had this timestamp. */
+  find(path: Path, incarnation: string, time: number): Digest | undefined {
+    return this.#get(BY_TIME, this.#digests.of(path, incarnation, String(time)));
   }
 
   /** Returns undefined if no edit is known to have replaced the value. */
   originOf(value: Digest): Digest | undefined {
-    const stored = this.#engine.store.get(slotOf(value));
+    return this.#get(BY_VALUE, value);
+  }
+
+  #put(table: string, name: Digest, digest: Digest): void {
+    this.#engine.store.put(slotOf(table, name), fromByteString(name + digest));
+  }
+
+  #get(table: string, name: Digest): Digest | undefined {
+    const stored = this.#engine.store.get(slotOf(table, name));
     const slot = stored?.length === 2 * DIGEST_BYTES ? toByteString(stored) : '';
-    return slot.startsWith(value) ? slot.slice(DIGEST_BYTES) : undefined;
+    return slot.startsWith(name) ? slot.slice(DIGEST_BYTES) : undefined;
   }
 }

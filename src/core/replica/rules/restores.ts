@@ -211,13 +211,16 @@ export class Restores {
     };
   }
 
-  /** Returns the amount that the device has deleted, or the record's origin if it has deleted a value that is not here. */
+  /** Returns what the device has deleted, if an edit had got here first. For a value that was never here, it returns the origin. */
   #seenBy({ path, before, after, added }: Change, incarnation: string): Digest | Digest[] {
     if (isCounter(path)) return this.#digests.ofAmount(path, counterValue(before) - counterValue(after));
     const held = new Set(ofKind(before, 'live').map(({ time }) => time));
-    const names = ofKind(added, 'ghost').map(({ expires }) => expires);
-    const isStale = names.some((name) => name !== 0 && !isDotName(name) && !held.has(name));
-    return isStale ? this.#digests.ofOrigin(path, incarnation) : [];
+    return ofKind(added, 'ghost').flatMap(({ expires: name }) => {
+      const isUnknown = name !== 0 && !isDotName(name) && !held.has(name);
+      return (
+        this.#replaced.find(path, incarnation, name) ?? (isUnknown ? this.#digests.ofOrigin(path, incarnation) : [])
+      );
+    });
   }
 
   #valuesIn(path: Path, entries: readonly Entry[]): Digest[] {

@@ -165,6 +165,22 @@ test('a restore is verified although its delete saw only a refused edit, and mis
   expect(read(ID)).toBe('a');
 });
 
+test('a member that never had the replaced value verifies its restore', () => {
+  const { stage, a, b, leaf, write, read } = start();
+  stage.disconnect(b);
+  write(a, [set(TEXT, 'milk')]);
+  stage.disconnect(leaf);
+  write(a, EDIT);
+  write(leaf, DELETE);
+  stage.connect(leaf, a);
+  stage.connectMembers();
+  expect(read(ID)).toBe('');
+  stage.disconnect(leaf);
+  stage.connect(leaf, b);
+  write(leaf, ROW.with(1, set(TEXT, 'milk')));
+  expect(read(ID)).toBe('a');
+});
+
 test('a value from before an edit that the delete has seen is no restore', () => {
   const { a, leaf, write, read } = start();
   write(a, EDIT);
