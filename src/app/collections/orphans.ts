@@ -81,6 +81,8 @@ export class Orphans {
   #areNotesDue = true;
   /** The orphans that had a note. A full list of refusals drops notes too. */
   #noted: string[] = [];
+  /** The orphans whose first note is being stored. A follower tab sees it only once the leader has it. */
+  readonly #listing = new Set<string>();
   /** Set while orphans are listed. */
   #unsubscribe: (() => void) | undefined;
   #due: 'soon' | 'later' | undefined;
@@ -188,10 +190,9 @@ export class Orphans {
     const orphan = this.#finder.find(id, note !== undefined || this.#waiting.has(id));
     this.#waiting.delete(id);
     if (note === undefined) {
-      if (orphan === undefined) return;
+      if (orphan === undefined || this.#listing.has(id)) return;
       if (!mayList) return void this.#waiting.add(id);
-      this.#noted.push(id);
-      return this.#change([], refusalsFor(orphan));
+      return this.#list(id, orphan);
     }
     const start = note.id.slice(UNLISTED.length);
     const listed = Array.from(refusalsIn(engine.store, `${start}-`, `${start}.`), (each) => each.id);
@@ -201,6 +202,17 @@ export class Orphans {
     const current = records.at(-1)!;
     if (current.id !== note.id || current.slot !== note.slot) this.#change([note.id, ...listed], records);
     else if (listed.length === 0) this.#remove(orphan);
+  }
+
+  #list(id: string, orphan: Orphan): void {
+    const stored = this.#refusals.change([], refusalsFor(orphan));
+    this.#listing.add(id);
+    const ended = (): void => {
+      this.#listing.delete(id);
+      this.#noted.push(id);
+    };
+    // The store reports its own failure. The next change then lists the orphan again.
+    stored.finally(ended).then(this.#recheckNotes, () => {});
   }
 
   #change(removed: readonly string[], added: readonly StoredRefusal[]): void {
