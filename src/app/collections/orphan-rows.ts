@@ -114,10 +114,20 @@ export class OrphanRows implements OrphanFinder {
     return orphan;
   }
 
-  /** Members are about to remove the children of such a row. */
+  /** True if another replica has purged the parent, or a row that it cascades from. Members are then removing the children. */
   #isPurgedByOther({ parent }: Reference, parentId: string): boolean {
-    const flags = ofKind(this.#table.hub.source.entries(mapOf(parent, parentId) + PURGED_SUFFIX), 'live');
-    return flags.length > 0 && !flags.some(({ actor, n }) => this.#own.has(actor, n));
+    const { records } = parentsOf(this.#table.hub);
+    const reached = new Map([[mapOf(parent, parentId), { definition: parent, id: parentId }]]);
+    for (const [map, { definition, id }] of reached) {
+      const flags = ofKind(this.#table.hub.source.entries(map + PURGED_SUFFIX), 'live');
+      if (flags.length > 0 && !flags.some(({ actor, n }) => this.#own.has(actor, n))) return true;
+      for (const reference of definition.references.filter(isCascading)) {
+        const above = parentIdOf(records, reference, id);
+        if (above !== undefined)
+          reached.set(mapOf(reference.parent, above), { definition: reference.parent, id: above });
+      }
+    }
+    return false;
   }
 
   /** A device that was offline may deliver its delete long after the row was saved. Its user has never seen the row. */

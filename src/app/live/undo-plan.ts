@@ -287,7 +287,9 @@ export class Plan {
     const stock = this.#stocks.get(path);
     if (stock !== undefined && generationAt(hostOf(this.#source.store), path).amount !== stock.left) return false;
     if (isEditedFlag(this.#source, path)) return true;
-    if (change === undefined && isOutOfTrash(path, visible(path, entries, this.#nowMs))) return true;
+    // This history has moved the row to the trash, and has undone that.
+    if (change === undefined && isOutOfTrash(path, visible(path, entries, this.#nowMs)))
+      return this.#stacks.traces.get(path)?.foreign(entries, this.#nowMs).length === 0;
     // A backfill is nobody's change.
     if (change !== undefined) return change.trace.foreign(entries, this.#nowMs).every(isDefault);
     return entries.length > 0 && entries.every(isDefault);

@@ -14,7 +14,8 @@
  * Before each slice, the member reads from all other holders. It therefore knows of each restore, and of each move out
  * of the row, that a member has accepted. The holders take turns by rank. Two may still purge one row, and remove the same records.
  *
- * A child that arrives after the first step stays, like one that arrives after the last. Its device hands it back.
+ * A child that arrives after the first step stays, like one that arrives after the last. Its device hands it back. A purge that is
+ * continued after an interruption has a new first step.
  */
 import { Clock } from '../../../../crdts/clock.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
@@ -85,8 +86,8 @@ export class Purge {
    * Purges all rows that are due. Returns the wall clock time at which the next one is, or undefined if there is none.
    * Throws if a holder is missing, and the errors of any write. Of other errors, it throws the first after all rows.
    */
-  async run(collections: readonly KnownCollection[]): Promise<number | undefined> {
-    this.#catalog = new Catalog(collections, this.#space.replica.spaceName);
+  async run(collections: readonly KnownCollection[], withoutTrash: ReadonlySet<string>): Promise<number | undefined> {
+    this.#catalog = this.#catalogOf(collections, withoutTrash);
     let nextMs = Number.POSITIVE_INFINITY;
     let waitingCount = 0;
     let failure: unknown;
@@ -111,6 +112,16 @@ export class Purge {
     this.pauseMs = waitingCount * PAUSE_MS_PER_NOTE;
     if (failure !== undefined) throw failure as Error;
     return waitingCount === 0 ? undefined : nextMs;
+  }
+
+  /** A name in `withoutTrash` counts only if nothing describes that collection. */
+  #catalogOf(collections: readonly KnownCollection[], withoutTrash: ReadonlySet<string>): Catalog {
+    const { spaceName } = this.#space.replica;
+    const described = new Catalog(collections, spaceName);
+    const others = [...withoutTrash]
+      .filter((name) => described.collection(name) === undefined)
+      .map((name) => ({ description: { name, fields: [], uniques: [], documents: [], files: [] } }));
+    return others.length === 0 ? described : new Catalog([...collections, ...others], spaceName);
   }
 
   /** Returns when to look at the row again, or undefined if its note is gone. */

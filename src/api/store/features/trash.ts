@@ -35,6 +35,8 @@ class Trash implements TrashFeature {
   readonly #parts: TrashParts;
   /** The collections that this member's program uses, by name. */
   readonly #used = new Map<string, KnownCollection>();
+  /** The names of those that have no trash, but marked rows. */
+  readonly #withoutTrash = new Set<string>();
   #purge: Purge | undefined;
   #timer: Timer | undefined;
   /** Monotonic. Infinite while nothing is scheduled. */
@@ -58,10 +60,11 @@ class Trash implements TrashFeature {
   /** It matters only for the marks of an earlier trash, whose retention must stop. */
   useWithoutTrash(name: string): void {
     const hasNotes = this.#isRunning || this.#dueMs !== Number.POSITIVE_INFINITY;
-    if (!hasNotes || this.#isClosed || this.#used.has(name)) return;
+    if (!hasNotes || this.#isClosed || this.#withoutTrash.has(name)) return;
     const prefix = keysPrefix(`${name}/`);
-    if (this.#space.replica.trashNotes!.page(prefix, 1)[0]?.startsWith(prefix))
-      this.use({ description: { name, fields: [], uniques: [], documents: [], files: [] } });
+    if (!this.#space.replica.trashNotes!.page(prefix, 1)[0]?.startsWith(prefix)) return;
+    this.#withoutTrash.add(name);
+    this.#wake();
   }
 
   pathsChanged(): void {
@@ -102,7 +105,7 @@ class Trash implements TrashFeature {
     const space = this.#space;
     try {
       this.#purge ??= new (await this.#parts.loadPurge())(space);
-      const nextMs = await this.#purge.run([...this.#parts.known(), ...this.#used.values()]);
+      const nextMs = await this.#purge.run([...this.#parts.known(), ...this.#used.values()], this.#withoutTrash);
       this.#retryMs = RETRY_MS.min;
       if (nextMs === undefined) return Number.POSITIVE_INFINITY;
       return Math.min(Math.max(nextMs - Date.now(), this.#purge.pauseMs), SLEEP_MS_MAX);

@@ -228,27 +228,34 @@ describe.each([
     expect([his.tasks.get('t0')?.title, member.has('projects/p/body'), listedOn(ann)]).toEqual(['Mate', true, []]);
   });
 
-  test('a row that arrives during the purge of its parent is handed back', async () => {
+  test.each(['tasks', 'comments'])('one of the %s that arrives during a purge is handed back', async (name) => {
     const { member, proxy, ann, bob } = await setUp(validate, 150);
     const [hers, his] = [tablesOf(ann), tablesOf(bob)];
     tablesOf(member);
     proxy.cut();
-    await hers.tasks.insert({ id: 'late', title: 'An hour of work', project: 'p' });
+    // Whatever the order of the purge, some of these tasks outlast its first slice.
+    const tasks = Array.from({ length: name === 'tasks' ? 0 : 150 }, (_, at) => `t${at}`);
+    if (name === 'tasks') await hers.tasks.insert({ id: 'late', title: 'An hour of work', project: 'p' });
+    for (const task of tasks) void hers.comments.insert({ id: `late-${task}`, task });
+    const late = name === 'tasks' ? ['late'] : tasks.map((task) => `late-${task}`).sort();
+    await ann.flush();
     const refresh = Reflect.get(LocalSpace.prototype, 'refresh');
     vi.spyOn(LocalSpace.prototype, 'refresh').mockImplementation(async function (this: LocalSpace, ...args) {
       if ([...member.keys('tasks/')].length < 150) {
         proxy.mend();
         await ann.synced();
+        await until(() => ann.status().device?.isSaved === true || listedOn(ann).length > 0);
       }
       return refresh.apply(this, args);
     });
     await verdictOn(his.projects.delete('p'));
     await his.projects.purge('p');
-    await until(() => !member.has('projects/p') && [...member.keys('comments/')].length === 0);
-    await until(() => listedOn(ann).length > 0);
-    expect([listedOn(ann), member.has('tasks/late')]).toEqual([['insert late'], validate === undefined]);
+    await until(() => !member.has('projects/p') && [...member.keys('comments/c')].length === 0);
+    await until(() => listedOn(ann).length === late.length);
+    expect(listedOn(ann).sort()).toEqual(late.map((id) => `insert ${id}`));
+    expect([...member.keys(`${name}/late`)]).toHaveLength(validate === undefined ? late.length : 0);
     const refused = refusedActions(ann, Object.values(SCHEMA));
-    await refused.dismiss(refused.get()[0]!.id);
+    await Promise.all(refused.get().map(({ id }) => refused.dismiss(id)));
     await until(() => isPurged(member));
   });
 
@@ -260,6 +267,19 @@ describe.each([
     for (const step of ['undo', 'undo', 'redo', 'redo', 'undo', 'undo'] as const)
       expect(await verdictOn(history[step]())).toBe('accepted');
     expect([member.has('projects/r'), history.canUndo.get()]).toEqual([false, false]);
+  });
+
+  test('the undo of an insert keeps a row that somebody else has restored', async () => {
+    const { member, ann, bob } = await setUp(validate);
+    const history = undoHistory(ann);
+    await tablesOf(ann).projects.insert({ id: 'r', name: 'r' });
+    await until(() => bob.has('projects/r'));
+    await tablesOf(bob).projects.delete('r');
+    await verdictOn(tablesOf(bob).projects.restore('r'));
+    await until(() => ann.map('projects/r').get('~trashed') === false);
+    await history.undo();
+    await ann.synced();
+    expect(tablesOf(member).projects.get('r')?.name).toBe('r');
   });
 
   test.each(['restore', 'undo'])('a late %s is listed, and a late delete is not', async (how) => {
@@ -556,6 +576,15 @@ describe('after the retention', () => {
     const store = await openMember({ validate: rulesOf(AT_ONCE) });
     tablesOf(store, AT_ONCE);
     await store.batch(() => [store.map('u/projects/p').set('id', 'p'), store.map('u/projects/p').set('~trashed', 1)]);
+    await until(() => !store.has('u/projects/p'));
+  });
+
+  test('the rules purge under a prefix, although the program uses that collection without a trash', async () => {
+    const store = await openMember({ validate: rulesOf(SCHEMA) });
+    const row = store.map('u/projects/p');
+    await store.batch(() => [row.set('id', 'p'), row.set('~trashed', Date.now())]);
+    collection(store, defineCollection('projects', { name: '' }).under('u/'));
+    await store.batch(() => [store.delete('u/projects/p'), row.field('~purged').flag().enable()]);
     await until(() => !store.has('u/projects/p'));
   });
 
