@@ -13,6 +13,7 @@
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
+import { TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import type { Reference } from '../../app/collections/definition.ts';
@@ -262,7 +263,7 @@ export class UndoCheck {
     if (stray !== undefined) throw failure(`it changes ${nameOf(stray.path)} to ${stray.after}`);
     for (const [path, values] of expected) {
       const actual = this.#read(path);
-      if (!values.includes(actual)) throw failure(`${nameOf(path)} is then ${actual}, not ${values[0]}`);
+      if (!isAmong(values, path, actual)) throw failure(`${nameOf(path)} is then ${actual}, not ${values[0]}`);
     }
     this.#undos.push({ step, undo });
   }
@@ -325,7 +326,7 @@ export class UndoCheck {
         .filter((write) => isKept(write) && !this.#hasLeftMissingRow(write))
         .map((write) => [write.path, this.#reverted(write)]),
     );
-    return [...expected].some(([path, values]) => !values.includes(this.#read(path))) ? expected : undefined;
+    return [...expected].some(([path, values]) => !isAmong(values, path, this.#read(path))) ? expected : undefined;
   }
 
   /** Whether the write inserts a row that undo keeps, because another batch refers to it or has added a key under it. */
@@ -357,3 +358,7 @@ const isPartOf = ({ batch }: Step, { path, key }: Write): boolean =>
   batch.writes.some((write) => write.path === path || (write.key === key && isRowId(write)));
 
 const reaches = (step: Step, undo: Batch): boolean => changesOf(undo).every((write) => isPartOf(step, write));
+
+/** An undo takes a row out of the trash as a restore does, by writing false. */
+const isAmong = (values: readonly string[], path: Path, actual: string): boolean =>
+  values.includes(actual) || (path.endsWith(TRASHED_SUFFIX) && actual === 'false' && values.includes(NOTHING));
