@@ -100,9 +100,12 @@ export class OrphanRows implements OrphanFinder {
       const parent = parentIdOf(records, reference, id);
       if (parent === undefined || !table.exists(id)) continue;
       const isSaved = this.#saved.events.has(entry.actor, entry.n);
-      const isKept = (): boolean =>
-        table.isInTrash(reference.column, parent) && (isSaved || !this.#isPurgedByOther(reference, parent));
-      if (!table.isMissing(reference.column, parent) || isKept()) {
+      const isMissing = table.isMissing(reference.column, parent);
+      const isInTrash = isMissing && table.isInTrash(reference.column, parent);
+      const purger = isInTrash && !isSaved ? this.#purgerOf(reference, parent) : undefined;
+      // The user has purged the row with its parent. It must not be handed back while members erase the rows between them.
+      if (purger === 'self') this.#saved.events.add(entry.actor, entry.n);
+      if (!isMissing || (isInTrash && purger !== 'other')) {
         this.hasNews ||= !isSaved;
         continue;
       }
@@ -114,20 +117,20 @@ export class OrphanRows implements OrphanFinder {
     return orphan;
   }
 
-  /** True if another replica has purged the parent, or a row that it cascades from. Members are then removing the children. */
-  #isPurgedByOther({ parent }: Reference, parentId: string): boolean {
+  /** Returns who has purged the parent, or else a row that it cascades from. Members are then removing the children. */
+  #purgerOf({ parent }: Reference, parentId: string): 'self' | 'other' | undefined {
     const { records } = parentsOf(this.#table.hub);
     const reached = new Map([[mapOf(parent, parentId), { definition: parent, id: parentId }]]);
     for (const [map, { definition, id }] of reached) {
       const flags = ofKind(this.#table.hub.source.entries(map + PURGED_SUFFIX), 'live');
-      if (flags.length > 0 && !flags.some(({ actor, n }) => this.#own.has(actor, n))) return true;
+      if (flags.length > 0) return flags.some(({ actor, n }) => this.#own.has(actor, n)) ? 'self' : 'other';
       for (const reference of definition.references.filter(isCascading)) {
         const above = parentIdOf(records, reference, id);
         if (above !== undefined)
           reached.set(mapOf(reference.parent, above), { definition: reference.parent, id: above });
       }
     }
-    return false;
+    return undefined;
   }
 
   /** A device that was offline may deliver its delete long after the row was saved. Its user has never seen the row. */

@@ -74,6 +74,11 @@ class Trash implements TrashFeature {
     this.#schedule(this.#purge?.pauseMs ?? 0);
   }
 
+  /** The member that a purge waits for may have been removed. */
+  membersChanged(): void {
+    if (this.#retryMs > RETRY_MS.min) this.#schedule(RETRY_MS.min);
+  }
+
   close(): undefined {
     this.#isClosed = true;
     clearTimeout(this.#timer);

@@ -16,6 +16,7 @@ import {
   schemaRule,
   unique,
 } from '../../../../src/app/collections/index.ts';
+import { OrphanRows } from '../../../../src/app/collections/orphan-rows.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
@@ -184,6 +185,29 @@ describe.each(['with', 'without'])('in one store, %s its indexes', (how) => {
     await projects.insert({ id: 'p', name: 'p' });
     expect(pins.get('pin')?.project).toBeUndefined();
   });
+});
+
+test('rows that their device has purged before it synced are not handed back', async () => {
+  const { member, proxy, ann } = await setUp(undefined, 0);
+  const { projects, tasks, comments } = tablesOf(ann);
+  tablesOf(member);
+  proxy.cut();
+  for (let at = 0; at < 250; at++) {
+    void tasks.insert({ id: `t${at}`, project: 'p' });
+    void comments.insert({ task: `t${at}` });
+  }
+  await projects.delete('p');
+  await projects.purge('p');
+  const refresh = Reflect.get(LocalSpace.prototype, 'refresh');
+  // The device sees each slice, but is never in sync at the moment when it looks.
+  vi.spyOn(OrphanRows.prototype, 'noteInSync').mockImplementation(() => {});
+  vi.spyOn(LocalSpace.prototype, 'refresh').mockImplementation(async function (this: LocalSpace, ...args) {
+    await ann.synced();
+    return refresh.apply(this, args);
+  });
+  proxy.mend();
+  await until(() => isPurged(member) && isPurged(ann));
+  expect(listedOn(ann)).toEqual([]);
 });
 
 test('a delete has no limit on children, and neither the list of the trash nor a query reads the hidden rows', async () => {
