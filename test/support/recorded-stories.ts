@@ -170,4 +170,12 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     law: 'Law9',
     patches: [['app/collections/unsent-moves', 'cameWith(entry, id)', "id.kind === 'live' && cameWith(entry, id)"]],
   },
+  {
+    name: 'the undo of a refused write is refused, although a change of rights has taken that write out of the clock',
+    options: { relations: 'all', tabs: 2, hasRedo: true },
+    seed: 567_500_002,
+    replay: [7, 10, 16, 19, 20, 39],
+    law: 'Law4',
+    patches: [['core/sync/upload/upload', 'peer.contains(earlier)', 'peer.hasAll(earlier)']],
+  },
 ];

@@ -225,7 +225,7 @@ export class Upload {
     const earlier = history.dependencies.of(first)?.earlier;
     if (earlier === undefined) return batch;
     if (outcomes.isHandedBack(earlier)) return { ...batch, isSurplus: true };
-    const isLacking = !peer.hasAll(earlier);
+    const isLacking = !peer.contains(earlier);
     const mayRefuse = info?.appliesRules === true || this.#hasMarked;
     if (mayRefuse && isLacking && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
     if (outcomes.awaitsRefusal(info?.node ?? '')) return null;
