@@ -13,14 +13,19 @@ import type { HearsayError } from '../../src/index.ts';
 import type { AppScript, AppTestOptions } from '../../src/testing/app/options.ts';
 import type { RelatedOptions } from './related-app.ts';
 
-const tasks = defineCollection('tasks', {
-  title: storedAs('name', z.string().trim().min(1)),
-  due: z.date().optional(),
-  votes: counter(),
-  tags: set<string>(),
-});
-const notes = defineCollection('notes', { task: ref(tasks, { onDelete: 'cascade' }), text: '' });
-const schema = defineSchema({ tasks, notes });
+function schemaOf(title: z.ZodString) {
+  const tasks = defineCollection('tasks', {
+    title: storedAs('name', title),
+    due: z.date().optional(),
+    votes: counter(),
+    tags: set<string>(),
+  });
+  const notes = defineCollection('notes', { task: ref(tasks, { onDelete: 'cascade' }), text: '' });
+  return defineSchema({ tasks, notes });
+}
+const schema = schemaOf(z.string().trim().min(1));
+/** A member without rules has none of the app's code, so it cannot check what follows a transform. */
+const pushedSchema = schemaOf(z.string().min(1));
 type Scripted = typeof schema.collections;
 
 const yes = (): true => true;
@@ -65,7 +70,7 @@ export const scriptedApp = ({
   faults,
   tabs,
   hasUndo,
-  collections: schema,
+  collections: hasRules ? schema : pushedSchema,
   rules: hasRules ? rules : undefined,
   users: { ann: {}, bob: {}, cat: {} },
   setup: ({ collections }) => Promise.all(IDS.map((id) => collections.tasks.insert({ id, title: id }))),
