@@ -98,6 +98,17 @@ export const HINTS: Readonly<Record<string, string>> = {
   DirectoryNotWritable: 'Choose another directory with --dir, or change its permissions.',
 };
 
+/** Returns the hint of a failure without its advice of options that the command lacks. `flags` are the command's. */
+export function fittedHint({ code, hint }: Failure, flags: readonly string[]): string | undefined {
+  if (hint === undefined || hint !== HINTS[code]) return hint;
+  const levels = ['--w', '--r'].filter((flag) => flags.includes(flag));
+  if (code === 'QuorumNotReached')
+    return levels.length > 0 ? hint.replace('--w or --r', levels.join(' or ')) : hint.replace(/ To require .*/, '');
+  if (code === 'Timeout' && !flags.includes('--timeout')) return 'Check "hearsay status", and try again.';
+  if (code === 'AnswerTooLarge' && !(flags.includes('--type') && flags.includes('--all'))) return undefined;
+  return hint;
+}
+
 /** Converts any error to a `Failure` with a code and, if one is known, a hint. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error;

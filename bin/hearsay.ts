@@ -41,5 +41,6 @@ try {
 
 /** Prints the error to stderr and returns the exit code. */
 function printError(error: unknown): number {
-  return report(error, isJson, running?.opts()['logLevel'] === 'debug');
+  const flags = running?.options.flatMap(({ long }) => long ?? []);
+  return report(error, isJson, running?.opts()['logLevel'] === 'debug', flags);
 }

@@ -69,6 +69,8 @@ export interface Completion {
 }
 
 export interface ReserveOptions {
+  /** Leaves only: refills the share after each take, while the leaf is connected and members have enough. Default: false. */
+  readonly isStanding?: boolean | undefined;
   /** Maximum wait in milliseconds, at least 1. Default: 5,000. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;

@@ -25,6 +25,7 @@ import type { Entry } from './record.ts';
 import type { Edit } from './records.ts';
 import {
   GENERATION_MAX,
+  isTransfer,
   type Line,
   linePath,
   openPath,
@@ -43,7 +44,9 @@ export interface LedgerSource {
 interface Generation {
   readonly number: number;
   isOpen: boolean;
-  /** By holder. A share is negative if it is overdrawn, or if a write that raises it has not arrived. */
+  /** The sum of `shares`. */
+  total: bigint;
+  /** By holder, without empty shares. A share is negative if it is overdrawn, or if a write that raises it has not arrived. */
   readonly shares: Map<string, bigint>;
   /** By holder: the part of its overdraft that others have paid. */
   readonly paid: Map<string, bigint>;
@@ -59,10 +62,12 @@ function sumOf(amounts: Iterable<bigint>): bigint {
 }
 
 function raise(amounts: Map<string, bigint>, holder: string, amount: bigint): void {
-  amounts.set(holder, (amounts.get(holder) ?? 0n) + amount);
+  const sum = (amounts.get(holder) ?? 0n) + amount;
+  if (sum === 0n) amounts.delete(holder);
+  else amounts.set(holder, sum);
 }
 
-const amountIn = ({ shares }: Generation): bigint => positive(sumOf(shares.values()));
+const amountIn = ({ total }: Generation): bigint => positive(total);
 
 /** After an overdraft, the other shares add up to more than there is. */
 const shareIn = (generation: Generation, holder: string): bigint =>
@@ -73,6 +78,8 @@ export class Ledger {
   readonly #map: Path;
   readonly #generations = new Map<number, Generation>();
   readonly #lines = new Map<Path, { readonly line: Line; amount: bigint }>();
+  /** Sums of lines in all generations: of each writer, of each pair's gifts, of all takes and of everything. */
+  readonly #sums = new Map<string, bigint>();
   /** Oldest first. There are several only if a stock was created again while its delete was undone. */
   #open: readonly Generation[] = [];
 
@@ -93,12 +100,21 @@ export class Ledger {
       this.#lines.set(path, (known = { line: record.line, amount: 0n }));
     }
     const amount = readStored(path, () => counterValue(entries));
-    if (amount !== known.amount) enter(this.#generation(known.line.generation), known.line, amount - known.amount);
+    const [{ line }, growth] = [known, amount - known.amount];
     known.amount = amount;
+    if (growth === 0n) return;
+    enter(this.#generation(line.generation), line, growth);
+    for (const name of sumsOf(line)) raise(this.#sums, name, growth);
   }
 
   #generation(number: number): Generation {
-    const generation = this.#generations.get(number) ?? { number, isOpen: false, shares: new Map(), paid: new Map() };
+    const generation = this.#generations.get(number) ?? {
+      number,
+      isOpen: false,
+      total: 0n,
+      shares: new Map(),
+      paid: new Map(),
+    };
     this.#generations.set(number, generation);
     return generation;
   }
@@ -124,9 +140,15 @@ export class Ledger {
     return sumOf(this.#open.map(amountIn));
   }
 
-  /** The holders that the open generations name, sorted. */
+  /** What `add` needs to bring the stock up to `amount`. An addition first covers what was taken beyond the stock. */
+  lackingFor(amount: number): bigint {
+    const lacking = BigInt(amount) - this.amount;
+    return lacking > 0n ? lacking + positive(-(this.#open.at(-1)?.total ?? 0n)) : 0n;
+  }
+
+  /** The holders that have a share or an overdraft in an open generation, sorted. */
   get holders(): string[] {
-    return [...new Set(this.#open.flatMap(({ shares }) => [...shares.keys()]))].sort();
+    return [...new Set(this.#open.flatMap(({ shares, paid }) => [...shares.keys(), ...paid.keys()]))].sort();
   }
 
   /** What this holder may take or give. */
@@ -156,25 +178,19 @@ export class Ledger {
 
   /** These four are sums of lines in all generations, so they only grow. */
   get volume(): bigint {
-    return this.#sumOf(() => true);
+    return this.#sums.get(EVERYTHING) ?? 0n;
   }
 
   get taken(): bigint {
-    return this.#sumOf(({ sign }) => sign === '-');
+    return this.#sums.get('-') ?? 0n;
   }
 
   writtenBy(holder: string): bigint {
-    return this.#sumOf(({ writer }) => writer === holder);
+    return this.#sums.get(holder) ?? 0n;
   }
 
   givenBy(giver: string, receiver: string): bigint {
-    return this.#sumOf(({ writer, sign, other }) => sign === '>' && writer === giver && other === receiver);
-  }
-
-  #sumOf(isCounted: (line: Line) => boolean): bigint {
-    let sum = 0n;
-    for (const { line, amount } of this.#lines.values()) if (isCounted(line)) sum += amount;
-    return sum;
+    return this.#sums.get(`${giver}>${receiver}`) ?? 0n;
   }
 
   /** Adds to the share of `receiver`. An amount of 0 only makes the stock exist. Throws `InvalidAmount`. */
@@ -267,7 +283,17 @@ export class Ledger {
   }
 }
 
-function enter({ shares, paid }: Generation, { writer, sign, other }: Line, amount: bigint): void {
+const EVERYTHING = '*';
+
+/** Returns the names of the sums that include the line. */
+function sumsOf({ writer, sign, other }: Line): string[] {
+  if (sign === '-') return [EVERYTHING, writer, '-'];
+  return sign === '>' ? [EVERYTHING, writer, `${writer}>${other}`] : [EVERYTHING, writer];
+}
+
+function enter(generation: Generation, { writer, sign, other }: Line, amount: bigint): void {
+  const { shares, paid } = generation;
+  if (!isTransfer({ sign })) generation.total += sign === '+' ? amount : -amount;
   if (sign === '+') return raise(shares, other || writer, amount);
   const gain = sign === '<' ? amount : -amount;
   raise(shares, writer, gain);

@@ -81,7 +81,7 @@ export function stockRecordAt(path: Path): StockRecord | null {
 export const isLedgerPath = (path: Path): boolean => Boolean(stockRecordAt(path)?.line);
 
 /** Whether the line only moves an amount between shares. */
-export const isTransfer = ({ sign }: Line): boolean => sign !== '+' && sign !== '-';
+export const isTransfer = ({ sign }: Pick<Line, 'sign'>): boolean => sign !== '+' && sign !== '-';
 
 export function isTransferPath(path: Path): boolean {
   const line = stockRecordAt(path)?.line;

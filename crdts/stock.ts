@@ -72,6 +72,20 @@ export class StockHandle<W> {
   }
 
   /**
+   * Records a stocktake: adds or takes the difference between `amount` and what this replica knows to be left. So a repeat
+   * writes nothing, and a sale that arrives later lowers the result. It creates the stock if needed. Fails like `take`.
+   */
+  recount(amount: number): W {
+    const attempt = (): W => {
+      const excess = Number(this.#ledger.amount - BigInt(checkedAmount(amount)));
+      if (excess > 0) return this.#host.write(this.#spendable(excess).take(this.#writer, excess));
+      const lacking = Number(this.#ledger.lackingFor(amount));
+      return lacking === 0 && this.#ledger.exists ? this.#host.write([]) : this.add(lacking);
+    };
+    return this.#host.taking === undefined ? attempt() : this.#host.taking(attempt);
+  }
+
+  /**
    * Moves `amount` from this replica's share to that of another `holder`. A leaf returns what it has not reserved. Throws
    * `SoldOut`, `ShareTooSmall`, `InvalidAmount`, `InvalidOption`.
    */
@@ -84,7 +98,8 @@ export class StockHandle<W> {
 
   /**
    * Makes this replica's share at least `amount`, for takes without a network. The replica keeps that much, also across
-   * restarts, until it takes or releases it, or until a take elsewhere finds no other share. Rejects like `take`.
+   * restarts, until it takes or releases it, or until a take elsewhere finds no other share. Rejects like `take`. A
+   * reserve that `isStanding` takes what it can get instead, and is refilled until `release`.
    */
   reserve(amount: number, options?: ReserveOptions): Completion {
     return this.#keeper.reserve?.(this.path, checkedAmount(amount), options) ?? needsStore();

@@ -85,15 +85,16 @@ export async function diffWithBackup({ at, json, limit = 1_000, all, ...options 
 export interface UndeleteOptions extends NodeOptions {
   readonly at?: At;
   readonly parts?: boolean;
+  readonly addAmounts?: boolean;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
 }
 
 export async function undelete(prefix: string, flags: UndeleteOptions): Promise<void> {
-  const { at, parts, dryRun, yes, json, ...options } = flags;
+  const { at, parts, addAmounts, dryRun, yes, json, ...options } = flags;
   await using source = await sourceOf(options);
   const ask = (backup: KeptBackup | undefined, isDryRun: boolean): Promise<Undeleted> =>
-    source.ask('POST', '/v1/undelete', {}, { prefix, backup: backup?.id, parts, dryRun: isDryRun }, WAIT);
+    source.ask('POST', '/v1/undelete', {}, { prefix, backup: backup?.id, parts, addAmounts, dryRun: isDryRun }, WAIT);
   const plan = await ask(at && (await backupAt(source.data, at)), true);
   const latest = plan.backup ?? (await backupsOf(source.data)).at(-1);
   if (latest === undefined)
@@ -137,6 +138,8 @@ const restoredText = ({ restored, files }: Undeleted): string =>
 
 /** `latest` is the member's latest backup, if the plan has none. */
 function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): string[] {
+  // A node of an earlier release does not send `recounted`.
+  const { recounted = { count: 0, keys: [] } } = plan as Partial<Undeleted>;
   const { backup, restored, summed, kept, withoutContents, earlier } = plan;
   const section = (title: string, { count, keys }: KeyCount): string[] => [
     ...(count > 0 ? [title] : []),
@@ -155,6 +158,10 @@ function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): str
     ...section(
       `To add old amounts to new ones in ${counted(summed.count, 'key')}; an amount that you have entered again counts twice:`,
       summed,
+    ),
+    ...section(
+      `To leave the new amount in ${counted(recounted.count, 'stock')} that you have created again; --add-amounts adds the old one:`,
+      recounted,
     ),
     ...section(`To leave ${counted(kept.count, 'existing key')} with parts missing; --parts brings those back:`, kept),
     ...section(`The backup lacks the contents of ${counted(withoutContents.count, 'file')}:`, withoutContents),

@@ -20,6 +20,7 @@ import { importTable, ROWS_SHOWN, SHOWN_COLUMNS } from '../import/load.ts';
 import { CHARS_A_REQUEST, ITEMS_A_REQUEST } from '../import/requests.ts';
 import { type Item, Ledgers, mayBeOfStock } from '../import/ledgers.ts';
 import { Skipped } from '../import/skipped.ts';
+import { StockImport } from '../import/stocks.ts';
 import { count } from '../import/table.ts';
 import { cutLine, note, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
@@ -134,6 +135,7 @@ async function importExport(
   if (total !== null) await checkLines(file, skip);
   const all: Imported = { written: 0, unchanged: 0, expired: 0 };
   const skipped = new Skipped();
+  const stocks = new StockImport(options);
   const ledgers = new Ledgers();
   let lineCount = 0;
   let doneCount = skip;
@@ -150,7 +152,9 @@ async function importExport(
   const send = async (some: readonly Item[]): Promise<void> => {
     const body = { items: some.map((item) => prefixed(item.json, prefix)) };
     try {
-      const result = await source.ask<ImportResult>('POST', '/v1/import', {}, body);
+      const result = await stocks.send((fields) =>
+        source.ask<ImportResult>('POST', '/v1/import', {}, { ...body, ...fields }),
+      );
       for (const name of ['written', 'unchanged', 'expired'] as const) all[name] += result[name];
       skipped.add(result);
       doneCount = Math.max(doneCount, some.at(-1)?.at ?? 0);
@@ -224,8 +228,9 @@ async function importExport(
     process.off('SIGINT', interrupt);
   }
   progress.end();
-  if (json) await printJson({ file, lines: lineCount, ...all, ...skipped.json(), isWhole, warnings });
+  if (json) await printJson({ file, lines: lineCount, ...all, ...skipped.json(), ...stocks.json(), isWhole, warnings });
   else note(`${count(all.written)} written, ${count(all.unchanged)} unchanged, ${count(all.expired)} expired`);
+  stocks.report();
   skipped.report();
   if (!isWhole && !json)
     note('The file may be incomplete: it has no end line, or its end line counts a different number of items.');

@@ -1,4 +1,4 @@
-/** `hearsay stock`: adds to a stock and takes from it, shows its shares, and reclaims those of a lost replica. */
+/** `hearsay stock`: changes a stock, shows its shares, and reclaims those of a lost replica. */
 import { keySegment, type StockReport, type StockShare } from '../../src/api/client/index.ts';
 import { holderName, isOutOfReach, MOVE_UNFINISHED, RECLAIM_RISK, stateText } from '../../src/api/diagnosis/stock.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
@@ -15,9 +15,14 @@ import { warnOfWildcards } from '../wildcards.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
 import { checkOtherTypes } from './other-types.ts';
 
-export async function change(op: 'add' | 'take', key: string, amount: number, options: PlaceOptions): Promise<void> {
+export async function change(
+  op: 'add' | 'take' | 'recount',
+  key: string,
+  amount: number,
+  options: PlaceOptions,
+): Promise<void> {
   // A take never creates a stock.
-  const warnOfOtherTypes = op === 'add' ? checkOtherTypes(key, 'stock', options) : undefined;
+  const warnOfOtherTypes = op !== 'take' ? checkOtherTypes(key, 'stock', options) : undefined;
   const answer = await ask<{ value: Json }>(options, 'POST', key, placeQuery(options, 'stock'), { op, amount }).catch(
     (error) => withFieldHint(error, key, options),
   );

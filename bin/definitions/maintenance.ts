@@ -96,6 +96,7 @@ standard output.`,
     .argument('<prefix>', 'bring back the keys with this prefix; "" for all keys')
     .addOption(atOption('use'))
     .option('--parts', 'also bring back fields, elements, items and reset counts of keys that exist')
+    .option('--add-amounts', 'add the old amount to a stock that was created again')
     .option('--dry-run', 'only show what would be done')
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText(
@@ -204,6 +205,8 @@ records, except counters.`,
       ]),
     )
     .option('--stock <column>', 'load this column as stocks; one that exists keeps its amount; repeatable', collect)
+    .option('--stocktake', 'also set the stocks that exist to the amounts in the file')
+    .option('--without-quorum', 'create stocks although too few members are connected')
     .option('--counter <column>', 'load this column as counters; repeatable', collect)
     .option('--ignore <column>', 'collection: leave out this column; repeatable', collect)
     .addOption(

@@ -36,6 +36,19 @@ held by replicas that do not answer within --timeout.`,
       (await stock()).change('take', key, amount, options),
     );
 
+  withW(placeCommand(commands, 'recount', 'Record a stocktake: what is on the shelf, be it more or less.'))
+    .argument('<amount>', 'a whole number', AMOUNT)
+    .addHelpText(
+      'after',
+      `
+It is safe to repeat, also on another connected member. A sale that arrives
+later lowers the amount, even if it was made before the count.`,
+    )
+    .addHelpText('after', examples('hearsay stock recount products/cup 5 --field left'))
+    .action(async (key: string, amount: number, options: PlaceOptions) =>
+      (await stock()).change('recount', key, amount, options),
+    );
+
   withDir(placeCommand(commands, 'shares', 'List the holders of a stock, with their shares and overdrafts.'))
     .addHelpText('after', examples('hearsay stock shares teapot'))
     .action(async (key: string, options: PlaceOptions) => (await stock()).shares(key, options));

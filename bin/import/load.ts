@@ -11,9 +11,10 @@ import { csvTable } from './csv.ts';
 import { decodeFile } from './decode.ts';
 import { jsonTable } from './json.ts';
 import { type Checked, checkRows, count, type Row, type Table, type TableOptions } from './table.ts';
+import { StockImport, type StockOptions } from './stocks.ts';
 import { Upload } from './upload.ts';
 
-export interface LoadOptions extends NodeOptions, TableOptions {
+export interface LoadOptions extends NodeOptions, TableOptions, StockOptions {
   readonly dryRun?: boolean;
 }
 
@@ -56,14 +57,23 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
   const summary = { file, ...detected, encoding, rows: rowCount, warnings };
   if (options.dryRun) return await preview(table, summary, options);
   await using source = await sourceOf(options);
-  const upload = new Upload(source, table, prefix);
+  const stocks = new StockImport(options);
+  const upload = new Upload(source, table, prefix, stocks);
   await upload.run(rowCount);
   const { written, unchanged, skipped } = upload;
+  stocks.report();
   skipped.report();
   const unshown =
     detected.format === 'csv export' ? [] : await unshownWarnings(source, table, prefix, table.collections);
   if (json)
-    return await printJson({ ...summary, warnings: [...warnings, ...unshown], written, unchanged, ...skipped.json() });
+    return await printJson({
+      ...summary,
+      warnings: [...warnings, ...unshown],
+      written,
+      unchanged,
+      ...skipped.json(),
+      ...stocks.json(),
+    });
   for (const warning of unshown) note(warning);
   const rows = `${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`;
   note(`${rows}: ${count(written)} values written, ${count(unchanged)} unchanged`);

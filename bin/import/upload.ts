@@ -10,12 +10,14 @@ import { Progress } from '../progress.ts';
 import type { Source } from '../source.ts';
 import { itemsOf, type Part, requestsOf } from './requests.ts';
 import { Skipped } from './skipped.ts';
+import type { StockImport } from './stocks.ts';
 import { count, type Table } from './table.ts';
 
 export class Upload {
   written = 0;
   unchanged = 0;
   readonly skipped = new Skipped();
+  readonly #stocks: StockImport;
   readonly #source: Source;
   readonly #table: Table;
   readonly #prefix: string;
@@ -23,7 +25,8 @@ export class Upload {
   #takesRows = true;
   #doneCount = 0;
 
-  constructor(source: Source, table: Table, prefix: string) {
+  constructor(source: Source, table: Table, prefix: string, stocks: StockImport) {
+    this.#stocks = stocks;
     this.#source = source;
     this.#table = table;
     this.#prefix = prefix;
@@ -65,7 +68,9 @@ export class Upload {
   async #post(parts: readonly Part[]): Promise<ImportResult> {
     const items = parts.flatMap((part) => (this.#takesRows ? part.items : itemsOf(part.row, this.#prefix)));
     try {
-      return await this.#source.ask<ImportResult>('POST', '/v1/import', {}, { items, keep: this.#keep });
+      return await this.#stocks.send((fields) =>
+        this.#source.ask<ImportResult>('POST', '/v1/import', {}, { items, keep: this.#keep, ...fields }),
+      );
     } catch (error) {
       const { code, message } = failureOf(error);
       if (code !== 'InvalidRequest') throw error;

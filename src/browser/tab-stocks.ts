@@ -1,4 +1,5 @@
 /** A tab's stocks. Every tab has the same holder, and the leader's keeper acts for all of them. */
+import type { ReserveOptions } from '../../crdts/host.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Ledger } from '../../crdts/stock-ledger.ts';
 import type { FetchOptions, SpaceStocks } from '../api/store/space/taking.ts';
@@ -66,8 +67,10 @@ export class TabStocks implements SpaceStocks {
     this.#parts.onLeader(async () => this.#here.done(id), 'sharesUsed', {}, id).catch(() => {});
   }
 
-  reserve(map: Path, amount: number, options: WaitOptions = {}): Promise<void> {
-    return this.#parts.onLeader((_, rest) => this.#here.reserve(map, amount, rest), 'reserve', options, map, amount);
+  reserve(map: Path, amount: number, options: ReserveOptions = {}): Promise<void> {
+    const here = (_: unknown, rest: WaitOptions): Promise<void> =>
+      this.#here.reserve(map, amount, { ...options, ...rest });
+    return this.#parts.onLeader(here, 'reserve', options, map, amount);
   }
 
   release(map: Path): Promise<void> {

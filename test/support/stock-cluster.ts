@@ -20,6 +20,8 @@ export async function shopWithLostMember(): Promise<Shop> {
     till.stock('teapot').add(10);
     till.stock('teapot').give(holder, 5);
   });
+  // A member that closes keeps only what it has reserved.
+  await cellar.stock('teapot').reserve(5);
   await cellar.close();
   await until(() => till.status().links.length === 0);
   return { till, cellar: holder, lost: till.stock('teapot').shares()[holder] ?? 0 };

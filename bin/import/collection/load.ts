@@ -16,7 +16,7 @@ import { counted } from '../../spaces-text.ts';
 import { decodeFile } from '../decode.ts';
 import { openInput, readAll } from '../input.ts';
 import { type CheckedTable, formatOf, type LoadOptions, preview } from '../load.ts';
-import { noteKeptStocks } from '../skipped.ts';
+import { noteKeptStocks, StockImport } from '../stocks.ts';
 import { checkRows, count, listOf, quoted, type Row } from '../table.ts';
 import { collectionTable, type FileOptions, rawExport } from './file.ts';
 import { Parents } from './parents.ts';
@@ -43,10 +43,22 @@ export async function importCollection(file: string, name: string, options: Coll
   const table = readRows(file, bytes, name, columns, options);
   const { detected, encoding, warnings, rowCount } = table;
   if (!json) for (const warning of warnings) note(warning);
-  const upload = new RowUpload(source, name, table, new Parents(table, columns), options.empty);
+  const stocks = new StockImport(options);
+  const upload = new RowUpload(source, name, table, new Parents(table, columns), { empty: options.empty, stocks });
   const expected = await upload.check();
   const counts = options.dryRun ? expected : await upload.write();
-  const summary = { file, collection: name, ...detected, encoding, rows: rowCount, warnings, ...counts };
+  const summary = {
+    file,
+    collection: name,
+    ...detected,
+    encoding,
+    rows: rowCount,
+    warnings,
+    ...counts,
+    ...stocks.json(),
+  };
+  if (!json && !options.dryRun) stocks.report();
+  else if (!json && !options.stocktake) noteKeptStocks(counts.keptStocks);
   if (!json) noteCounts(rowCount, counts);
   if (options.dryRun) await preview(table, summary, { ...options, prefix: `${name}/` });
   else if (json) await printJson(summary);
@@ -107,13 +119,17 @@ const codeWarnings = (columns: readonly FileColumn[], given: ReadonlySet<string>
       : [`This member does not run the app's validators. ${WITHOUT_CODE[lack]} ${names}.`];
   });
 
-function noteCounts(rowCount: number, { created, updated, unchanged, keptStocks, keptValues }: ImportCounts): void {
-  noteKeptStocks(keptStocks);
+function noteCounts(rowCount: number, { created, updated, unchanged, keptValues }: ImportCounts): void {
   if (keptValues > 0)
     note(
       `Left alone: ${counted(keptValues, 'stored value')} with an empty cell in the file. --empty clear removes such values.`,
     );
   note(`${counted(rowCount, 'row')}: ${count(created)} new, ${count(updated)} changed, ${count(unchanged)} unchanged`);
+}
+
+interface UploadParts {
+  readonly empty: string | undefined;
+  readonly stocks: StockImport;
 }
 
 class RowUpload {
@@ -122,11 +138,14 @@ class RowUpload {
   readonly #post: (rows: readonly Row[], isDryRun: boolean) => Promise<ImportAnswer>;
   #lastPosition: string | undefined;
 
-  constructor(source: Source, name: string, table: CheckedTable, parents: Parents, empty: string | undefined) {
+  constructor(source: Source, name: string, table: CheckedTable, parents: Parents, { empty, stocks }: UploadParts) {
     this.#table = table;
     this.#name = name;
-    this.#post = (rows, isDryRun) =>
-      postRows(source, name, rows, { isDryRun, empty, otherIds: parents.of(rows), lastPosition: this.#lastPosition });
+    this.#post = (rows, isDryRun) => {
+      const body = { isDryRun, empty, otherIds: parents.of(rows), lastPosition: this.#lastPosition };
+      const post = (fields: object): Promise<ImportAnswer> => postRows(source, name, rows, { ...body, ...fields });
+      return isDryRun ? post({}) : stocks.send(post);
+    };
   }
 
   /** Throws `InvalidRow`, with a line for each problem. */

@@ -233,6 +233,11 @@ export class RemoteStock extends Handle {
     return this.#change('take', amount, options);
   }
 
+  /** Records a stocktake: afterwards, `amount` is left. It is safe to repeat. Throws like `take`. */
+  recount(amount: number, options?: WriteOptions): Promise<Written & { readonly value: number }> {
+    return this.#change('recount', amount, options);
+  }
+
   /** Deletes the stock. A concurrent `add` keeps it. */
   delete(options?: WriteOptions): Promise<Written> {
     return this.write('DELETE', options);

@@ -3,7 +3,7 @@
  * by `open()` satisfies these interfaces structurally.
  */
 import type { Place, ScanOptions } from '../../../crdts/handles.ts';
-import type { Host } from '../../../crdts/host.ts';
+import type { Host, StockKeeper } from '../../../crdts/host.ts';
 import type { Path, TypeName } from '../../../crdts/path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
@@ -55,8 +55,14 @@ export interface ApiPlaces {
   key(key: string): Place<Writes>;
 }
 
+interface StockTurns {
+  /** Runs `work` once this member has caught up with the connected ones, and none of them runs such work. */
+  inTurn?<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result>;
+}
+
 /** The host of the places that `ApiStore.with` returns. */
 export interface BatchingHost extends Host<Writes> {
+  readonly stocks?: (StockKeeper & StockTurns) | undefined;
   /** Writes one batch. Its quorum also covers the stored data under `reliesOn`, which `compose` may still add to. */
   batch(compose: () => unknown, reliesOn?: readonly Path[]): Writes;
   /** Inside a batch: throws `WriteRefused` if the write rules refuse its edits so far. */

@@ -1,4 +1,4 @@
-/** The view of a stock: what is left, who holds it, and the buttons that add, take and reclaim. */
+/** The view of a stock: what is left, who holds it, and the buttons that change it. */
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { RemotePlace, RemoteSpace, StockAccount, StockShare } from '../../api/client/index.ts';
@@ -56,7 +56,7 @@ export function StockView({ place, isWritable, on }: ViewProps): VNode {
         refresh();
       });
     });
-  const change = (op: 'add' | 'take') =>
+  const change = (op: 'add' | 'take' | 'recount') =>
     run(async () => {
       if (!/^\d+$/.test(text.trim()) || !Number.isSafeInteger(Number(text)))
         throw new Error('The amount must be a whole number from 0, below 2^53.');
@@ -88,6 +88,7 @@ export function StockView({ place, isWritable, on }: ViewProps): VNode {
       html`<form class="row" onSubmit=${change('add')}>
         <input aria-label="Amount" size="10" inputmode="numeric" value=${text} onInput=${(event: Event) => setText(typedIn(event))} />
         <button>Add</button><button type="button" onClick=${change('take')}>Take</button>
+        <button type="button" title="Records that this amount is on the shelf" onClick=${change('recount')}>Recount</button>
       </form>`
     }
     ${shares.some(({ state }) => state === 'moving') && html`<p class="notice warn">${MOVE_UNFINISHED}</p>`}

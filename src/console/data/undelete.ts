@@ -21,11 +21,12 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
   const { space } = useSession();
   const [chosen, setChosen] = useState('');
   const [parts, setParts] = useState(false);
+  const [addAmounts, setAddAmounts] = useState(false);
   const [outcome, setOutcome] = useState<Undeleted | Error | 'running'>();
   const ask = async (backup: string | undefined, dryRun: boolean, signal?: AbortSignal): Promise<Undeleted> =>
     (
       await space.request<Undeleted>('POST', '/v1/undelete', {
-        body: { prefix, backup, parts, dryRun },
+        body: { prefix, backup, parts, addAmounts, dryRun },
         waitMs,
         signal,
       })
@@ -35,7 +36,11 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
       (await space.request<{ items: KeptBackup[] }>('GET', '/v1/backups', { waitMs, signal })).json.items,
     null,
   );
-  const { data: plan, error } = usePoll((signal) => ask(chosen || undefined, true, signal), null, [chosen, parts]);
+  const { data: plan, error } = usePoll((signal) => ask(chosen || undefined, true, signal), null, [
+    chosen,
+    parts,
+    addAmounts,
+  ]);
   const run = (): void => {
     setOutcome('running');
     ask(plan?.backup?.id, false).then(setOutcome, setOutcome);
@@ -56,6 +61,13 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
       <input type="checkbox" checked=${parts} disabled=${isRunning} onChange=${() => setParts(!parts)} />
       Also parts of keys that exist
     </label>
+    ${
+      (addAmounts || Boolean(plan?.recounted.count)) &&
+      html`<label class="row">
+        <input type="checkbox" checked=${addAmounts} disabled=${isRunning} onChange=${() => setAddAmounts(!addAmounts)} />
+        Add old amounts to stocks that were created again
+      </label>`
+    }
     <${ErrorNotice} error=${outcome instanceof Error ? outcome : error} />
     ${plan ? html`<${Plan} plan=${plan} />` : !error && html`<${Loading} />`}`;
   return html`<${Dialog} title="Undelete" onClose=${onClose}>
@@ -80,12 +92,13 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
 }
 
 function Plan({ plan }: { readonly plan: Undeleted }): VNode {
-  const { backup, restored, summed, kept, withoutContents, earlier } = plan;
+  const { backup, restored, summed, recounted, kept, withoutContents, earlier } = plan;
   return html`<div class="stack" role="status">
     ${backup && html`<p class="muted">From the backup that ${backup.member} took on ${takenText(backup)}.</p>`}
     ${restored.count === 0 && html`<p>Nothing to bring back.</p>`}
     <${Keys} title="Keys to bring back" of=${restored} />
     <${Keys} title="Keys whose old amounts are added to those entered since" of=${summed} />
+    <${Keys} title="Stocks that were created again, and keep their new amounts" of=${recounted} />
     <${Keys} title="Keys that exist and stay without their removed parts" of=${kept} />
     <${Keys} title="Files whose contents the backup lacks" of=${withoutContents} />
     ${earlier.map(

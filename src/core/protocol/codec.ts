@@ -92,6 +92,7 @@ const CODES = {
   gave: 41,
   reclaim: 42,
   consent: 43,
+  stopping: 44,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -205,6 +206,8 @@ function itemsOf(m: Message): unknown[] {
       return [m.shard, m.request, m.holder];
     case 'consent':
       return [m.shard, m.request, m.isReachable, m.isClaiming];
+    case 'stopping':
+      return [m.shard];
     case 'beat':
       if (m.restMs !== undefined) return [m.wallMs, m.sent, m.suspects, m.restMs];
       return m.suspects.length === 0 ? [m.wallMs, m.sent] : [m.wallMs, m.sent, m.suspects];
@@ -509,6 +512,8 @@ function read(type: Message['type'], items: Items): Message {
         isReachable: items.flag(),
         isClaiming: items.flag(),
       };
+    case 'stopping':
+      return { type, shard: items.count() };
     case 'beat':
       return {
         type,

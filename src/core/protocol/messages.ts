@@ -475,6 +475,12 @@ export interface Consent {
   readonly isClaiming: boolean;
 }
 
+/** The sending member is about to close, and is handing over its shares. It must be given none that it has not asked for. */
+export interface Stopping {
+  readonly type: 'stopping';
+  readonly shard: number;
+}
+
 export interface Beat {
   readonly type: 'beat';
   readonly wallMs: number;
@@ -544,6 +550,7 @@ export type Message =
   | Gave
   | Reclaim
   | Consent
+  | Stopping
   | Beat
   | Part
   | PartAck

@@ -159,6 +159,9 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'consent':
       checkIsMember(link);
       return parts.stocks.reclaims.answered(link, message);
+    case 'stopping':
+      checkIsMember(link);
+      return parts.stocks.peerStops(link);
     case 'part-ack':
       return link.queue.partArrived(link.lastReceivedMs);
     case 'bye':

@@ -1,5 +1,5 @@
 /**
- * What the data routes know about stocks. A stock changes only by `add`, `take` and a delete.
+ * What the data routes know about stocks. A stock changes only by `add`, `take`, `recount` and a delete.
  *
  * A client cannot assign an amount: it may have read it before the last sale, and writing it back would offer the sold
  * items again. So a write that repeats the amount changes nothing, and any other is refused.
@@ -10,12 +10,21 @@ import { nameAt, type Path, parsePath, typed } from '../../../../crdts/path.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { isStockField } from '../../../../crdts/stock-path.ts';
 import type { Value } from '../../../../crdts/value.ts';
+import type { ApiStore } from '../../types/api-store.ts';
 import { invalidRequest } from '../request.ts';
+import { batchingHostOf } from './store-host.ts';
 
 /** The errors of a take. */
 export const SHORTAGE_CODES = ['SoldOut', 'ShareUnreachable'];
 
 export const hasStock = (host: Host<unknown>, map: Path): boolean => new Ledger(host, map).exists;
+
+/** Runs `work` while no connected member imports or recounts stocks, and after this one has caught up with them. */
+export const inStockTurn = <Result>(
+  store: ApiStore,
+  signal: AbortSignal,
+  work: () => Promise<Result>,
+): Promise<Result> => batchingHostOf(store).stocks?.inTurn?.(work, signal) ?? work();
 
 export const isWhole = (value: unknown): value is number | bigint =>
   typeof value === 'bigint' || Number.isSafeInteger(value);
@@ -26,7 +35,7 @@ export function checkUnchanged(host: Host<unknown>, map: Path, value: Value | un
   if (isWhole(value) && BigInt(value) === amount) return;
   const key = nameAt(map, 0);
   const place = field === undefined ? 'The value' : `The field ${JSON.stringify(field)}`;
-  const text = `${place} of ${JSON.stringify(key)} is a stock with ${amount} left, and cannot be set. Add to it or take from it, or leave it out.`;
+  const text = `${place} of ${JSON.stringify(key)} is a stock with ${amount} left, and cannot be set. Add to it, take from it or recount it, or leave it out.`;
   throw new HearsayError('TypeMismatch', text, { key, ...(field !== undefined && { field }) });
 }
 

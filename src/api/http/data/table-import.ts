@@ -14,11 +14,11 @@ import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import { importItems } from '../../../core/replica/data/import-items.ts';
 import { type ExportedItem, isContents } from '../../../core/replica/data/exported-item.ts';
-import type { ApiStore, BatchingHost } from '../../types/api-store.ts';
+import type { ApiStore } from '../../types/api-store.ts';
 import { fromJson, parseJson } from '../json.ts';
 import { Assignment, holds, isList, thingsAt, typeAt } from './assignment.ts';
 import { ColumnTypes, idIn } from './column-types.ts';
-import { hasStock } from './stocks.ts';
+import { hasStockAt } from './stock-import.ts';
 import { batchingHostOf, readingHostOf } from './store-host.ts';
 import { hasOwnId, isTypedRow } from './whole-map.ts';
 
@@ -55,30 +55,6 @@ export function withStockTypes(store: ApiStore, items: readonly ExportedItem[]):
     );
   };
   return items.map((item) => (item.type === 'register' && isStock(item) ? { ...item, type: 'stock' } : item));
-}
-
-const hasStockAt = (host: Host<unknown>, { key, fields = [] }: ExportedItem): boolean =>
-  hasStock(host, typed(prefixOf(key, fields), 'map'));
-
-/**
- * Runs `write`, which imports `items`. If that would create a stock, a quorum of members is read before it and written
- * after it. Otherwise the same import on a member that lags behind would add the amount again. Throws `QuorumNotReached`.
- */
-export async function creatingStocksOnce(
-  store: ApiStore,
-  items: readonly ExportedItem[],
-  signal: AbortSignal,
-  write: () => Promise<object>,
-): Promise<object> {
-  const host = readingHostOf(store);
-  const stocks = items.filter(({ type }) => type === 'stock');
-  if (stocks.length === 0) return write();
-  const keys = new Set(stocks.filter((item) => !hasStockAt(host, item)).map(({ key }) => key));
-  for (const key of keys) await store.refresh(key, { r: 'quorum', signal });
-  const result = await write();
-  const maps = stocks.map(({ key, fields = [] }) => typed(prefixOf(key, fields), 'map'));
-  await (store.with({ w: 'quorum', signal }).key('')['host'] as BatchingHost).batch(() => {}, maps);
-  return result;
 }
 
 /** Throws as `Assignment` and `importItems`. Nothing is written then. */

@@ -54,8 +54,12 @@ const INDEX: Schema = {
 /** The body for `operate`. `amount` is for counters and stocks; `index`, `to`, `count`, `id` and `after` are for lists. */
 export const OPERATION_BODY = object(
   {
-    op: oneOf('add', 'take', 'remove', 'insert', 'move'),
-    'amount?': { ...NUMBER, description: 'The integer to add or take. For a counter, it may be negative. Default: 1.' },
+    op: oneOf('add', 'take', 'recount', 'remove', 'insert', 'move'),
+    'amount?': {
+      ...NUMBER,
+      description:
+        'The integer to add or take, or that a stocktake has counted. For a counter, it may be negative. Default: 1.',
+    },
     'value?': VALUE,
     'ttlMs?': TTL,
     'index?': INDEX,
@@ -185,6 +189,11 @@ export function operate(place: Place<Writes>, type: AskedType, body: Body): Writ
     checkFields(body, ['op', 'amount']);
     return place.stock()[op]((body['amount'] ?? 1) as number);
   }
+  if (type === 'stock' && op === 'recount') {
+    checkFields(body, ['op', 'amount']);
+    if (body['amount'] === undefined) throw invalidRequest(`{"op": "recount"} needs the counted 'amount'.`);
+    return place.stock().recount(body['amount'] as number);
+  }
   if (isSet(type) && (op === 'add' || op === 'remove')) {
     checkFields(body, op === 'add' ? ['op', 'value', 'ttlMs'] : ['op', 'value']);
     if (body['value'] === undefined)
@@ -196,7 +205,7 @@ export function operate(place: Place<Writes>, type: AskedType, body: Body): Writ
   const written = type === 'list' || type === 'map' ? changeList(place.list(), body) : undefined;
   if (written !== undefined) return written;
   const known =
-    'add (counter, stock, set), take (stock), remove (set, list), insert or move (list). Use PUT for registers, flags and map fields, and DELETE to reset or clear';
+    'add (counter, stock, set), take or recount (stock), remove (set, list), insert or move (list). Use PUT for registers, flags and map fields, and DELETE to reset or clear';
   throw invalidRequest(`A ${type} has no operation ${JSON.stringify(op) ?? 'in the body'}. "op" is ${known}.`);
 }
 

@@ -97,6 +97,7 @@ export const HISTORY_ROUTES: readonly Route[] = [
       prefix: TEXT,
       'backup?': { ...ID, description: 'Default: the one before the latest delete under the prefix.' },
       'parts?': { ...BOOLEAN, description: 'Also bring back what is missing inside keys that exist.' },
+      'addAmounts?': { ...BOOLEAN, description: 'Add the old amount to a stock that was created again.' },
       'dryRun?': { ...BOOLEAN, description: 'Change nothing, and answer what would be done.' },
     }),
     answer: json(
@@ -105,6 +106,7 @@ export const HISTORY_ROUTES: readonly Route[] = [
         restored: KEYS,
         files: COUNT,
         summed: { ...KEYS, description: 'Keys whose old amounts are added to amounts entered after the delete.' },
+        recounted: { ...KEYS, description: 'Keys with a stock that was created again, and keeps its new amount.' },
         kept: { ...KEYS, description: 'Keys that exist, and lack parts that the backup has.' },
         withoutContents: { ...KEYS, description: 'Files whose contents the backup lacks.' },
         earlier: { ...list(object({ backup: BACKUP, count: COUNT })), description: 'Earlier deletes, newest first.' },
@@ -116,6 +118,7 @@ export const HISTORY_ROUTES: readonly Route[] = [
         prefix: call.body['prefix'] as string,
         backup: call.body['backup'] as string | undefined,
         withParts: call.body['parts'] === true,
+        addsAmounts: call.body['addAmounts'] === true,
         isDryRun: call.body['dryRun'] === true,
         signal: call.signal(),
       }),

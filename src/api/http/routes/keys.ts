@@ -23,7 +23,7 @@ import { type AskedType, KINDS, kindsField, listIn, storedType, withoutList } fr
 import { CONTENT_PARAMETERS, listContents, listKeys } from '../data/listing.ts';
 import { RAW_MEDIA, rawAnswer } from '../data/raw.ts';
 import { unwrapRead } from '../data/read-body.ts';
-import { refuseLedger, SHORTAGE_CODES } from '../data/stocks.ts';
+import { inStockTurn, refuseLedger, SHORTAGE_CODES } from '../data/stocks.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, NUMBER, object, orNull, type Schema, TEXT } from '../schema.ts';
@@ -268,6 +268,7 @@ export const KEY_ROUTES: readonly Route[] = [
      * - `type=counter`: `{ op: "add", amount? }`. The amount is 1 by default, and may be negative.
      * - `type=stock`: `{ op: "add", amount? }` or `{ op: "take", amount? }`. A take beyond this member's share asks other
      *   replicas for up to `timeoutMs`. It fails with `SoldOut` or `ShareUnreachable` (409), and then takes nothing.
+     *   `{ op: "recount", amount }` records a [stocktake](docs/lan/STOCK.md#stocktakes).
      * - `type=set`: `{ op: "add", value, ttlMs? }` or `{ op: "remove", value }`.
      * - `type=list`: `{ op: "insert", value, index?, ttlMs? }`, `{ op: "move", index, to }` or
      *   `{ op: "remove", index, count? }`. An insert without `index` appends.
@@ -275,11 +276,14 @@ export const KEY_ROUTES: readonly Route[] = [
      * An index shifts when another client changes the list. `{ op: "remove", id }` and `{ op: "move", id, after }` name
      * items by id instead. `after: null` moves the item to the start.
      */
-    summary: 'Add to a counter, stock or set, take from a stock, remove from a set, or change a list',
+    summary: 'Add to a counter, stock or set, take from or recount a stock, remove from a set, or change a list',
     body: OPERATION_BODY,
     codes: [...WRITE_CODES, ...VALUE_CODES, ...SHORTAGE_CODES, 'InvalidAmount', 'ItemUnknown'],
     isBlind: ({ query, body }) => isBlindOperation(query.text<AskedType>('type'), body),
-    handle: (call) => change(call, planOperation),
+    handle: (call) =>
+      call.body['op'] === 'recount'
+        ? inStockTurn(call.store, call.signal(), () => change(call, planOperation))
+        : change(call, planOperation),
   },
   {
     ...WRITE,

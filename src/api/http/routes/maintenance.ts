@@ -6,7 +6,9 @@ import { endsLoser, type ExportedItem } from '../../../core/replica/data/exporte
 import { FILE_FORMATS } from '../../text/collection-file.ts';
 import { decodeItems, IMPORT_ITEMS } from '../data/import-body.ts';
 import { cellsOf, importPlainRows } from '../data/row-import.ts';
-import { creatingStocksOnce, importKeepingExpiry, importKeepingTypes, withStockTypes } from '../data/table-import.ts';
+import { importingStocks, STOCK_IMPORT_ANSWER, STOCK_IMPORT_BODY } from '../data/stock-import.ts';
+import { SHORTAGE_CODES } from '../data/stocks.ts';
+import { importKeepingExpiry, importKeepingTypes, withStockTypes } from '../data/table-import.ts';
 import { storedFilesOf } from '../data/transfer.ts';
 import { downloadsOf } from '../downloads.ts';
 import { toJson } from '../json.ts';
@@ -115,7 +117,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
     /**
      * It takes up to 1,000 items. Files are written after that batch. With `keep: "types"`, stored fields
      * [keep their types](docs/backend/HTTP-API.md#whole-maps). With `keep: "expiry"`, unchanged values keep their
-     * expiry. A stock that exists keeps its amount, and counts in `keptStocks` if that differs. Stocks need a quorum.
+     * expiry. A stock that exists keeps its amount, and counts in `keptStocks` if that differs. By default, stocks need a quorum.
      *
      * An item of type `row` has only `key`, `names` and `values`. It stands for one register item per name, with that
      * name as its only field. Each value counts as an item, in the limit and in the response. Release 0.2.0 refuses it.
@@ -129,11 +131,20 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
         ...oneOf('types', 'expiry'),
         description: 'What the source of the items cannot express. The stored data keeps it.',
       },
+      ...STOCK_IMPORT_BODY,
     }),
     answer: json(
-      object({ written: COUNT, unchanged: COUNT, expired: COUNT, 'keptStocks?': COUNT, 'skippedFiles?': list(TEXT) }),
+      object({
+        written: COUNT,
+        unchanged: COUNT,
+        expired: COUNT,
+        'keptStocks?': COUNT,
+        ...STOCK_IMPORT_ANSWER,
+        'skippedFiles?': list(TEXT),
+      }),
     ),
     codes: [
+      ...SHORTAGE_CODES,
       'BatchTooLarge',
       'FileUnavailable',
       'InvalidAmount',
@@ -173,6 +184,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
         ...TEXT,
         description: 'From the previous response. It saves a scan of an ordered collection.',
       },
+      ...STOCK_IMPORT_BODY,
     }),
     answer: json(
       object({
@@ -180,6 +192,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
         updated: COUNT,
         unchanged: COUNT,
         keptStocks: COUNT,
+        ...STOCK_IMPORT_ANSWER,
         keptValues: COUNT,
         'lastPosition?': TEXT,
         'columns?': list({ type: 'object' }),
@@ -187,6 +200,7 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
       }),
     ),
     codes: [
+      ...SHORTAGE_CODES,
       'BatchTooLarge',
       'InvalidRow',
       'InvalidValue',
@@ -374,7 +388,8 @@ async function* lines(version: number, items: AsyncIterable<ExportedItem>): Asyn
   yield Buffer.from(`${text}${JSON.stringify({ end: count, missing, ...(hasFiles && { files }) })}\n`);
 }
 
-async function importItems({ store, body, signal }: Call): Promise<Answer> {
+async function importItems(call: Call): Promise<Answer> {
+  const { store, body } = call;
   const sent = decodeItems(body['items']);
   // Let other requests run between parsing the items and writing them.
   await setImmediate();
@@ -382,9 +397,10 @@ async function importItems({ store, body, signal }: Call): Promise<Answer> {
   if (result !== undefined) return { json: result };
   const given = sent.flatMap(cellsOf);
   const items = body['keep'] === 'types' ? withStockTypes(store, given) : given;
-  const write = (): Promise<object> => {
-    if (body['keep'] === 'types') return importKeepingTypes(store, items);
-    return body['keep'] === 'expiry' ? importKeepingExpiry(store, items) : store.import(items);
+  const write = (skipped: ReadonlySet<object>): Promise<object> => {
+    const rest = items.filter((item) => !skipped.has(item));
+    if (body['keep'] === 'types') return importKeepingTypes(store, rest);
+    return body['keep'] === 'expiry' ? importKeepingExpiry(store, rest) : store.import(rest);
   };
-  return { json: await creatingStocksOnce(store, items, signal(), write) };
+  return { json: await importingStocks(call, items, write) };
 }

@@ -33,7 +33,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
   const copies = new BackupCopies(schedule, config.dir);
 
   const undelete: ApiBackups['undelete'] = async ({ space, target }, asked) => {
-    const { prefix, withParts = false, isDryRun = false, signal } = asked;
+    const { prefix, withParts = false, addsAmounts = false, isDryRun = false, signal } = asked;
     const start = keysPrefix(prefix);
     await schedule.list();
     const choose = (closing: AbortSignal): Promise<Pick<Undeleted, 'backup' | 'earlier'>> =>
@@ -42,7 +42,16 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
     const [id, earlier] = [asked.backup ?? chosen?.backup?.id, chosen?.earlier ?? []];
     const none = new KeyTally();
     if (id === undefined)
-      return { backup: null, restored: none, files: 0, summed: none, kept: none, withoutContents: none, earlier };
+      return {
+        backup: null,
+        restored: none,
+        files: 0,
+        summed: none,
+        recounted: none,
+        kept: none,
+        withoutContents: none,
+        earlier,
+      };
     const { backup, engine: source, release } = await copies.open(id, space);
     try {
       const expired = await schedule.inTurn((closing) =>
@@ -52,7 +61,17 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
           signal: AbortSignal.any([signal, closing]),
         }),
       );
-      const done = await new Undelete({ backup, source, expired, target, prefix, withParts, isDryRun, signal }).run();
+      const done = await new Undelete({
+        backup,
+        source,
+        expired,
+        target,
+        prefix,
+        withParts,
+        addsAmounts,
+        isDryRun,
+        signal,
+      }).run();
       if (!isDryRun) local.config.logger.info({ space, file: backup.file, keys: done.restored.count }, 'undeleted');
       return { ...done, earlier };
     } finally {

@@ -42,7 +42,7 @@ export interface Feature {
   checkLeave?(): void;
   /** Hands over this node's duties, and then calls `next` with the time that remains. Undefined if it has none. */
   leave?(options: WaitOptions, next: (options: WaitOptions) => Promise<void>): Promise<void> | undefined;
-  /** Called when a store without a disk begins to close. Undefined if it has no shares of stocks. Must not reject. */
+  /** Called when a member, or a leaf without a disk, begins to close. Undefined if it has no shares of stocks. Must not reject. */
   returnShares?(): Promise<unknown> | undefined;
   /** Called before the space's node closes, or after a loaded copy has ended. Must not reject. */
   close?(): Promise<void> | undefined;

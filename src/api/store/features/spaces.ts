@@ -185,6 +185,11 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
         node.state === 'open' ? { node: node.id, links: node.status().links, spaces: observe() } : undefined;
       return leaveWhileMoving({ signal: options.signal, look }, leave);
     },
+    returnShares: () => {
+      const copies = Array.from(member.running.loaded) as SpaceCopy[];
+      const returns = copies.flatMap((copy) => copy.space.host.stocks.handOver() ?? []);
+      return returns.length > 0 ? Promise.all(returns) : undefined;
+    },
     close: () => {
       leaves.close();
       member.rights.close();

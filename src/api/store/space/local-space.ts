@@ -403,10 +403,19 @@ export class LocalSpace implements SpaceBackend {
     this.emitter.emitSafely('closing');
   }
 
-  /** A leaf without a disk loses its shares of stocks when it closes. Returns undefined if it has none to return. */
+  /**
+   * Gives away the shares of stocks at a close: nobody could sell those of a stopped member, or of a leaf without a disk.
+   * Returns undefined if there are none.
+   */
   returnShares(): Promise<unknown> | undefined {
-    if (this.config.storage !== 'memory' || this.config.role !== 'leaf') return undefined;
-    const returns = [this.host.stocks.returnAll(), ...this.#features.map((feature) => feature.returnShares?.())];
+    const { stocks } = this.host;
+    const isLeaf = this.config.role === 'leaf';
+    // A member's copy of a space also closes when it is idle.
+    if (isLeaf ? this.config.storage !== 'memory' : this.replica.spaceName !== undefined) return undefined;
+    const returns = [
+      isLeaf ? stocks.returnAll() : stocks.handOver(),
+      ...this.#features.map((feature) => feature.returnShares?.()),
+    ];
     return returns.some(Boolean) ? Promise.all(returns.flatMap((each) => each ?? [])) : undefined;
   }
 

@@ -1,12 +1,13 @@
 /** The stocks of a space that runs in this process. It turns the keeper's outcomes (src/core/replica/stock) into promises. */
 import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import type { ReserveOptions } from '../../../../crdts/host.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Ledger } from '../../../../crdts/stock-ledger.ts';
 import type { Keeper } from '../../../core/replica/stock/keeper.ts';
 import type { Need } from '../../../core/replica/stock/wants.ts';
-import { checkWait } from '../../../platform/system/checks.ts';
-import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
+import { check, checkWait } from '../../../platform/system/checks.ts';
+import { Waiters } from '../../../platform/system/waiters.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import { type Node, now } from '../../../runtime/node/node.ts';
 import { type FetchOptions, keepsAddition, type SpaceStocks } from './taking.ts';
@@ -101,17 +102,29 @@ export class LocalStocks implements SpaceStocks {
     this.#node.run(() => this.keeper.wants.end(id));
   }
 
+  async inTurn<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
+    return (await import('./stock-turns.ts')).inTurn(this.#node, this, work, signal);
+  }
+
   // ---------------------------------------------------------------- reserving and returning
 
-  async reserve(map: Path, amount: number, options: WaitOptions = {}): Promise<void> {
+  async reserve(map: Path, amount: number, { isStanding = false, ...options }: ReserveOptions = {}): Promise<void> {
     checkWait(options);
     const { keeper } = this;
-    if (!keeper.isResident && this.#node.subject().identity.self.role === 'member')
+    const isMember = this.#node.subject().identity.self.role === 'member';
+    check('isStanding', isStanding, typeof isStanding === 'boolean', 'true or false');
+    check('isStanding', isStanding, !(isStanding && isMember), 'false on a member, which keeps an even share anyway');
+    if (!keeper.isResident && isMember)
       throw new HearsayError('NotPermitted', 'This member does not hold the data, so it cannot keep a share of it.');
     const id = Math.random().toString(36);
     try {
-      await this.fetch(id, [{ map, amount }], { ...options, sinceMs: Date.now(), isReserving: true });
-      this.#node.change(() => keeper.reserve(map, amount));
+      await this.fetch(id, [{ map, amount }], { ...options, sinceMs: Date.now(), isReserving: true }).catch(
+        (error: unknown) => {
+          // A standing reserve gets the rest when there is more.
+          if (!isStanding || !hasCode(error, ['SoldOut', 'ShareUnreachable'])) throw error;
+        },
+      );
+      this.#node.change((replica, at) => replica.withStocks(at, () => keeper.reserve(map, amount, isStanding)));
     } finally {
       this.done(id);
     }
@@ -145,6 +158,31 @@ export class LocalStocks implements SpaceStocks {
     const node = this.#node;
     const returns = node.state === 'open' ? this.keeper.held().map((map) => this.keeper.handOver(map)) : [];
     return returns.some((edits) => edits.length > 0) ? this.#send(returns).catch(() => {}) : undefined;
+  }
+
+  /**
+   * On a member that closes: gives its shares to the connected members, and waits a moment until one has them. Returns
+   * undefined if there is nothing to do. Never rejects.
+   */
+  handOver(): Promise<void> | undefined {
+    if (this.#node.state !== 'open' || !this.keeper.canHandOver) return undefined;
+    return this.#handOver(AbortSignal.timeout(RETURN_MS)).catch(() => {});
+  }
+
+  async #handOver(signal: AbortSignal): Promise<void> {
+    const [node, { keeper }] = [this.#node, this];
+    const { engine } = node.subject();
+    const before = engine.clock.clone();
+    node.change((replica, at) => replica.withStocks(at, () => keeper.beginStop()));
+    // A gift may have crossed the announcement.
+    do {
+      await this.until(() => keeper.isReviewed, signal);
+      const { actor } = engine;
+      if (actor === null) return;
+      const first = before.max(actor) + 1;
+      const dots = Array.from({ length: engine.clock.max(actor) - first + 1 }, (_, at) => ({ actor, n: first + at }));
+      if (dots.length > 0) await node.quorum.replicate(dots, { copies: 2, signal });
+    } while (!keeper.isReviewed);
   }
 
   async #send(returns: readonly (readonly Edit[])[]): Promise<void> {

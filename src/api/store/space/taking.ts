@@ -7,7 +7,7 @@
  */
 import type { Dot } from '../../../../crdts/dot.ts';
 import { type HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { StockKeeper } from '../../../../crdts/host.ts';
+import type { ReserveOptions, StockKeeper } from '../../../../crdts/host.ts';
 import { type Path, typed } from '../../../../crdts/path.ts';
 import { Ledger, type LedgerSource } from '../../../../crdts/stock-ledger.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
@@ -24,7 +24,7 @@ export interface FetchOptions extends Omit<WantOptions, 'timeoutMs'>, WaitOption
 
 /** The keeper of a space, wherever that is open. */
 export interface SpaceStocks extends StockKeeper {
-  reserve(map: Path, amount: number, options?: WaitOptions): Promise<void>;
+  reserve(map: Path, amount: number, options?: ReserveOptions): Promise<void>;
   release(map: Path): Promise<void>;
   /** True in a follower tab. */
   readonly isRemote?: boolean;

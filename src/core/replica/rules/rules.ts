@@ -57,6 +57,7 @@ import { Restores } from './restores.ts';
 import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
 import { isTransferPath } from '../../../../crdts/stock-path.ts';
+import type { RuleEvaluator } from './judge.ts';
 import { writesIn } from './stocks.ts';
 
 /** Longer reasons are cut. */
@@ -82,6 +83,7 @@ export interface RulesParts {
   readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
   /** See `PendingRemovals.shown`. */
   readonly shown: (path: Path, row: StoredRecord) => readonly Entry[];
+  readonly ledgerOf: RuleEvaluator['ledgerOf'];
   /** Tells the consistency guard of a corrupt record. */
   readonly corrupt: (path: Path) => void;
 }
@@ -92,6 +94,7 @@ export class Rules {
   /** Set when the space starts, if a rule names collections. */
   indexes: RuleIndexes | undefined;
   readonly inquiries: Inquiries;
+  readonly ledgerOf: RuleEvaluator['ledgerOf'] = (map) => this.#parts.ledgerOf(map);
   /** Null unless a rule needs them. */
   readonly restores: Restores | null;
   readonly #core: Core;

@@ -6,8 +6,9 @@
  */
 import { readStored } from '../../../../crdts/corruption.ts';
 import { nameAt, type Path } from '../../../../crdts/path.ts';
-import { Ledger, type LedgerSource } from '../../../../crdts/stock-ledger.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { type Line, placeOfStock, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { ledgerIn } from '../../../../crdts/stock-records.ts';
 import { chainOf, counterValue } from '../../../../crdts/types/counter.ts';
 import type { Core } from '../../sync/core.ts';
 import { endsChain } from './forwarded.ts';
@@ -19,13 +20,13 @@ const RECLAIMED = 'Only a member can reclaim a share of a stock.';
 const BEYOND_SHARE = "The amount exceeds this device's share of the stock. An operator may have reclaimed that share.";
 
 /** Returns null if the changes of the leaf with this id keep to its own share. Throws `RecordDamaged`. */
-export function checkLedgers({ engine, identity }: Core, leaf: string, changes: readonly Change[]): Refusal | null {
+export function checkLedgers(
+  { engine, identity }: Core,
+  ledgerOf: (map: Path) => Ledger,
+  leaf: string,
+  changes: readonly Change[],
+): Refusal | null {
   const refusal = (path: Path, reason: string): Refusal => ({ path, key: nameAt(path, 0), reason });
-  const source: LedgerSource = {
-    *scan(start, end) {
-      for (const [path, { entries }] of engine.records(start, end)) yield [path, entries];
-    },
-  };
   for (const [map, ofStock] of byStock(changes)) {
     const spent: { readonly path: Path; readonly generation: number }[] = [];
     for (const { change, line } of ofStock) {
@@ -38,9 +39,20 @@ export function checkLedgers({ engine, identity }: Core, leaf: string, changes: 
       spent.push({ path, generation: line.generation });
     }
     if (spent.length === 0) continue;
-    const ledger = new Ledger(source, map);
-    for (const { change } of ofStock) ledger.update(change.path, change.after);
-    const overdrawn = spent.find(({ generation }) => ledger.balanceOf(leaf, generation) < 0n);
+    // Reading the whole ledger would cost more with every device that has ever sold.
+    const stored = ledgerIn(
+      ofStock.map(({ change: { path } }) => [path, engine.read(path).entries]),
+      map,
+    );
+    const proposed = ledgerIn(
+      ofStock.map(({ change: { path, after } }) => [path, after]),
+      map,
+    );
+    const balanceIn = (generation: number): bigint =>
+      ledgerOf(map).balanceOf(leaf, generation) -
+      stored.balanceOf(leaf, generation) +
+      proposed.balanceOf(leaf, generation);
+    const overdrawn = spent.find(({ generation }) => balanceIn(generation) < 0n);
     if (overdrawn !== undefined) return refusal(overdrawn.path, BEYOND_SHARE);
   }
   return null;

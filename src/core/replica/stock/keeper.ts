@@ -56,7 +56,7 @@ export class Keeper {
     this.#shares = new Shares(parts);
     this.reclaims = new Reclaims(this.#shares);
     this.wants = new Wants(this.#shares, parts.now().monoMs, (map) => this.#schedule(map));
-    this.#reviews = new Reviews(this.#shares, (map) => this.wants.has(map));
+    this.#reviews = new Reviews(this.#shares, this.wants);
   }
 
   // ---------------------------------------------------------------- for handles
@@ -95,9 +95,12 @@ export class Keeper {
     return this.#reviews.status;
   }
 
-  /** Sets the part of its share that this replica keeps until a take needs it. */
-  reserve(map: Path, amount: number): void {
-    this.#shares.index.reserve(map, amount);
+  /** Sets the part of its share that this replica keeps until a take needs it. A leaf refills one that `isStanding`. */
+  reserve(map: Path, amount: number, isStanding = false): void {
+    const { index } = this.#shares;
+    index.reserve(map, { amount, isStanding });
+    // A stock that is sold out has no line that names this leaf.
+    if (isStanding && amount > 0 && index.add(map) && this.#mayHaveForgotten()) index.fence(map);
     this.#schedule(map);
   }
 
@@ -132,6 +135,29 @@ export class Keeper {
     return returns.some((edits) => edits.length > 0);
   }
 
+  /** Whether a member that closes now could give shares to another one. */
+  get canHandOver(): boolean {
+    const shares = this.#shares;
+    return shares.index.isUsed && shares.isResident && shares.receivers.length > 0;
+  }
+
+  /** On a member that closes: begins to give away what it has not reserved, including later gifts. */
+  beginStop(): void {
+    const shares = this.#shares;
+    shares.isStopping = true;
+    for (const link of shares.links) shares.send(link, { type: 'stopping', shard: this.#core.engine.shard });
+    this.#reviews.scheduleAll();
+  }
+
+  peerStops(link: Link): void {
+    this.#shares.stoppingLinks.add(link);
+  }
+
+  /** Whether every stock has been reviewed since it last changed. */
+  get isReviewed(): boolean {
+    return this.#reviews.isIdle;
+  }
+
   /** Whether a member that is leaving has stocks left to review. */
   get isHandingOver(): boolean {
     return this.#shares.index.isUsed && (this.#isTableChanged || this.#reviews.isPassing);
@@ -153,7 +179,11 @@ export class Keeper {
     const { engine, role, space } = this.#core;
     shares.changed(map, path);
     if (role === 'leaf' && !this.#core.isHeldHere(path)) return shares.index.delete(map);
-    if (role === 'leaf' && line !== null && line.writer !== this.holder && line.other !== this.holder) return;
+    if (role === 'leaf' && line !== null && line.writer !== this.holder && line.other !== this.holder) {
+      // The members may now have what a standing reserve lacks.
+      if (line.sign !== '-' && shares.index.reservationOf(map).isStanding) this.#schedule(map);
+      return;
+    }
     // A leaf drops a record with a withheld write, and fetches it again.
     if (line !== null && after.entries.length === 0 && before.entries.some(({ kind }) => kind === 'live')) this.lost();
     this.#schedule(map);

@@ -7,6 +7,9 @@
  * A member objects if it is linked to the holder, or has a claim on it too. Of two concurrent claims, at least one
  * therefore fails. A later claim sees the lines of an earlier one.
  *
+ * A claim on `TURN`, which is no holder, lets the connected members take turns at writing an amount that they have computed
+ * from the ledger. It asks only those.
+ *
  * Only an operator starts a claim, even on a member that has left. That member may return behind a partition, and sell its share.
  */
 import { Clock } from '../../../../crdts/clock.ts';
@@ -19,6 +22,9 @@ import type { Link } from '../../sync/link.ts';
 import { nodeOf, type Shares } from './shares.ts';
 
 const POLL_MS = 100;
+
+/** Earlier releases answer a claim on it like any other. */
+export const TURN = '0';
 
 interface Claim {
   readonly request: number;
@@ -68,6 +74,10 @@ export class Reclaims {
     return holder === shares.holder || shares.isLinked(holder) || shares.core.space?.isTrusted(holder) === true;
   }
 
+  has(holder: string): boolean {
+    return this.#claims.has(holder);
+  }
+
   /** Returns whether the claim is granted, or why it has failed. */
   outcomeOf(holder: string): boolean | HearsayError {
     const state = this.#claims.get(holder)?.state ?? 'pending';
@@ -89,7 +99,8 @@ export class Reclaims {
   asked(link: Link, { request, holder }: Reclaim): void {
     const { core } = this.#shares;
     const { shard } = core.engine;
-    const isClaiming = typeof this.#claims.get(holder)?.state === 'string';
+    // A turn goes on although a member has not answered.
+    const isClaiming = holder === TURN ? this.has(TURN) : typeof this.#claims.get(holder)?.state === 'string';
     link.advertise(shard, core.batch());
     this.#shares.send(link, { type: 'consent', shard, request, isReachable: this.#isReachable(holder), isClaiming });
   }
@@ -114,9 +125,10 @@ export class Reclaims {
     const { asked, request } = claim;
     // A member of an earlier release cannot reclaim, and cannot be asked.
     const earlier = [...memberLinks].filter((link) => link.isReady && !link.info?.keepsStocks).map(nodeOf);
-    const missing = [...holders.listed()].filter(
-      (node) => node !== shares.holder && node !== holder && asked.get(node) !== true && !earlier.includes(node),
-    );
+    const isAway = (node: string): boolean => !shares.isLinked(node) && space?.isTrusted(node) !== true;
+    const missing = [...holders.listed()]
+      .filter((node) => node !== shares.holder && node !== holder && !(holder === TURN && isAway(node)))
+      .filter((node) => asked.get(node) !== true && !earlier.includes(node));
     if (missing.length > 0) space?.demand();
     for (const node of missing) {
       const link = shares.linkTo(node);

@@ -4,7 +4,9 @@
  *
  * - A member that has less than half of an even share is filled up by the richest one, which keeps an even share. So
  *   each gift makes the shares more even, and none comes back.
- * - A leaf returns what it has not reserved. A member that leaves, or does not hold the space, returns everything.
+ * - A leaf returns what it has not reserved, and so does a member that closes. A leaf asks for what its standing reserve
+ *   lacks.
+ * - A member that leaves, or does not hold the space, returns everything.
  * - The richest member pays an overdraft, so that the shares add up to the amount again.
  */
 import { isCorruptionError } from '../../../../crdts/engine.ts';
@@ -13,6 +15,7 @@ import type { Ledger } from '../../../../crdts/stock-ledger.ts';
 import { placeOfStock, stockPrefix } from '../../../../crdts/stock-path.ts';
 import type { Now } from '../../protocol/terms.ts';
 import { clamped, type Shares } from './shares.ts';
+import type { Wants } from './wants.ts';
 
 /** The changes of this long share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
 const DELAY_MS = 200;
@@ -35,7 +38,7 @@ export interface StockStatus {
 
 export class Reviews {
   readonly #shares: Shares;
-  readonly #isWanted: (map: Path) => boolean;
+  readonly #wants: Wants;
   readonly #changed = new Set<Path>();
   #changedDueMs = Number.POSITIVE_INFINITY;
   readonly #postponed = new Set<Path>();
@@ -46,10 +49,9 @@ export class Reviews {
   /** The stocks whose shares could not be returned for lack of a member, or because of a fence. */
   readonly #owed = new Set<Path>();
 
-  /** A stock for which `isWanted` is true keeps its share. */
-  constructor(shares: Shares, isWanted: (map: Path) => boolean) {
+  constructor(shares: Shares, wants: Wants) {
     this.#shares = shares;
-    this.#isWanted = isWanted;
+    this.#wants = wants;
   }
 
   get status(): StockStatus | undefined {
@@ -71,7 +73,7 @@ export class Reviews {
   }
 
   schedule(map: Path, nowMs: number): void {
-    if (this.#changed.size === 0) this.#changedDueMs = nowMs + DELAY_MS;
+    if (this.#changed.size === 0) this.#changedDueMs = nowMs + (this.#shares.isStopping ? 0 : DELAY_MS);
     if (this.#changed.size < REMEMBERED_MAX) this.#changed.add(map);
     else this.scheduleAll();
   }
@@ -129,13 +131,15 @@ export class Reviews {
     }
     const isGuest = shares.core.role === 'member' && !shares.isResident;
     if (isGuest && shares.index.isFenced(map) && shares.ledgerOf(map).isHeldBy(shares.holder)) this.#owed.add(map);
-    if (!shares.mayWrite(map) || this.#isWanted(map)) return;
-    if (shares.isResident) return this.#evenOut(map, receivers);
+    if (!shares.mayWrite(map) || this.#wants.has(map)) return;
+    if (shares.isResident && !shares.isStopping) return this.#evenOut(map, receivers);
     const ledger = shares.ledgerOf(map);
     const receiver = poorestOf(receivers, ledger);
-    if (shares.core.role === 'leaf') {
-      const surplus = shares.spendableOf(map) - shares.index.reservedOf(map);
+    if (!isGuest) {
+      const { amount, isStanding } = shares.index.reservationOf(map);
+      const surplus = shares.spendableOf(map) - amount;
       if (surplus > 0 && receiver !== undefined) shares.give(map, receiver, surplus);
+      if (surplus < 0 && isStanding) this.#wants.refill(map, -surplus, now);
     } else if (receiver !== undefined) shares.write(ledger.handOver(shares.holder, receiver), 'given');
     else if (ledger.isHeldBy(shares.holder)) this.#owed.add(map);
   }
@@ -148,7 +152,7 @@ export class Reviews {
     const held = new Map(members.map((member) => [member, clamped(ledger.shareOf(member))]));
     const even = Math.floor([...held.values()].reduce((sum, share) => sum + share) / members.length);
     const needy = receivers.filter((member) => 2 * (held.get(member) ?? 0) < even);
-    const kept = needy.length === 0 ? 0 : Math.max(even, shares.index.reservedOf(map));
+    const kept = needy.length === 0 ? 0 : Math.max(even, shares.index.reservationOf(map).amount);
     for (const member of needy) {
       const gift = Math.min(even - (held.get(member) ?? 0), shares.spendableOf(map) - kept);
       if (gift > 0) shares.give(map, member, gift);

@@ -13,6 +13,7 @@ const CACHED_MAX = 4_096;
 
 export interface SharesParts {
   readonly core: Core;
+  readonly links: () => Iterable<Link>;
   readonly linksTo: (node: string) => readonly Link[];
   /** Applies the edits as one batch that is not the user's work. */
   readonly write: (edits: readonly Edit[]) => void;
@@ -23,6 +24,10 @@ export interface SharesParts {
 export class Shares {
   readonly core: Core;
   readonly index: StockIndex;
+  /** True once this member has begun to close. */
+  isStopping = false;
+  /** The links whose member has said that it is closing. */
+  readonly stoppingLinks = new WeakSet<Link>();
   readonly #parts: SharesParts;
   readonly #source: LedgerSource;
   readonly #cached = new Map<Path, { readonly ledger: Ledger; readonly stale: Path[] }>();
@@ -122,6 +127,11 @@ export class Shares {
     return this.#parts.linksTo(node).length > 0;
   }
 
+  /** The links to all peers that understand the messages of stocks. */
+  get links(): Link[] {
+    return [...this.#parts.links()].filter(isUsable);
+  }
+
   /** The links to members that can be asked for shares. */
   get memberLinks(): Link[] {
     return [...this.core.memberLinks].filter(isUsable);
@@ -130,7 +140,7 @@ export class Shares {
   /** The ids of the linked members that may be given a share that they have not asked for, sorted. */
   get receivers(): string[] {
     const listed = this.core.holders.listed();
-    const nodes = new Set(this.memberLinks.map(nodeOf));
+    const nodes = new Set(this.memberLinks.filter((link) => !this.stoppingLinks.has(link)).map(nodeOf));
     return [...nodes].filter((node) => listed.has(node) && (this.entryOf(node)?.status ?? 'up') === 'up').sort();
   }
 

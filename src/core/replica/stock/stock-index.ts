@@ -2,7 +2,7 @@
  * What a replica stores about stocks beside their records. None of it is replicated.
  *
  *     i map            the stocks to review when the members change. A leaf lists only those that name it
- *     r map → amount   what the app has reserved
+ *     r map → amount   what the app has reserved. A further byte marks a standing reserve
  *     f map            a *fence*: the replica may lack its own earlier lines of this stock. Without a map: of any stock
  *
  * Without the list, finding the stocks would take a scan of all records.
@@ -10,7 +10,7 @@
 import type { Path } from '../../../../crdts/path.ts';
 import { NO_BYTES } from '../../../../crdts/record.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
-import { Writer } from '../../../../crdts/bytes.ts';
+import { type Reader, Writer } from '../../../../crdts/bytes.ts';
 import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 
@@ -21,6 +21,14 @@ const FENCED: Key = 'h\0\0Kf';
 
 /** Stands for all stocks in `fence`. */
 export const EVERY_STOCK: Path = '';
+
+export interface Reservation {
+  readonly amount: number;
+  /** The leaf refills it while it is connected. */
+  readonly isStanding: boolean;
+}
+
+const NONE: Reservation = { amount: 0, isStanding: false };
 
 export class StockIndex {
   /** False if no stock was listed at the start or since. */
@@ -55,16 +63,22 @@ export class StockIndex {
   }
 
   /** A corrupt reservation counts as none, so its share goes back. */
-  reservedOf(map: Path): number {
+  reservationOf(map: Path): Reservation {
     const stored = this.#store.get(RESERVED + map);
-    return (stored && readChecksummed(stored, (reader) => reader.varint())) ?? 0;
+    const read = (reader: Reader): Reservation => ({
+      amount: reader.varint(),
+      isStanding: !reader.done && reader.byte() === 1,
+    });
+    return (stored && readChecksummed(stored, read)) ?? NONE;
   }
 
-  reserve(map: Path, amount: number): void {
-    if (amount === this.reservedOf(map)) return;
+  reserve(map: Path, { amount, isStanding }: Reservation): void {
+    const stored = this.reservationOf(map);
+    if (amount === stored.amount && (amount === 0 || isStanding === stored.isStanding)) return;
     if (amount === 0) return this.#store.delete(RESERVED + map);
     const writer = new Writer();
     writer.varint(amount);
+    if (isStanding) writer.byte(1);
     this.#store.put(RESERVED + map, withChecksum(writer.finish()));
   }
 

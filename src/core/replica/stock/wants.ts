@@ -142,6 +142,20 @@ export class Wants {
     return true;
   }
 
+  /**
+   * Asks the richest linked member for what a standing reserve lacks. Nothing waits for the answer, and a take is not held up.
+   * A gift brings the next review, which asks for the rest.
+   */
+  refill(map: Path, lacking: number, { wallMs }: Now): void {
+    const shares = this.#shares;
+    const ledger = shares.ledgerOf(map);
+    const amount = Math.min(lacking, clamped(ledger.amount - ledger.shareOf(shares.holder)));
+    const links = shares.memberLinks.filter((link) => !shares.stoppingLinks.has(link));
+    const [link] = links.sort((a, b) => Number(ledger.shareOf(nodeOf(b)) - ledger.shareOf(nodeOf(a))));
+    if (link === undefined || amount === 0) return;
+    this.#send(link, { map, sinceMs: wallMs, origin: shares.holder, isReserving: true }, HOPS_MAX, amount);
+  }
+
   end(id: string): void {
     for (const want of this.#own.get(id) ?? []) this.#remove(want);
     this.#own.delete(id);
@@ -317,7 +331,7 @@ export class Wants {
     const holders = ledger.holders.filter(
       (each) => each !== shares.holder && isOther(each) && ledger.shareOf(each) > 0n,
     );
-    const ask = (link: Link, hops: number, amount: number): void => this.#ask(want, ledger, link, hops, amount, nowMs);
+    const ask = (link: Link, hops: number, amount: number): void => this.#ask(want, link, hops, amount, nowMs);
     const isLeaf = shares.core.role === 'leaf';
     let rest = lacking;
     for (const link of isLeaf ? [] : holders.flatMap((each) => shares.linkTo(each) ?? []).sort(byShare)) {
@@ -333,18 +347,28 @@ export class Wants {
     return relay !== undefined;
   }
 
-  #ask(want: Want, ledger: Ledger, link: Link, hops: number, amount: number, sentMs: number): void {
+  #ask(want: Want, link: Link, hops: number, amount: number, sentMs: number): void {
+    const ask = { link, hops, request: this.#send(link, want, hops, amount), sentMs };
+    want.asks.push(ask);
+    this.#asks.set(ask.request, ask);
+  }
+
+  /** Returns the number of the request. */
+  #send(
+    link: Link,
+    want: Pick<Want, 'map' | 'sinceMs' | 'origin' | 'isReserving'>,
+    hops: number,
+    amount: number,
+  ): number {
     const { core, holder } = this.#shares;
     const { sinceMs, isReserving } = want;
     const request = ++this.#lastRequest;
-    const ask = { link, hops, request, sentMs };
-    want.asks.push(ask);
-    this.#asks.set(request, ask);
-    const total = clamped(ledger.givenBy(nodeOf(link), holder) + BigInt(amount));
+    const total = clamped(this.#shares.ledgerOf(want.map).givenBy(nodeOf(link), holder) + BigInt(amount));
     const [path, origin] = [fromByteString(want.map), unhex(want.origin)];
     const fields = { request, path, total, sinceMs, origin, hops, isReserving };
     this.#shares.send(link, { type: 'want', shard: core.engine.shard, ...fields });
     core.count('stock: want sent');
+    return request;
   }
 
   #isCatchingUp(ledger: Ledger, nowMs: number): boolean {

@@ -52,6 +52,8 @@ export interface UndeleteOptions {
   readonly backup?: string | undefined;
   /** Also brings back what is missing inside keys that exist. */
   readonly withParts?: boolean | undefined;
+  /** Adds the old amount to a stock that was created again after the delete. */
+  readonly addsAmounts?: boolean | undefined;
   readonly isDryRun?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -72,6 +74,8 @@ export interface Undeleted {
   readonly files: number;
   /** Those of them with a counter or stock that was added to after the delete. Its old amount is added to the new one. */
   readonly summed: KeyCount;
+  /** The keys with a stock that was created again, and keeps its new amount. */
+  readonly recounted: KeyCount;
   /** The keys that exist and stay as they are, although they lack parts that the backup has. */
   readonly kept: KeyCount;
   /** The files that cannot come back, because the backup lacks their contents. */

@@ -77,6 +77,12 @@ export function hasBegunAgain(path: Path, before: readonly Entry[], live: Record
   return spansOf(now).counted.length > 0 && !survives(path, before, now);
 }
 
+/** Whether the record is the flag of a stock that exists in `live`. */
+export function isCountedAgain(path: Path, live: RecordReader): boolean {
+  const stock = stockRecordAt(path);
+  return stock?.line === null && new Ledger(live, stock.map).exists;
+}
+
 /** Whether the key of the record at `path` has become one of another type. */
 export const isRetyped = (live: RecordReader, path: Path): boolean =>
   !hasData(live, path.slice(0, keyOf(path).length + 1)) && hasData(live, keyOf(path));

@@ -22,7 +22,17 @@ import { nextTurn } from '../../node/turns.ts';
 import type { FileTransfer } from '../file-transfer.ts';
 import type { KeptBackup, Undeleted } from './contract.ts';
 import { type Delete, deletesIn, isLost, type Search } from './deletes.ts';
-import { editsFor, hasBegunAgain, hasData, isRetyped, keyOf, kindOf, recordsOf, wasDeleted } from './missing.ts';
+import {
+  editsFor,
+  hasBegunAgain,
+  isCountedAgain,
+  hasData,
+  isRetyped,
+  keyOf,
+  kindOf,
+  recordsOf,
+  wasDeleted,
+} from './missing.ts';
 import type { Shelf } from './shelf.ts';
 
 /** A batch ends with the record that reaches one of these. A restored value takes two events. */
@@ -106,6 +116,7 @@ export interface UndeleteParts {
   readonly target: FileTransfer;
   readonly prefix: string;
   readonly withParts: boolean;
+  readonly addsAmounts: boolean;
   readonly isDryRun: boolean;
   readonly signal: AbortSignal;
 }
@@ -124,6 +135,7 @@ export class Undelete {
   readonly #source: RecordReader;
   readonly #restored = new KeyTally();
   readonly #summed = new KeyTally();
+  readonly #recounted = new KeyTally();
   readonly #kept = new KeyTally();
   readonly #withoutContents = new KeyTally();
   #files = 0;
@@ -150,7 +162,15 @@ export class Undelete {
     await this.#write([note(true)]);
     if (!isDryRun && target.w !== undefined) await target.replicated({ copies: target.w, signal });
     const [restored, kept, withoutContents] = [this.#restored, this.#kept, this.#withoutContents];
-    return { backup, restored, files: this.#files, summed: this.#summed, kept, withoutContents };
+    return {
+      backup,
+      restored,
+      files: this.#files,
+      summed: this.#summed,
+      recounted: this.#recounted,
+      kept,
+      withoutContents,
+    };
   }
 
   /** Returns the present records of one batch, and the path of the next record. */
@@ -169,7 +189,7 @@ export class Undelete {
   }
 
   async #restore(rows: readonly Row[], next: Path | undefined): Promise<void> {
-    const { target, withParts } = this.#parts;
+    const { target, withParts, addsAmounts } = this.#parts;
     let live = liveOf(target);
     const edits: Edit[] = [];
     const mark = (current: Current): void => {
@@ -189,6 +209,7 @@ export class Undelete {
       const own = current.state === 'leftover' ? [] : editsFor(path, entries, live, current.state === 'missing');
       if (own.length === 0) continue;
       if (current.state === 'exists' && !withParts) this.#kept.add(key);
+      else if (!addsAmounts && isCountedAgain(path, live)) this.#recounted.add(key);
       else if (rivals(entries, 0).some((entry) => fileIn(path, entry) !== undefined)) {
         mark(current);
         await this.#write(edits.splice(0));

@@ -151,6 +151,56 @@ test('a device that is offline sells its reserved share after a restart, and doe
   expect(again.stock('teapot').get()).toBe(3);
 });
 
+test('a member that closes hands over what it has not reserved, also in a space that is in use', async () => {
+  const stores = await openCluster(3, { copies: 3 });
+  const [office, counter] = stores as [Store, Store];
+  const [there, here] = [await office.space('shop'), await counter.space('shop')];
+  const shelf = Array.from({ length: 250 }, (_, at) => `vase ${at}`);
+  await office.batch(() => [...shelf, 'kept'].map((key) => office.stock(key).add(3)));
+  await office.stock('kept').reserve(1);
+  await there.stock('cup').add(24);
+  await until(() => here.stock('cup').share > 0 && counter.stock('kept').get() === 3);
+  const { holder } = office.stock('kept');
+  await office.close();
+  await counter.withStock(() => counter.stock('kept').take(2));
+  await Promise.all([here.stock('cup').take(24), ...shelf.map((key) => counter.stock(key).take(3))]);
+  expect(counter.stock('kept').shares()).toEqual({ [holder]: 1 });
+});
+
+test('a standing reserve is refilled after takes, deliveries and a restart, until it is released', async () => {
+  const member = await stockedMember();
+  const dir = temporaryDir();
+  let leaf = await openLeaf(member, { dir });
+  await leaf.stock('teapot').reserve(2, { isStanding: true });
+  await leaf.stock('cup').reserve(3, { isStanding: true });
+  await leaf.stock('teapot').take(2);
+  await until(() => leaf.stock('teapot').share === 2 && leaf.stock('cup').share === 2);
+  await leaf.synced();
+  await leaf.close();
+  await member.stock('cup').add(4);
+  leaf = await openLeaf(member, { dir });
+  await until(() => leaf.stock('cup').share === 3);
+  await member.stock('cup').take(6);
+  await member.stock('cup').add(4);
+  await until(() => leaf.stock('cup').share === 3);
+  await leaf.stock('cup').release();
+  await until(() => member.stock('cup').share === 4);
+  await expect(member.stock('cup').reserve(1, { isStanding: true })).rejects.toMatchObject({ code: 'InvalidOption' });
+});
+
+test('a stocktake raises, lowers and creates a stock, and a repeat writes nothing', async () => {
+  const member = await stockedMember();
+  const leaf = await openLeaf(member);
+  const shelf = { teapot: 1, cup: 7, vase: 0 };
+  for (const [key, amount] of Object.entries(shelf)) await leaf.stock(key).recount(amount);
+  await leaf.synced();
+  for (const [key, amount] of Object.entries(shelf)) {
+    expect([member.has(key), member.stock(key).get()]).toEqual([true, amount]);
+    expect((await member.stock(key).recount(amount)).dots).toEqual([]);
+  }
+  expect(codeThrown(() => member.stock('cup').recount(-1))).toBe('InvalidAmount');
+});
+
 test('a member that does not hold a space takes from it, and one that leaves hands over its shares', async () => {
   const stores = await openCluster(3, { copies: 2 });
   const { holders, others } = holdersOf(stores, 'shop');

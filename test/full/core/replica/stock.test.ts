@@ -230,6 +230,29 @@ describe('in the background', () => {
     expect(shop.sent.slice(sentCount).filter(({ message }) => /records|want/.test(message?.type ?? ''))).toEqual([]);
   });
 
+  test('a member that closes is given nothing back, and returns a gift that crosses its announcement', () => {
+    const shop = new Shop().stocked(30);
+    const [stopper, other] = [shop.at(0), shop.at(1)];
+    stockOf(other).give(stopper.replica.node, 4);
+    stopper.replica.withStocks(shop.now(), () => stopper.replica.stocks.beginStop());
+    shop.run(2_000);
+    const written = stopper.replica.stocks.ledgerOf(TEAPOT).volume;
+    shop.run(2_000);
+    expect([shop.shares[0], shop.shares.reduce((a, b) => a + b)]).toEqual([0, 30]);
+    expect(stopper.replica.stocks.ledgerOf(TEAPOT).volume).toBe(written);
+  });
+
+  test('standing reserves that want more than is left come to rest, and do not keep a take from the last items', () => {
+    const shop = new Shop().stocked(4);
+    const tills = [shop.leaf(shop.at(0)), shop.leaf(shop.at(1))];
+    for (const { replica } of tills) replica.withStocks(shop.now(), () => replica.stocks.reserve(TEAPOT, 3, true));
+    shop.run(5_000);
+    const { volume } = shop.at(0).replica.stocks.ledgerOf(TEAPOT);
+    shop.run(5_000);
+    expect([shop.shares, shop.at(0).replica.stocks.ledgerOf(TEAPOT).volume]).toEqual([[0, 0, 0], volume]);
+    expect(shop.finish(shop.want(shop.leaf(shop.at(2)), 4))).toEqual(['done']);
+  });
+
   test('a member that leaves hands over its share, and what reaches it later is reported until an operator reclaims it', () => {
     const shop = new Shop().stocked(9);
     const leaver = shop.members.pop() as WireNode;
@@ -441,7 +464,9 @@ test.each(SEEDS)(
         take: () => polls.set(shop.want(node, amount, take), node),
         reserve: () =>
           polls.set(
-            shop.want(node, amount, () => node.replica.stocks.reserve(TEAPOT, amount)),
+            shop.want(node, amount, () =>
+              node.replica.stocks.reserve(TEAPOT, amount, node.role === 'leaf' && step % 2 === 0),
+            ),
             node,
           ),
         cut: () => node.links.size > 0 && shop.cut(random.pick([...node.links.keys()])),

@@ -1,5 +1,6 @@
 /** `hearsay stock`, and stocks in the other commands. */
 import { expect, test } from 'vitest';
+import { defineCollection, schemaRule, stock } from '../../../../src/app/collections/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { run } from '../../../support/cli-process.ts';
 import { collect } from '../../../support/collect.ts';
@@ -108,3 +109,68 @@ test('an operator finds the share of a lost member, reclaims it, and learns of t
   expect(out).toContain(`till  holds 0: added 10, reclaimed ${lost}, taken 10, given ${lost}`);
   expect((await hearsay('doctor')).out).toContain('1 stock has an overdraft that is not covered');
 }, 60_000);
+
+const PRODUCTS = defineCollection('products', { price: 0, left: stock() });
+
+async function twoMembers(): Promise<[Store, Store]> {
+  const options = { listen: { port: 0 }, validate: schemaRule(PRODUCTS) };
+  const till = await openMember(options);
+  const office = await openMember(options, [till]);
+  await until(() =>
+    [till, office].every((each) => each.status().links.length > 0 && each.status().members.length === 2),
+  );
+  return [till, office];
+}
+
+const leftOn = (store: Store, id: string): number => store.map(`products/${id}`).field('left').stock().get();
+
+const post = async ({ port }: Store, path: string, body: object): Promise<number> => {
+  const headers = { 'content-type': 'application/json' };
+  return (await fetch(`http://127.0.0.1:${port}/v1/${path}`, { method: 'POST', headers, body: JSON.stringify(body) }))
+    .status;
+};
+
+test('imports and stocktakes that run on two members at once count once', async () => {
+  const members = await twoMembers();
+  const everywhere = async (path: string, body: object): Promise<void> => {
+    expect(await Promise.all(members.map((member) => post(member, path, body)))).toEqual([200, 200]);
+    for (const member of members) await member.refresh('', { isPrefix: true, r: 'all' });
+  };
+  for (const id of ['a', 'b', 'c']) {
+    await everywhere('collection/import', { collection: 'products', rows: [{ id, values: { left: 10 } }] });
+    expect(members.map((member) => leftOn(member, id))).toEqual([10, 10]);
+    for (const amount of [14, 9]) {
+      await everywhere(`keys/products%2F${id}?type=stock&field=left`, { op: 'recount', amount });
+      expect(members.map((member) => leftOn(member, id))).toEqual([amount, amount]);
+    }
+  }
+});
+
+test.each([
+  'import - --format csv --prefix products/ --number price --stock left',
+  'import - --format csv --collection products',
+])('%s takes stock, and loads the prices while a machine is off', async (line) => {
+  const [till, office] = await twoMembers();
+  const hearsay = commandOn(till);
+  expect((await hearsay(line, 'id,price,left\ncup,6,24\npot,20,3\n')).code).toBe(0);
+  await until(() => office.map('products/cup').field('left').stock().share > 0);
+  const counted = 'id,price,left\ncup,6,5\npot,20,4\n';
+  expect((await hearsay(line, counted)).err).toContain('add --stocktake');
+  expect((await hearsay(`${line} --stocktake`, counted)).err).toContain('Recounted 2 stocks');
+  expect((await hearsay('stock recount products/pot 2 --field left')).out).toBe('2\n');
+  expect([leftOn(till, 'cup'), leftOn(till, 'pot')]).toEqual([5, 2]);
+
+  await office.close();
+  const next = 'id,price,left\ncup,7,5\nvase,30,8\n';
+  expect(await hearsay(line, next)).toMatchObject({ code: 1, err: expect.stringContaining('Not created: 1 stock') });
+  const prices = ['cup', 'vase'].map((id) => till.map(`products/${id}`).get('price'));
+  expect([prices, leftOn(till, 'vase')]).toEqual([[7, 30], 0]);
+  expect((await hearsay(`${line} --without-quorum`, next)).code).toBe(0);
+  expect(leftOn(till, 'vase')).toBe(8);
+});
+
+test('the hint for a missed quorum names only options that the command has', async () => {
+  const hearsay = commandOn((await shopWithLostMember()).till);
+  const { err } = await hearsay('stock add cup 1 --w all --timeout 50ms');
+  expect(err).toContain('lower --w.');
+});

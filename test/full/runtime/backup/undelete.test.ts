@@ -133,8 +133,16 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
       next: null,
     });
 
-    expect(await undelete('products/')).toMatchObject({ restored: { count: 2 }, summed: { keys: ['products/loose'] } });
+    const loose = { keys: ['products/loose'] };
+    expect(await undelete('products/')).toMatchObject({
+      restored: { count: 1 },
+      summed: { count: 0 },
+      recounted: loose,
+    });
     expect((await undelete('products/', { ...query, parts: true })).restored.count).toBe(0);
+    expect(data.stock('products/loose').get()).toBe(2);
+    for (const count of [1, 0])
+      expect(await undelete('products/', { ...query, addAmounts: true })).toMatchObject({ summed: { count } });
     expect([rows.get('tea'), data.stock('products/loose').get()]).toMatchObject([{ name: 'Tea', left: 7 }, 7]);
     await rows.stock('tea', 'left').take(7);
     await expect(rows.stock('tea', 'left').take(1)).rejects.toMatchObject({ code: 'SoldOut' });

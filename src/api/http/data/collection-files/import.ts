@@ -21,8 +21,8 @@ import { checkKey } from '../../server/callers.ts';
 import { catalogOf } from '../catalog.ts';
 import { signatureOf } from '../row-lookups.ts';
 import { prepareUniques, RowRelations } from '../row-relations.ts';
+import { importingStocks } from '../stock-import.ts';
 import { batchingHostOf } from '../store-host.ts';
-import { creatingStocksOnce } from '../table-import.ts';
 import { allColumns, collectionNamed } from './columns.ts';
 import { type EmptyCells, type GivenRow, RowPlan } from './row-plan.ts';
 import { idPages, StoredRow } from './stored-row.ts';
@@ -44,14 +44,19 @@ interface Request {
 }
 
 export async function importRows(call: Call): Promise<Answer> {
-  const { store, body, caller } = call;
+  const { body, caller } = call;
   const name = body['collection'] as string;
   checkKey(caller, `${name}/`, true, true);
   const catalog = catalogOf(call);
   const collection = collectionNamed(catalog, name);
   const request = { call, catalog, collection, rows: givenRows(collection, body['rows'] as readonly SentRow[]) };
   if (body['isDryRun'] === true) return { json: await checkRows(request) };
-  return { json: await creatingStocksOnce(store, stocksIn(request), call.signal(), () => writeRows(request)) };
+  const stocks = stocksIn(request);
+  const write = (skipped: ReadonlySet<ExportedItem>): Promise<ImportAnswer> => {
+    for (const [item, leaveOut] of stocks) if (skipped.has(item)) leaveOut();
+    return writeRows(request);
+  };
+  return { json: await importingStocks(call, [...stocks.keys()], write) };
 }
 
 function givenRows(collection: DescribedCollection, sent: readonly SentRow[]): GivenRow[] {
@@ -74,13 +79,17 @@ function givenRows(collection: DescribedCollection, sent: readonly SentRow[]): G
   });
 }
 
-function stocksIn({ collection, rows }: Request): ExportedItem[] {
-  const stocks = collection.fields.map(({ description }) => description).filter(({ type }) => type === 'stock');
-  return stocks.flatMap(({ name, storedName }) =>
-    rows
-      .filter(({ cells }) => cells.get(name) !== undefined)
-      .map(({ id }) => ({ key: `${collection.name}/${id}`, fields: [storedName], type: 'stock' as const })),
-  );
+/** Returns an item for each cell of a stock, with a function that removes the cell from its row. */
+function stocksIn({ collection, rows }: Request): Map<ExportedItem, () => void> {
+  const stocks = new Map<ExportedItem, () => void>();
+  for (const { name, storedName, type } of collection.fields.map(({ description }) => description)) {
+    for (const { id, cells } of type === 'stock' ? rows : []) {
+      const [key, value] = [`${collection.name}/${id}`, cells.get(name)];
+      if (value !== undefined)
+        stocks.set({ key, fields: [storedName], type: 'stock', value }, () => cells.delete(name));
+    }
+  }
+  return stocks;
 }
 
 function plansOf({ call: { store, body }, catalog, collection, rows }: Request): RowPlan[] {

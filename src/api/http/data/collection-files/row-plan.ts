@@ -42,7 +42,7 @@ import { StoredRow } from './stored-row.ts';
 export interface GivenRow {
   readonly id: string;
   /** By the name of the column. An empty cell is undefined. */
-  readonly cells: ReadonlyMap<string, Value | undefined>;
+  readonly cells: Map<string, Value | undefined>;
 }
 
 export type EmptyCells = 'keep' | 'clear';

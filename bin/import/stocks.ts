@@ -1,0 +1,67 @@
+/** Adds the options for stocks to the requests of one import, and reports what has happened to the stocks. */
+import { EXIT, failureOf } from '../failure.ts';
+import { note } from '../output.ts';
+import { counted } from '../spaces-text.ts';
+
+export interface StockOptions {
+  readonly stocktake?: boolean;
+  readonly withoutQuorum?: boolean;
+}
+
+interface StockCounts {
+  readonly keptStocks?: number;
+  readonly skippedStocks?: number;
+  readonly recountedStocks?: number;
+}
+
+export class StockImport {
+  readonly #counts = { keptStocks: 0, skippedStocks: 0, recountedStocks: 0 };
+  readonly #isStocktake: true | undefined;
+  /** Undefined is the default, which nodes of earlier releases have too. */
+  #newStocks: 'skip' | 'alone' | undefined;
+
+  constructor({ stocktake, withoutQuorum }: StockOptions) {
+    this.#isStocktake = stocktake === true || undefined;
+    this.#newStocks = withoutQuorum === true ? 'alone' : undefined;
+  }
+
+  /** `post` sends one request with these further fields. Once a quorum has failed, all but the new stocks is imported. */
+  async send<Answer extends object>(post: (fields: object) => Promise<Answer>): Promise<Answer> {
+    const attempt = (): Promise<Answer> => post({ newStocks: this.#newStocks, isStocktake: this.#isStocktake });
+    const answer = await attempt().catch(async (error: unknown) => {
+      if (this.#newStocks !== undefined || failureOf(error).code !== 'QuorumNotReached') throw error;
+      this.#newStocks = 'skip';
+      return attempt().catch((later: unknown) => {
+        // A node of an earlier release does not know the field.
+        throw /\bnewStocks\b/.test(failureOf(later).message) ? error : later;
+      });
+    });
+    for (const name of ['keptStocks', 'skippedStocks', 'recountedStocks'] as const)
+      this.#counts[name] += (answer as StockCounts)[name] ?? 0;
+    if (this.#counts.skippedStocks > 0) process.exitCode = EXIT.failed;
+    return answer;
+  }
+
+  /** Omits the counts that are 0. */
+  json(): StockCounts {
+    return Object.fromEntries(Object.entries(this.#counts).filter(([, count]) => count > 0));
+  }
+
+  report(): void {
+    const { keptStocks, skippedStocks, recountedStocks } = this.#counts;
+    noteKeptStocks(keptStocks);
+    if (this.#isStocktake) note(`Recounted ${counted(recountedStocks, 'stock')} with another amount than in the file.`);
+    if (skippedStocks > 0)
+      note(
+        `Not created: ${counted(skippedStocks, 'stock')}, because too few members are connected. Everything else was imported.`,
+        'Import the file again when they are back. If no other member can have imported it, add --without-quorum.',
+      );
+  }
+}
+
+export function noteKeptStocks(count: number): void {
+  if (count === 0) return;
+  note(
+    `Left alone: ${counted(count, 'stock')} with another amount than in the file. An import only creates stocks. If the file has what is on the shelf now, add --stocktake.`,
+  );
+}

@@ -1,0 +1,83 @@
+/**
+ * What an import does about stocks. It creates those that are absent, and recounts the others only in a stocktake.
+ *
+ * Two members that both create a stock add its amount twice. So the connected members take turns. A quorum is read before
+ * the import and written after it, for the members that are not connected.
+ */
+import type { Host } from '../../../../crdts/host.ts';
+import { type Path, typed } from '../../../../crdts/path.ts';
+import { StockHandle } from '../../../../crdts/stock.ts';
+import { prefixOf } from '../../../core/inspect/names.ts';
+import type { ExportedItem } from '../../../core/replica/data/exported-item.ts';
+import type { BatchingHost } from '../../types/api-store.ts';
+import type { Call } from '../route.ts';
+import { BOOLEAN, COUNT, oneOf } from '../schema.ts';
+import { hasStock, inStockTurn } from './stocks.ts';
+import { batchingHostOf, readingHostOf } from './store-host.ts';
+
+/** The recounts that wait for their shares at one time. */
+const RECOUNTS_AT_ONCE = 100;
+
+export const STOCK_IMPORT_BODY = {
+  'newStocks?': {
+    ...oneOf('quorum', 'skip', 'alone'),
+    description:
+      'With `skip` and `alone`, no quorum is needed: absent stocks are left out, or created anyway. Default: quorum.',
+  },
+  'isStocktake?': { ...BOOLEAN, description: 'Recount the stocks that exist, after the batch.' },
+};
+
+export const STOCK_IMPORT_ANSWER = { 'skippedStocks?': COUNT, 'recountedStocks?': COUNT };
+
+const mapOf = ({ key, fields = [] }: ExportedItem): Path => typed(prefixOf(key, fields), 'map');
+
+export const hasStockAt = (host: Host<unknown>, item: ExportedItem): boolean => hasStock(host, mapOf(item));
+
+/**
+ * Runs `write`, which imports `items` without the `skipped` ones. Throws `QuorumNotReached`, and in a stocktake the errors
+ * of a take.
+ */
+export async function importingStocks(
+  call: Call,
+  items: readonly ExportedItem[],
+  write: (skipped: ReadonlySet<ExportedItem>) => Promise<object>,
+): Promise<object> {
+  const stocks = items.filter(({ type }) => type === 'stock');
+  if (stocks.length === 0) return write(new Set());
+  const [{ store, body }, signal] = [call, call.signal()];
+  const { newStocks = 'quorum', isStocktake = false } = body;
+  const absent = (): ExportedItem[] => stocks.filter((item) => !hasStockAt(readingHostOf(store), item));
+  // Without a quorum, the request then fails before it has written anything.
+  const keys = new Set([...stocks.slice(0, 1), ...absent()].map(({ key }) => key));
+  for (const key of newStocks === 'quorum' ? keys : []) await store.refresh(key, { r: 'quorum', signal });
+  const work = async (): Promise<object> => {
+    const skipped = new Set(newStocks === 'skip' ? absent() : []);
+    const result = { ...(await write(skipped)), ...(skipped.size > 0 && { skippedStocks: skipped.size }) };
+    if (isStocktake !== true) return result;
+    const recountedStocks = await recount(
+      batchingHostOf(store),
+      stocks.filter((item) => !skipped.has(item)),
+    );
+    return { ...result, keptStocks: 0, recountedStocks };
+  };
+  const needsTurn = isStocktake === true || (newStocks !== 'skip' && absent().length > 0);
+  const result = await (needsTurn ? inStockTurn(store, signal, work) : work());
+  if (newStocks === 'quorum')
+    await (store.with({ w: 'quorum', signal }).key('')['host'] as BatchingHost).batch(() => {}, stocks.map(mapOf));
+  return result;
+}
+
+/** Returns the number of stocks that had another amount. One that fails does not keep the others from being recounted. */
+async function recount(host: BatchingHost, items: readonly ExportedItem[]): Promise<number> {
+  const differing = items
+    .map((item) => ({ stock: new StockHandle(host, mapOf(item)), amount: Number(item.value) }))
+    .filter(({ stock, amount }) => stock.get() !== amount);
+  const failures: unknown[] = [];
+  for (let at = 0; at < differing.length; at += RECOUNTS_AT_ONCE) {
+    const some = differing.slice(at, at + RECOUNTS_AT_ONCE);
+    for (const outcome of await Promise.allSettled(some.map(async ({ stock, amount }) => stock.recount(amount))))
+      if (outcome.status === 'rejected') failures.push(outcome.reason);
+  }
+  if (failures.length > 0) throw failures[0] as Error;
+  return differing.length;
+}

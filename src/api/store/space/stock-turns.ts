@@ -1,0 +1,50 @@
+/**
+ * Lets the connected members take turns at an import or a stocktake. Each writes the difference between an amount and its
+ * ledger, so two at once would both write it. A turn is a claim (src/core/replica/stock/reclaims.ts), and begins once this
+ * member has what the others had.
+ */
+import { hasCode, type HearsayError } from '../../../../crdts/error.ts';
+import { TURN } from '../../../core/replica/stock/reclaims.ts';
+import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
+import type { Node } from '../../../runtime/node/node.ts';
+import type { LocalStocks } from './local-stocks.ts';
+
+/** Two claims that meet both fail, so each waits for a random time up to this before the next. */
+const PAUSE_MS_MAX = 200;
+
+/** Rejects like `work`, or with the signal's reason. A member that is linked but does not answer is waited for only once. */
+export async function inTurn<Result>(
+  node: Node,
+  stocks: LocalStocks,
+  work: () => Promise<Result>,
+  signal: AbortSignal,
+): Promise<Result> {
+  const { keeper } = stocks;
+  if (!keeper.isResident) return work();
+  while (!(await claim(node, stocks, signal))) {
+    await new Promise((resolve) => setTimeout(resolve, Math.random() * PAUSE_MS_MAX));
+    signal.throwIfAborted();
+  }
+  try {
+    return await work();
+  } finally {
+    keeper.reclaims.end(TURN);
+  }
+}
+
+/** Resolves with false if it is somebody else's turn. */
+async function claim(node: Node, stocks: LocalStocks, signal: AbortSignal): Promise<boolean> {
+  const { reclaims } = stocks.keeper;
+  if (reclaims.has(TURN)) return false;
+  node.change((replica, at) => replica.withStocks(at, () => reclaims.begin(TURN, at.monoMs + QUORUM_TIMEOUT_MS)));
+  try {
+    await stocks.until(() => reclaims.outcomeOf(TURN), signal);
+    return true;
+  } catch (error) {
+    const isUnclaimed = hasCode(error, ['QuorumNotReached']);
+    if (isUnclaimed && (error as HearsayError).facts['missing'] !== undefined) return true;
+    reclaims.end(TURN);
+    if (isUnclaimed) return false;
+    throw error;
+  }
+}
