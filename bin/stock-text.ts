@@ -7,6 +7,17 @@ import { dim, placeText, timeText } from './records.ts';
 export const stockPlace = ({ key, fields }: Pick<StockReport, 'key' | 'fields'>): string =>
   placeText({ key, fields, type: 'stock' });
 
+export const amountText = ({ amount, shortfall }: StockReport): string =>
+  shortfall === undefined ? String(amount) : `${amount} (short by ${shortfall.amount})`;
+
+export function shortfallLines({ shortfall }: StockReport): string[] {
+  if (shortfall === undefined) return [];
+  const takes = shortfall.takes.map(({ atMs, holder, amount, keys }) =>
+    `  ${timeText(atMs)}  ${amount} by ${holder.slice(0, 8)}  ${keys.map(oneLine).join(', ')}`.trimEnd(),
+  );
+  return [`Short by ${shortfall.amount}.${takes.length > 0 ? ' The latest takes:' : ''}`, ...takes];
+}
+
 export const SHARE_HEAD = ['HOLDER', 'ID', 'ROLE', 'STATE', 'SHARE', 'OVERDRAFT'];
 
 export const shareRow = (each: StockShare): string[] => [

@@ -23,5 +23,5 @@ export type {
   Thing,
   TtlOption,
 } from './handles.ts';
-export type { StockHandle } from './stock.ts';
+export type { StockHandle, TakeOptions } from './stock.ts';
 export { Replica, type ReplicaOptions } from './replica.ts';

@@ -11,12 +11,15 @@
  * Two things break that rule: reclaiming the share of a lost holder, and a holder that runs twice or has forgotten its
  * own writes. Its share can then fall below zero. That is an *overdraft*, and the ledger keeps it on record.
  *
+ * A generation can give up the guarantee, and *allow a shortfall*. A take that has already happened then needs no share.
+ * The other holders pay the debt, and only a negative sum of all shares is reported.
+ *
  * A delete closes the open *generation* and leaves the ledger as it is, because a holder that is cut off may still take
  * from it. Opening that generation again restores the exact amount, however often that is done. An addition after a
  * delete begins the next generation, at zero. An addition that has not seen the delete cancels it.
  *
  * Source: Balegas et al., *Extending eventually consistent cloud databases for enforcing numeric invariants* (2015).
- * Generations, reclaiming and overdrafts are our additions.
+ * Generations, reclaiming, overdrafts and shortfalls are our additions.
  */
 import { readStored } from './corruption.ts';
 import { HearsayError, overLimit } from './error.ts';
@@ -25,6 +28,8 @@ import type { Entry } from './record.ts';
 import type { Edit } from './records.ts';
 import {
   GENERATION_MAX,
+  isAllowance,
+  isHappened,
   isTransfer,
   type Line,
   linePath,
@@ -44,6 +49,7 @@ export interface LedgerSource {
 interface Generation {
   readonly number: number;
   isOpen: boolean;
+  allowsShortfall: boolean;
   /** The sum of `shares`. */
   total: bigint;
   /** By holder, without empty shares. A share is negative if it is overdrawn, or if a write that raises it has not arrived. */
@@ -111,6 +117,7 @@ export class Ledger {
     const generation = this.#generations.get(number) ?? {
       number,
       isOpen: false,
+      allowsShortfall: false,
       total: 0n,
       shares: new Map(),
       paid: new Map(),
@@ -143,7 +150,7 @@ export class Ledger {
   /** What `add` needs to bring the stock up to `amount`. An addition first covers what was taken beyond the stock. */
   lackingFor(amount: number): bigint {
     const lacking = BigInt(amount) - this.amount;
-    return lacking > 0n ? lacking + positive(-(this.#open.at(-1)?.total ?? 0n)) : 0n;
+    return lacking >= 0n ? lacking + positive(-(this.#open.at(-1)?.total ?? 0n)) : 0n;
   }
 
   /** The holders that have a share or an overdraft in an open generation, sorted. */
@@ -161,9 +168,25 @@ export class Ledger {
     return sumOf(this.#open.map(({ shares }) => positive(-(shares.get(holder) ?? 0n))));
   }
 
-  /** The part of this holder's overdraft that others have paid. */
-  paidFor(holder: string): bigint {
-    return sumOf(this.#open.map(({ paid }) => paid.get(holder) ?? 0n));
+  /** What this holder has spent twice, and how much of that others have not paid. Debts are normal where a shortfall is allowed. */
+  overdraftOf(holder: string): { readonly total: bigint; readonly unpaid: bigint } {
+    const strict = this.#open.filter(({ allowsShortfall }) => !allowsShortfall);
+    const unpaid = sumOf(strict.map(({ shares }) => positive(-(shares.get(holder) ?? 0n))));
+    return { total: unpaid + sumOf(strict.map(({ paid }) => paid.get(holder) ?? 0n)), unpaid };
+  }
+
+  get allowsShortfall(): boolean {
+    return this.#open.at(-1)?.allowsShortfall === true;
+  }
+
+  /** Like `allowsShortfall`, for a generation that may be closed. Undefined if the generation has never been used. */
+  allowsShortfallIn(generation: number): boolean | undefined {
+    return this.#generations.get(generation)?.allowsShortfall;
+  }
+
+  /** How much more was taken than added, where that is allowed. */
+  get shortfall(): bigint {
+    return sumOf(this.#open.map(({ allowsShortfall, total }) => (allowsShortfall ? positive(-total) : 0n)));
   }
 
   /** Whether this holder has a share, also in a closed generation. */
@@ -176,13 +199,18 @@ export class Ledger {
     return this.#generations.get(generation)?.shares.get(holder) ?? 0n;
   }
 
-  /** These four are sums of lines in all generations, so they only grow. */
+  /** These five are sums of lines in all generations, so they only grow. */
   get volume(): bigint {
     return this.#sums.get(EVERYTHING) ?? 0n;
   }
 
   get taken(): bigint {
     return this.#sums.get('-') ?? 0n;
+  }
+
+  /** The part of `taken` that had already happened. */
+  get happened(): bigint {
+    return this.#sums.get(HAPPENED) ?? 0n;
   }
 
   writtenBy(holder: string): bigint {
@@ -210,6 +238,29 @@ export class Ledger {
   /** Takes from the writer's share. Throws `SoldOut`, `ShareTooSmall` or `InvalidAmount`. */
   take(writer: string, amount: number): Edit[] {
     return this.#spend(writer, amount, '-', '');
+  }
+
+  /** Takes without regard to the writer's share. Throws `SoldOut` if there is no stock, `NotPermitted` or `InvalidAmount`. */
+  takeHappened(writer: string, amount: number): Edit[] {
+    const generation = this.#open.at(-1)?.number;
+    if (checkedAmount(amount) === 0) return [];
+    if (generation === undefined) throw this.shortage(writer, amount);
+    if (!this.allowsShortfall) {
+      const text = `The stock ${nameOf(this.#map)} takes only what is left. For a take that has already happened, allow a shortfall first.`;
+      throw new HearsayError('NotPermitted', text, placeOfStock(this.#map));
+    }
+    return [
+      this.#edit({ generation, writer, sign: '-', other: '' }, amount),
+      this.#edit({ generation, writer, sign: '>', other: writer }, amount),
+    ];
+  }
+
+  /** It creates the stock if needed. Throws `InvalidAmount`. */
+  allowShortfall(writer: string): Edit[] {
+    if (this.allowsShortfall) return [];
+    const generation = this.#open.at(-1)?.number ?? this.#lastGeneration + 1;
+    const allowance = this.#edit({ generation, writer, sign: '<', other: writer }, 1);
+    return this.exists ? [allowance] : [...this.add(writer, 0), allowance];
   }
 
   /** Moves an amount from the writer's share to that of `receiver`. Throws like `take`. */
@@ -266,9 +317,8 @@ export class Ledger {
   /** Returns the error for a holder that wants more than its share. With `isFenced`, it may use none of that. */
   shortage(holder: string, wanted: number, isFenced = false): HearsayError {
     const [left, share] = [Number(this.amount), isFenced ? 0 : Number(this.shareOf(holder))];
-    const place = placeOfStock(this.#map);
-    const facts = { ...place, wanted, left, share };
-    const start = `Cannot take ${wanted} of ${JSON.stringify([place.key, ...place.fields].join('.'))}`;
+    const facts = { ...placeOfStock(this.#map), wanted, left, share };
+    const start = `Cannot take ${wanted} of ${nameOf(this.#map)}`;
     const state = this.exists ? `has ${left} left` : 'does not exist';
     if (left < wanted) return new HearsayError('SoldOut', `${start}: the stock ${state}.`, facts);
     const holders = this.holders.filter((each) => each !== holder && this.shareOf(each) > 0n);
@@ -283,16 +333,24 @@ export class Ledger {
   }
 }
 
-const EVERYTHING = '*';
+function nameOf(map: Path): string {
+  const { key, fields } = placeOfStock(map);
+  return JSON.stringify([key, ...fields].join('.'));
+}
+
+const [EVERYTHING, HAPPENED] = ['*', '?'];
 
 /** Returns the names of the sums that include the line. */
-function sumsOf({ writer, sign, other }: Line): string[] {
+function sumsOf(line: Line): string[] {
+  const { writer, sign, other } = line;
+  if (isHappened(line)) return [EVERYTHING, writer, HAPPENED];
   if (sign === '-') return [EVERYTHING, writer, '-'];
   return sign === '>' ? [EVERYTHING, writer, `${writer}>${other}`] : [EVERYTHING, writer];
 }
 
-function enter(generation: Generation, { writer, sign, other }: Line, amount: bigint): void {
-  const { shares, paid } = generation;
+function enter(generation: Generation, line: Line, amount: bigint): void {
+  const [{ shares, paid }, { writer, sign, other }] = [generation, line];
+  if (isAllowance(line)) generation.allowsShortfall = amount > 0n;
   if (!isTransfer({ sign })) generation.total += sign === '+' ? amount : -amount;
   if (sign === '+') return raise(shares, other || writer, amount);
   const gain = sign === '<' ? amount : -amount;

@@ -9,6 +9,10 @@
  *     text(teapot) m text(~stock:1:A>B) c     what A has given to B
  *     text(teapot) m text(~stock:1:A<B) c     what A has reclaimed from B, which was lost
  *     text(teapot) m text(~stock:1:A!B) c     what A has paid of B's overdraft
+ *     text(teapot) m text(~stock:1:A<A) c     A has allowed takes that have already happened
+ *     text(teapot) m text(~stock:1:A>A) c     how much of what A has taken had already happened
+ *
+ * The last two move nothing, so earlier releases compute the same amounts and shares.
  *
  * The counters are the *ledger*. Each only grows, and only the holder that it names first writes it.
  */
@@ -82,6 +86,15 @@ export const isLedgerPath = (path: Path): boolean => Boolean(stockRecordAt(path)
 
 /** Whether the line only moves an amount between shares. */
 export const isTransfer = ({ sign }: Pick<Line, 'sign'>): boolean => sign !== '+' && sign !== '-';
+
+export const isAllowance = ({ writer, sign, other }: Line): boolean => sign === '<' && other === writer;
+
+export const isHappened = ({ writer, sign, other }: Line): boolean => sign === '>' && other === writer;
+
+export function isAllowancePath(path: Path): boolean {
+  const line = stockRecordAt(path)?.line;
+  return Boolean(line && isAllowance(line));
+}
 
 export function isTransferPath(path: Path): boolean {
   const line = stockRecordAt(path)?.line;

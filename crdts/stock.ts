@@ -5,6 +5,14 @@ import type { Path } from './path.ts';
 import { checkedAmount, Ledger } from './stock-ledger.ts';
 import { isHolder } from './stock-path.ts';
 
+export interface TakeOptions {
+  /**
+   * The items are gone already, as when a customer holds them. The take then succeeds at once, also offline and beyond what is
+   * left. It throws `NotPermitted` unless the stock `allowsShortfall`. Default: false.
+   */
+  readonly hasHappened?: boolean | undefined;
+}
+
 /**
  * An amount that never falls below zero, even while replicas are cut off from each other. It is divided into shares,
  * and each replica takes only from its own.
@@ -35,6 +43,16 @@ export class StockHandle<W> {
     return keeper.isFenced?.(this.path) === true ? 0 : Number(this.#ledger.shareOf(keeper.holder));
   }
 
+  /** Whether the stock takes what `hasHappened`. */
+  get allowsShortfall(): boolean {
+    return this.#ledger.allowsShortfall;
+  }
+
+  /** How much more was taken than added, as far as this replica knows. `get()` is then 0. Additions cover this first. */
+  get shortfall(): number {
+    return Number(this.#ledger.shortfall);
+  }
+
   /** The id under which this replica holds its share. */
   get holder(): string {
     return this.#keeper.holder;
@@ -63,26 +81,39 @@ export class StockHandle<W> {
    * less is left, or with `ShareUnreachable`. Inside a batch, and without a store, it cannot wait, and throws `SoldOut` or
    * `ShareTooSmall`. Throws `InvalidAmount`.
    */
-  take(amount = 1): W {
-    const attempt = (): W => {
-      const writer = this.#writer;
-      return this.#host.write(this.#spendable(amount).take(writer, amount));
-    };
-    return this.#host.taking === undefined ? attempt() : this.#host.taking(attempt);
+  take(amount = 1, { hasHappened }: TakeOptions = {}): W {
+    return taking(this.#host, () => this.#take(amount, hasHappened === true));
+  }
+
+  #take(amount: number, hasHappened: boolean): W {
+    const writer = this.#writer;
+    return this.#host.write(
+      hasHappened ? this.#ledger.takeHappened(writer, amount) : this.#spendable(amount).take(writer, amount),
+    );
+  }
+
+  /**
+   * Allows takes that `hasHappened`, until the stock is deleted. More can then be taken than there is. It creates the stock
+   * if needed. Members refuse it from a leaf, unless the same batch creates the stock.
+   */
+  allowShortfall(): W {
+    const writer = this.#writer;
+    return this.#host.write(this.#ledger.allowShortfall(writer));
   }
 
   /**
    * Records a stocktake: adds or takes the difference between `amount` and what this replica knows to be left. So a repeat
-   * writes nothing, and a sale that arrives later lowers the result. It creates the stock if needed. Fails like `take`.
+   * writes nothing, and a sale that arrives later lowers the result. It creates the stock if needed. Unless that
+   * `allowsShortfall`, a lower count fails like `take`.
    */
   recount(amount: number): W {
-    const attempt = (): W => {
-      const excess = Number(this.#ledger.amount - BigInt(checkedAmount(amount)));
-      if (excess > 0) return this.#host.write(this.#spendable(excess).take(this.#writer, excess));
-      const lacking = Number(this.#ledger.lackingFor(amount));
-      return lacking === 0 && this.#ledger.exists ? this.#host.write([]) : this.add(lacking);
-    };
-    return this.#host.taking === undefined ? attempt() : this.#host.taking(attempt);
+    return taking(this.#host, () => {
+      const ledger = this.#ledger;
+      const excess = Number(ledger.amount - BigInt(checkedAmount(amount)));
+      if (excess > 0) return this.#take(excess, ledger.allowsShortfall);
+      const lacking = Number(ledger.lackingFor(amount));
+      return lacking === 0 && ledger.exists ? this.#host.write([]) : this.add(lacking);
+    });
   }
 
   /**
@@ -132,6 +163,9 @@ export class StockHandle<W> {
     throw new HearsayError('NotPermitted', 'This view of the data holds no share of a stock.');
   }
 }
+
+const taking = <W>(host: Host<W>, attempt: () => W): W =>
+  host.taking === undefined ? attempt() : host.taking(attempt);
 
 function needsStore(): never {
   throw new HearsayError('NotPermitted', 'Only a store can reserve a share. Use give() to move one.');

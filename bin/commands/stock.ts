@@ -9,23 +9,29 @@ import { PREFIX_MIN } from '../members.ts';
 import { type Json, note, oneLine, print, printJson, valueText } from '../output.ts';
 import { itemsOf, type PageOptions, rowsText } from '../records.ts';
 import { type NodeOptions, type Source, sourceOf } from '../source.ts';
-import { SHARE_HEAD, shareRow, sharesText, stockPlace } from '../stock-text.ts';
+import { amountText, SHARE_HEAD, shareRow, sharesText, shortfallLines, stockPlace } from '../stock-text.ts';
 import { stockFieldsOf, typesAt } from '../types-at.ts';
 import { warnOfWildcards } from '../wildcards.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
 import { checkOtherTypes } from './other-types.ts';
 
+export interface ChangeOptions extends PlaceOptions {
+  readonly happened?: boolean;
+}
+
 export async function change(
-  op: 'add' | 'take' | 'recount',
+  op: 'add' | 'take' | 'recount' | 'allowShortfall',
   key: string,
-  amount: number,
-  options: PlaceOptions,
+  amount: number | undefined,
+  options: ChangeOptions,
 ): Promise<void> {
   // A take never creates a stock.
   const warnOfOtherTypes = op !== 'take' ? checkOtherTypes(key, 'stock', options) : undefined;
-  const answer = await ask<{ value: Json }>(options, 'POST', key, placeQuery(options, 'stock'), { op, amount }).catch(
-    (error) => withFieldHint(error, key, options),
-  );
+  const answer = await ask<{ value: Json }>(options, 'POST', key, placeQuery(options, 'stock'), {
+    op,
+    amount,
+    hasHappened: options.happened,
+  }).catch((error) => withFieldHint(error, key, options));
   await (options.json ? printJson(answer) : print(valueText(answer.value)));
   await warnOfOtherTypes?.();
 }
@@ -45,15 +51,15 @@ export async function shares(key: string, options: PlaceOptions): Promise<void> 
   const stock = await source.ask<StockReport>('GET', `/v1/stocks/${keySegment(key)}`, { field: options.field });
   if (options.json) return await printJson(stock);
   for (const line of rowsText(SHARE_HEAD, stock.shares.map(shareRow))) await print(line);
-  note(`${stock.amount} left.`);
+  note(`${stock.amount} left.`, ...shortfallLines(stock));
 }
 
 export interface ListOptions extends NodeOptions, PageOptions {
   readonly problems?: boolean;
 }
 
-const hasProblem = ({ shares: all }: StockReport): boolean =>
-  all.some((each) => each.overdraft > 0 || isOutOfReach(each));
+const hasProblem = ({ shares: all, shortfall }: StockReport): boolean =>
+  shortfall !== undefined || all.some((each) => each.overdraft > 0 || isOutOfReach(each));
 
 export async function list(prefix: string, { json, problems, ...options }: ListOptions): Promise<void> {
   await using source = await sourceOf(options);
@@ -65,11 +71,11 @@ export async function list(prefix: string, { json, problems, ...options }: ListO
   const rows: string[][] = [];
   for await (const stock of stocks) {
     if (json) await printJson(stock);
-    else rows.push([stockPlace(stock), String(stock.amount), sharesText(stock.shares)]);
+    else rows.push([stockPlace(stock), amountText(stock), sharesText(stock.shares)]);
   }
   for (const line of rowsText(['STOCK', 'LEFT', 'SHARES'], rows)) await print(line);
   if (json || rows.length > 0) return;
-  note(problems ? 'No stock has an overdraft, or a share that is out of reach.' : 'No stocks.');
+  note(problems ? 'No stock has an overdraft, a shortfall, or a share that is out of reach.' : 'No stocks.');
   warnOfWildcards(prefix, 'hearsay stock ls');
 }
 

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { parseCount, parseTimeout } from '../arguments.ts';
 import type { PlaceOptions } from '../commands/data.ts';
-import type { ListOptions, ReclaimOptions } from '../commands/stock.ts';
+import type { ChangeOptions, ListOptions, ReclaimOptions } from '../commands/stock.ts';
 import { examples, nodeCommand, placeCommand, readOnlyCommand, withDir, withSpace, withW } from './common.ts';
 
 const stock = () => import('../commands/stock.ts');
@@ -25,6 +25,7 @@ export function defineStock(program: Command): void {
 
   withW(placeCommand(commands, 'take', 'Take from a stock, all or nothing, and print what is left.'))
     .argument('[amount]', 'a whole number', AMOUNT, 1)
+    .option('--happened', 'the items are gone already: take them even if none are left')
     .addHelpText(
       'after',
       `
@@ -32,7 +33,7 @@ It fails with SoldOut if less is left, and with ShareUnreachable if the rest is
 held by replicas that do not answer within --timeout.`,
     )
     .addHelpText('after', examples('hearsay stock take teapot', 'hearsay stock take teapot 2'))
-    .action(async (key: string, amount: number, options: PlaceOptions) =>
+    .action(async (key: string, amount: number, options: ChangeOptions) =>
       (await stock()).change('take', key, amount, options),
     );
 
@@ -49,13 +50,20 @@ later lowers the amount, even if it was made before the count.`,
       (await stock()).change('recount', key, amount, options),
     );
 
+  withW(placeCommand(commands, 'allow-shortfall', 'Let a stock take sales that have already happened.'))
+    .addHelpText('after', '\nMore can then be taken than there is. It lasts until the stock is deleted.')
+    .addHelpText('after', examples('hearsay stock allow-shortfall products/cup --field left'))
+    .action(async (key: string, options: PlaceOptions) =>
+      (await stock()).change('allowShortfall', key, undefined, options),
+    );
+
   withDir(placeCommand(commands, 'shares', 'List the holders of a stock, with their shares and overdrafts.'))
     .addHelpText('after', examples('hearsay stock shares teapot'))
     .action(async (key: string, options: PlaceOptions) => (await stock()).shares(key, options));
 
   withSpace(readOnlyCommand(commands, 'ls', 'List stocks, with their amounts and shares.'))
     .argument('[prefix]', 'list only the keys that start with this text', '')
-    .option('--problems', 'only stocks with an overdraft, or with a share that is out of reach')
+    .option('--problems', 'only stocks with an overdraft, a shortfall, or a share out of reach')
     .option('-n, --limit <stocks>', 'print at most this many stocks; default: 100', parseCount(1, 1_000_000_000))
     .option('--all', 'print all stocks, fetching them page by page')
     .option('--after <cursor>', 'continue an earlier listing')

@@ -5,6 +5,7 @@ import { counted } from '../spaces-text.ts';
 
 export interface StockOptions {
   readonly stocktake?: boolean;
+  readonly allowShortfall?: boolean;
   readonly withoutQuorum?: boolean;
 }
 
@@ -17,17 +18,20 @@ interface StockCounts {
 export class StockImport {
   readonly #counts = { keptStocks: 0, skippedStocks: 0, recountedStocks: 0 };
   readonly #isStocktake: true | undefined;
+  readonly #allowsShortfall: true | undefined;
   /** Undefined is the default, which nodes of earlier releases have too. */
   #newStocks: 'skip' | 'alone' | undefined;
 
-  constructor({ stocktake, withoutQuorum }: StockOptions) {
+  constructor({ stocktake, allowShortfall, withoutQuorum }: StockOptions) {
+    this.#allowsShortfall = allowShortfall === true || undefined;
     this.#isStocktake = stocktake === true || undefined;
     this.#newStocks = withoutQuorum === true ? 'alone' : undefined;
   }
 
   /** `post` sends one request with these further fields. Once a quorum has failed, all but the new stocks is imported. */
   async send<Answer extends object>(post: (fields: object) => Promise<Answer>): Promise<Answer> {
-    const attempt = (): Promise<Answer> => post({ newStocks: this.#newStocks, isStocktake: this.#isStocktake });
+    const attempt = (): Promise<Answer> =>
+      post({ newStocks: this.#newStocks, isStocktake: this.#isStocktake, allowsShortfall: this.#allowsShortfall });
     const answer = await attempt().catch(async (error: unknown) => {
       if (this.#newStocks !== undefined || failureOf(error).code !== 'QuorumNotReached') throw error;
       this.#newStocks = 'skip';

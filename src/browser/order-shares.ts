@@ -3,7 +3,7 @@
  * counted on the same items.
  */
 import type { Path } from '../../crdts/path.ts';
-import { stockRecordAt } from '../../crdts/stock-path.ts';
+import { isHappened, stockRecordAt } from '../../crdts/stock-path.ts';
 import { Refusal } from '../core/quorum/operations.ts';
 import type { Keeper } from '../core/replica/stock/keeper.ts';
 import type { Intent } from './intent.ts';
@@ -21,8 +21,9 @@ export function shortageOf(intents: readonly Intent[], keeper: Keeper): Refusal 
       return new Refusal(intent.path, keeper.ledgerOf(map).shortage(holder, intent.amount, true));
     const sum = spent.get(map + generation) ?? { map, generation, amount: 0 };
     spent.set(map + generation, sum);
-    if (line.sign !== '+') sum.amount += intent.amount;
-    else if (line.other === '') sum.amount -= intent.amount;
+    // A take that has already happened needs no share, so its two lines cancel out.
+    if (isHappened(line) || (line.sign === '+' && line.other === '')) sum.amount -= intent.amount;
+    else if (line.sign === '-' || line.sign === '>') sum.amount += intent.amount;
   }
   for (const { map, generation, amount } of spent.values()) {
     const [ledger, isFenced] = [keeper.ledgerOf(map), keeper.isFenced(map)];

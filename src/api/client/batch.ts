@@ -27,6 +27,7 @@ export type BatchOperation =
       | { readonly op: 'delete'; readonly type: 'register'; readonly value: Value }
       | { readonly op: 'add'; readonly type: 'counter'; readonly amount?: number }
       | { readonly op: 'add' | 'take'; readonly type: 'stock'; readonly amount?: number }
+      | { readonly op: 'take'; readonly type: 'stock'; readonly amount?: number; readonly hasHappened: boolean }
       | ({ readonly op: 'add'; readonly type: 'set' | 'set-remove-wins'; readonly value: Value } & TtlOption)
       | { readonly op: 'remove'; readonly type: 'set' | 'set-remove-wins'; readonly value: Value }
       | ({ readonly op: 'insert'; readonly type: 'list'; readonly value: Value; readonly index?: number } & TtlOption)

@@ -2,6 +2,7 @@
  * Handles for values on a remote node. They mirror the library's handles (crdts/handles.ts), but each call is a
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
+import type { TakeOptions } from '../../../crdts/stock.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import { itemsOfFields } from '../../../crdts/list-fields.ts';
 import type { Storable, Value } from '../../../crdts/value.ts';
@@ -229,8 +230,14 @@ export class RemoteStock extends Handle {
   }
 
   /** Takes all of `amount`, or throws `SoldOut` or `ShareUnreachable`. The result's `value` is what is left. */
-  take(amount = 1, options?: WriteOptions): Promise<Written & { readonly value: number }> {
-    return this.#change('take', amount, options);
+  take(amount = 1, options?: WriteOptions & TakeOptions): Promise<Written & { readonly value: number }> {
+    const { hasHappened, ...rest } = options ?? {};
+    return this.#change('take', amount, rest, hasHappened === true ? { hasHappened } : {});
+  }
+
+  /** Allows takes that `hasHappened`, until the stock is deleted. It needs admin rights. */
+  allowShortfall(options?: WriteOptions): Promise<Written> {
+    return this.write('POST', options, { op: 'allowShortfall' });
   }
 
   /** Records a stocktake: afterwards, `amount` is left. It is safe to repeat. Throws like `take`. */
@@ -243,9 +250,14 @@ export class RemoteStock extends Handle {
     return this.write('DELETE', options);
   }
 
-  async #change(op: string, amount: number, options?: WriteOptions): Promise<Written & { readonly value: number }> {
+  async #change(
+    op: string,
+    amount: number,
+    options?: WriteOptions,
+    more = {},
+  ): Promise<Written & { readonly value: number }> {
     checkFinite(amount);
-    const answer = await this.write<Written & { value: Json }>('POST', options, { op, amount });
+    const answer = await this.write<Written & { value: Json }>('POST', options, { op, amount, ...more });
     return { ...answer, value: Number(fromAnswer(answer.value)) };
   }
 }

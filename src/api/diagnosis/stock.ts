@@ -43,7 +43,7 @@ export interface StockProblem {
 
 /** An overdraft that other shares have covered stays on record, but the amount is correct again. */
 export function stockProblemsOf({ stock }: Pick<Status, 'stock'>, quote: (text: string) => string): StockProblem[] {
-  const { overdrawn = 0, unpaid = 0, stranded = 0, spaces = [] } = stock ?? {};
+  const { overdrawn = 0, unpaid = 0, stranded = 0, short = 0, spaces = [] } = stock ?? {};
   const also = spaces.length === 0 ? '' : `, also with --space for ${spaces.map(quote).join(', ')}`;
   const see = `See: hearsay stock ls --problems${also}`;
   const have = (count: number): string => counted(count, 'stock has', 'stocks have');
@@ -59,6 +59,12 @@ export function stockProblemsOf({ stock }: Pick<Status, 'stock'>, quote: (text: 
       state: 'warning',
       text: `${have(overdrawn - unpaid)} an overdraft on record, which other shares have covered.`,
       todo: `Its holder was reclaimed, or ran from a copied or restored disk. ${see}`,
+    });
+  if (short > 0)
+    problems.push({
+      state: 'warning',
+      text: `${have(short)} a shortfall: more was sold than was recorded.`,
+      todo: `Record the missing delivery, or recount. ${see}`,
     });
   if (stranded > 0)
     problems.push({
@@ -87,6 +93,8 @@ const VERBS: Readonly<Record<string, string>> = {
 /** Says what a differing record of a stock holds. */
 export function stockChangeText({ fields = [], total, isDeleted }: DifferingRecord): string {
   const verb = VERBS[RECORD.exec(fields.at(-1) ?? '')?.[1] ?? ''];
+  const [, sign] = /:([0-9a-f]+)([<>])\1$/.exec(fields.at(-1) ?? '')?.slice(1) ?? [];
+  if (sign !== undefined) return sign === '<' ? 'allows a shortfall' : 'marks takes as having happened';
   if (verb === undefined) return isDeleted ? 'delete' : 'exists';
   return typeof total === 'number' ? `this writer has ${verb} ${total} in all` : verb;
 }

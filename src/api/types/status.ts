@@ -59,7 +59,7 @@ export interface MemberStockStatus extends StockStatus {
 
 export interface SpacesStatus {
   /**
-   * Members only. Present while a stock is overdrawn, or has a share that no take can reach. A store's counts include the
+   * Members only. Present while a stock is overdrawn or short, or has a share that no take can reach. A store's counts include the
    * named spaces that it stores, each as of when it was last loaded.
    */
   readonly stock?: MemberStockStatus;

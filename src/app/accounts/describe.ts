@@ -143,12 +143,12 @@ export function describe(
   };
 }
 
-/** Describes a record of a stock as a change of its amount. The record that makes the stock exist adds 0. */
+/** Describes a record of a stock as a change of its amount. The records that make the stock exist or allow a shortfall add 0. */
 export function inStockTerms(write: UnsavedWrite): UnsavedWrite {
   const { fields, value } = write;
   const name = fields.at(-1) ?? '';
   if (!isStockField(name)) return write;
-  const amount = typeof value === 'number' ? (name.endsWith('-') ? -value : value) : value && 0;
+  const amount = typeof value === 'number' && !name.includes('<') ? (name.endsWith('-') ? -value : value) : value && 0;
   return { ...write, fields: fields.slice(0, -1), type: 'stock', value: amount };
 }
 

@@ -1,7 +1,7 @@
 /** The view of a stock: what is left, who holds it, and the buttons that change it. */
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import type { RemotePlace, RemoteSpace, StockAccount, StockShare } from '../../api/client/index.ts';
+import type { RemotePlace, RemoteSpace, StockAccount, StockReport, StockShare } from '../../api/client/index.ts';
 import {
   ACCOUNT_COLUMNS,
   holderName,
@@ -83,6 +83,7 @@ export function StockView({ place, isWritable, on }: ViewProps): VNode {
         A share was spent twice, after a reclaim or from a copied or restored disk.${' '}
         ${unpaid > 0 ? `The other shares have not covered ${formatCount(unpaid)} of it. The next additions will.` : 'The other shares have covered it.'}</p>`
     }
+    ${data?.shortfall && html`<${Shortfall} shortfall=${data.shortfall} />`}
     ${
       isWritable &&
       html`<form class="row" onSubmit=${change('add')}>
@@ -104,6 +105,15 @@ export function StockView({ place, isWritable, on }: ViewProps): VNode {
         <tbody>${shares.map(row)}</tbody>
       </table></div>`
     }`;
+}
+
+function Shortfall({ shortfall: { amount, takes } }: Required<Pick<StockReport, 'shortfall'>>): VNode {
+  return html`<div class="notice warn"><strong>Short by ${formatCount(amount)}.</strong>${' '}
+    More was sold than was recorded. Add the missing delivery, or recount.
+    <ul aria-label="Latest takes">${takes.map(
+      (take) =>
+        html`<li>${formatCount(take.amount)} on ${new Date(take.atMs).toLocaleString()}${take.keys.map((key) => html`, <span class="mono"><${Name} text=${key} /></span>`)}</li>`,
+    )}</ul></div>`;
 }
 
 /** A lost holder is lost for every stock, so this takes all its shares in the space. */

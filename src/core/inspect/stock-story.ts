@@ -51,7 +51,7 @@ export function stockStory(
       name: holderOf(subject, holder).name,
       ...NOTHING,
       share: Number(ledger.shareOf(holder)),
-      overdrawn: Number(ledger.debtOf(holder) + ledger.paidFor(holder)),
+      overdrawn: Number(ledger.overdraftOf(holder).total),
     };
     accounts.set(holder, account);
     return account;
@@ -84,8 +84,9 @@ function currentLines(
     const record = stockRecordAt(path);
     if (record?.map !== map) continue;
     last = Math.max(last, record.generation);
-    if (record.line !== null) lines.push([record.line, entries]);
-    else if (isOn(entries, 0)) open.add(record.generation);
+    if (record.line === null && isOn(entries, 0)) open.add(record.generation);
+    // A line from a holder to itself moves nothing.
+    if (record.line !== null && record.line.other !== record.line.writer) lines.push([record.line, entries]);
   }
   return lines.filter(([{ generation }]) => (open.size > 0 ? open.has(generation) : generation === last));
 }

@@ -3,6 +3,7 @@ import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
 import { Ledger } from '../../../crdts/stock-ledger.ts';
 import { isCarrier, placeOfStock, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
 import type { Role } from '../protocol/terms.ts';
+import { type HappenedTake, latestTakes } from '../replica/stock/happened-takes.ts';
 import { LIMIT_DEFAULT, pathOfToken, pathToken } from './place.ts';
 import type { Page, PageOptions } from './reports.ts';
 import type { Subject } from './subject.ts';
@@ -35,6 +36,10 @@ export interface StockReport {
   readonly amount: number;
   /** The holders that have a share or an overdraft, by id. */
   readonly shares: readonly StockShare[];
+  /** Present if the stock allows takes that have already happened. */
+  readonly allowsShortfall?: true;
+  /** Present if more was taken than added. `takes` are the latest that explain it, newest first. Only members know those. */
+  readonly shortfall?: { readonly amount: number; readonly takes: readonly HappenedTake[] };
 }
 
 export type StockPage = Page<StockReport>;
@@ -79,11 +84,24 @@ export function stockReportOf(subject: Subject, map: Path): StockReport | null {
   const ledger = new Ledger({ scan }, map);
   if (!ledger.exists) return null;
   const shares = ledger.holders.flatMap((holder): StockShare[] => {
-    const [share, unpaid] = [Number(ledger.shareOf(holder)), Number(ledger.debtOf(holder))];
-    const overdraft = unpaid + Number(ledger.paidFor(holder));
+    const spentTwice = ledger.overdraftOf(holder);
+    const [share, overdraft, unpaid] = [
+      Number(ledger.shareOf(holder)),
+      Number(spentTwice.total),
+      Number(spentTwice.unpaid),
+    ];
     return share + overdraft === 0 ? [] : [{ holder, ...holderOf(subject, holder), share, overdraft, unpaid }];
   });
-  return { ...placeOfStock(map), amount: Number(ledger.amount), shares };
+  const lacking = Number(ledger.shortfall);
+  return {
+    ...placeOfStock(map),
+    amount: Number(ledger.amount),
+    shares,
+    ...(ledger.allowsShortfall && { allowsShortfall: true }),
+    ...(lacking > 0 && {
+      shortfall: { amount: lacking, takes: latestTakes(subject.engine, map, lacking, subject.nowMs) },
+    }),
+  };
 }
 
 export function holderOf(

@@ -152,7 +152,7 @@ export interface ReplicaStatus {
   readonly sync: SyncState;
   /** Present while a connected member has events that this node lacks, as during a first sync. */
   readonly progress?: SyncProgress;
-  /** Members only. Present while a stock of this space is overdrawn, or has a share that no take can reach. */
+  /** Members only. Present while a stock of this space is overdrawn or short, or has a share that no take can reach. */
   readonly stock?: StockStatus;
   readonly links: readonly LinkStatus[];
   /**

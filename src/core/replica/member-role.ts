@@ -250,6 +250,7 @@ export class MemberRole implements RoleHooks {
     const user = userNamedIn(client);
     if (user !== undefined) this.#authors.requested(dots, user, this.#parts.now().wallMs);
     this.rules.restores?.written(dots);
+    this.rules.happenedTakes.written(dots);
     if (trace !== undefined && dots.length > 0) this.#sendTrace(dots, trace);
   }
 

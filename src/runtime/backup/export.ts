@@ -150,8 +150,9 @@ class Stocks {
     this.#lastMap = map;
     const { key, fields } = parsePath(flag);
     try {
-      const value = plain(new Ledger(this.#source, map).amount);
-      return [{ key, ...(fields.length > 1 && { fields: fields.slice(0, -1) }), type: 'stock', value }];
+      const { amount, allowsShortfall } = new Ledger(this.#source, map);
+      const place = { key, ...(fields.length > 1 && { fields: fields.slice(0, -1) }) };
+      return [{ ...place, type: 'stock', value: plain(amount), ...(allowsShortfall && { allowsShortfall }) }];
     } catch (error) {
       if (!isCorruptionError(error)) throw error;
       this.corrupt.push(flag);

@@ -103,6 +103,7 @@ export class StockMove {
     if (winner === 'source') target.write(removalsUnder(target, stockPrefix(this.#targetMap)));
     if (winner !== 'target' && (amount > 0 || receipts.length === 0))
       new StockHandle(target, this.#targetMap).add(amount);
+    if (winner !== 'target' && this.#ledger.allowsShortfall) new StockHandle(target, this.#targetMap).allowShortfall();
     // It is written again even if it is the same, so that the quorum of this batch covers it.
     target.write([setRegister(receipt, Math.max(total, ...receipts), 0)]);
   }

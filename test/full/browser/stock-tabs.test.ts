@@ -51,6 +51,18 @@ test('offline, the last item of the share is sold once, also if the leader close
   expect(results.map(String).toSorted().join()).toMatch(/^Share(Unreachable|TooSmall),sold$/);
 });
 
+test("a follower's standing reserve is refilled, and offline its take that has happened needs no share", async () => {
+  const [member, , follower] = await openTabs();
+  const teapot = follower.stock('teapot');
+  await member.stock('teapot').allowShortfall();
+  await teapot.reserve(1, { isStanding: true });
+  await teapot.take();
+  await until(() => teapot.share === 1 && teapot.allowsShortfall);
+  await member.close();
+  await teapot.take(6, { hasHappened: true });
+  expect([teapot.get(), teapot.shortfall]).toEqual([0, 2]);
+});
+
 test("a follower's take with an operation id is not repeated", async () => {
   const [, , follower, other] = await openTabs();
   const takeAll = (tab: Store) => tab.with({ operationId: 'all' }).stock('teapot').take(5);

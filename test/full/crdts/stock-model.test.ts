@@ -316,7 +316,7 @@ test.each(['a disk is rolled back', 'a live holder is reclaimed'] as const)(
           model.write(writer, ledgerOf(model.disk(writer)).pay(writer, debtor));
         }
       const ledger = model.heal();
-      expect(sumOver(ledger, (holder) => ledger.debtOf(holder) + ledger.paidFor(holder))).toBe(debt);
+      expect(sumOver(ledger, (holder) => ledger.overdraftOf(holder).total)).toBe(debt);
       expect(sumOver(ledger, (holder) => ledger.shareOf(holder))).toBe(Number(ledger.amount));
     }
     if (isDefaultSeed) expect(overdrawnCount).toBeGreaterThan(0);

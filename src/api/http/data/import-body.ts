@@ -2,7 +2,7 @@
 import type { Value } from '../../../../crdts/value.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
-import { list, NUMBER, object, oneOf, type Schema, TEXT } from '../schema.ts';
+import { BOOLEAN, list, NUMBER, object, oneOf, type Schema, TEXT } from '../schema.ts';
 import type { ImportItem, RowItem } from './row-import.ts';
 import { TYPES, VALUE } from './values.ts';
 
@@ -17,6 +17,7 @@ export const IMPORT_ITEMS: Schema = list(
     'element?': VALUE,
     'value?': VALUE,
     'expiresMs?': NUMBER,
+    'allowsShortfall?': BOOLEAN,
     'names?': list(TEXT, { minItems: 1, maxItems: ITEMS_MAX }),
     'values?': list(VALUE, { minItems: 1, maxItems: ITEMS_MAX }),
   }),

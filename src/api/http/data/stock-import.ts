@@ -24,6 +24,7 @@ export const STOCK_IMPORT_BODY = {
     description:
       'With `skip` and `alone`, no quorum is needed: absent stocks are left out, or created anyway. Default: quorum.',
   },
+  'allowsShortfall?': { ...BOOLEAN, description: 'Let all these stocks allow a shortfall, also those that exist.' },
   'isStocktake?': { ...BOOLEAN, description: 'Recount the stocks that exist, after the batch.' },
 };
 
@@ -53,6 +54,11 @@ export async function importingStocks(
   const work = async (): Promise<object> => {
     const skipped = new Set(newStocks === 'skip' ? absent() : []);
     const result = { ...(await write(skipped)), ...(skipped.size > 0 && { skippedStocks: skipped.size }) };
+    if (body['allowsShortfall'] === true)
+      await allowShortfalls(
+        batchingHostOf(store),
+        stocks.filter((item) => !skipped.has(item)),
+      );
     if (isStocktake !== true) return result;
     const recountedStocks = await recount(
       batchingHostOf(store),
@@ -67,11 +73,15 @@ export async function importingStocks(
   return result;
 }
 
+async function allowShortfalls(host: BatchingHost, items: readonly ExportedItem[]): Promise<void> {
+  await host.batch(() => items.map((item) => new StockHandle(host, mapOf(item)).allowShortfall()));
+}
+
 /** Returns the number of stocks that had another amount. One that fails does not keep the others from being recounted. */
 async function recount(host: BatchingHost, items: readonly ExportedItem[]): Promise<number> {
   const differing = items
     .map((item) => ({ stock: new StockHandle(host, mapOf(item)), amount: Number(item.value) }))
-    .filter(({ stock, amount }) => stock.get() !== amount);
+    .filter(({ stock, amount }) => stock.get() !== amount || stock.shortfall > 0);
   const failures: unknown[] = [];
   for (let at = 0; at < differing.length; at += RECOUNTS_AT_ONCE) {
     const some = differing.slice(at, at + RECOUNTS_AT_ONCE);

@@ -13,7 +13,7 @@ import { fromJson, type Json, parseJson, toJson } from '../json.ts';
 import { type AskedType, removeKind } from './kinds.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body } from '../route.ts';
-import { integer, NUMBER, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
+import { BOOLEAN, integer, NUMBER, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
 
 export const TYPES = Object.keys(TYPE_BYTES) as readonly TypeName[];
 
@@ -54,12 +54,13 @@ const INDEX: Schema = {
 /** The body for `operate`. `amount` is for counters and stocks; `index`, `to`, `count`, `id` and `after` are for lists. */
 export const OPERATION_BODY = object(
   {
-    op: oneOf('add', 'take', 'recount', 'remove', 'insert', 'move'),
+    op: oneOf('add', 'take', 'recount', 'allowShortfall', 'remove', 'insert', 'move'),
     'amount?': {
       ...NUMBER,
       description:
         'The integer to add or take, or that a stocktake has counted. For a counter, it may be negative. Default: 1.',
     },
+    'hasHappened?': { ...BOOLEAN, description: 'For a take: the items are gone already, so it needs no share.' },
     'value?': VALUE,
     'ttlMs?': TTL,
     'index?': INDEX,
@@ -186,8 +187,13 @@ export function operate(place: Place<Writes>, type: AskedType, body: Body): Writ
     return place.counter().add((body['amount'] ?? 1) as number);
   }
   if (type === 'stock' && (op === 'add' || op === 'take')) {
-    checkFields(body, ['op', 'amount']);
-    return place.stock()[op]((body['amount'] ?? 1) as number);
+    checkFields(body, op === 'add' ? ['op', 'amount'] : ['op', 'amount', 'hasHappened']);
+    const [stock, amount] = [place.stock(), (body['amount'] ?? 1) as number];
+    return op === 'add' ? stock.add(amount) : stock.take(amount, { hasHappened: body['hasHappened'] === true });
+  }
+  if (type === 'stock' && op === 'allowShortfall') {
+    checkFields(body, ['op']);
+    return place.stock().allowShortfall();
   }
   if (type === 'stock' && op === 'recount') {
     checkFields(body, ['op', 'amount']);
@@ -205,7 +211,7 @@ export function operate(place: Place<Writes>, type: AskedType, body: Body): Writ
   const written = type === 'list' || type === 'map' ? changeList(place.list(), body) : undefined;
   if (written !== undefined) return written;
   const known =
-    'add (counter, stock, set), take or recount (stock), remove (set, list), insert or move (list). Use PUT for registers, flags and map fields, and DELETE to reset or clear';
+    'add (counter, stock, set), take, recount or allowShortfall (stock), remove (set, list), insert or move (list). Use PUT for registers, flags and map fields, and DELETE to reset or clear';
   throw invalidRequest(`A ${type} has no operation ${JSON.stringify(op) ?? 'in the body'}. "op" is ${known}.`);
 }
 

@@ -155,10 +155,10 @@ const STATUS: Schema = object(
     'appServers?': list(APP_SERVER),
     'backups?': BACKUPS_STATUS,
     'stock?': object(
-      { overdrawn: COUNT, unpaid: COUNT, stranded: COUNT, 'spaces?': list(TEXT) },
+      { overdrawn: COUNT, unpaid: COUNT, stranded: COUNT, 'short?': COUNT, 'spaces?': list(TEXT) },
       {
         description:
-          'Present on a member with something to report. It counts the stocks with an overdraft, with one that is not covered yet, and with a share of a replica that has left or was removed. `spaces` names up to 10 of the named spaces that it includes.',
+          'Present on a member with something to report. It counts the stocks with an overdraft, with one that is not covered yet, and with a share of a replica that has left or was removed. `short` counts those with a shortfall. `spaces` names up to 10 of the named spaces that it includes.',
       },
     ),
     'keyRotation?': {

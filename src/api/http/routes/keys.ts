@@ -44,6 +44,7 @@ import {
   TYPE,
   VALUE,
 } from '../data/values.ts';
+import { checkMode } from '../server/callers.ts';
 import { watchEvents } from '../streams/watching.ts';
 import type { Put } from '../data/put.ts';
 import { catalogForWrites } from '../data/catalog.ts';
@@ -269,6 +270,7 @@ export const KEY_ROUTES: readonly Route[] = [
      * - `type=stock`: `{ op: "add", amount? }` or `{ op: "take", amount? }`. A take beyond this member's share asks other
      *   replicas for up to `timeoutMs`. It fails with `SoldOut` or `ShareUnreachable` (409), and then takes nothing.
      *   `{ op: "recount", amount }` records a [stocktake](docs/lan/STOCK.md#stocktakes).
+     *   A take with `hasHappened` needs a stock on which an admin has run `{ op: "allowShortfall" }`.
      * - `type=set`: `{ op: "add", value, ttlMs? }` or `{ op: "remove", value }`.
      * - `type=list`: `{ op: "insert", value, index?, ttlMs? }`, `{ op: "move", index, to }` or
      *   `{ op: "remove", index, count? }`. An insert without `index` appends.
@@ -544,6 +546,8 @@ function putOf({ query, body }: Call): Put {
 function planOperation(writer: Writer, call: Call): () => Change {
   const type = call.query.text<AskedType>('type');
   if (type === undefined) throw invalidRequest('POST needs a type. Add type=counter, stock, set or list to the URL.');
+  // It ends a guarantee that other users rely on.
+  if (call.body['op'] === 'allowShortfall') checkMode(call.caller, { needs: 'admin' });
   return writer.operate(addressOf(call), type, call.body);
 }
 

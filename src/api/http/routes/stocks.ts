@@ -1,9 +1,11 @@
 /** The shares of stocks, and reclaiming those of a lost replica. The key, row and batch routes add and take. */
 import { HearsayError } from '../../../../crdts/error.ts';
+import type { StockPage, StockReport } from '../../../core/inspect/stocks.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
 import { DEMAND_CODES, READ_HEADERS, READ_PARAMETERS, reading, SESSION_ANSWER, TIMEOUT_PARAMETER } from '../demands.ts';
-import { type Answer, type Call, json, type Route } from '../route.ts';
+import { type Answer, type Call, type Caller, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
+import { mayRead } from '../server/callers.ts';
 import { PLACE_PARAMETERS, pageOf } from './keys.ts';
 
 const PREFIX = 'Only keys that begin with this prefix.';
@@ -25,8 +27,13 @@ const SHARE = object({
 
 const AMOUNT = { key: TEXT, fields: list(TEXT), amount: NUMBER };
 
+const SHORTFALL = object(
+  { amount: NUMBER, takes: list(object({ atMs: NUMBER, holder: HOLDER, amount: NUMBER, keys: list(TEXT) })) },
+  { description: 'How much more was taken than added, and the latest takes, with the other keys of their batches.' },
+);
+
 const STOCK = object(
-  { ...AMOUNT, shares: list(SHARE) },
+  { ...AMOUNT, shares: list(SHARE), 'allowsShortfall?': BOOLEAN, 'shortfall?': SHORTFALL },
   { title: 'Stock', description: 'A stock, with the holders that have a share or an overdraft.' },
 );
 
@@ -45,11 +52,7 @@ export const STOCK_ROUTES: readonly Route[] = [
     query: { prefix: { schema: TEXT, description: PREFIX }, ...PAGE_PARAMETERS },
     answer: json(pageOf(STOCK)),
     codes: [...READ_CODES, 'InvalidCursor'],
-    handle: async ({ store, query, signal }) => ({
-      json: await store
-        .inspect()
-        .stocks({ prefix: query.text('prefix'), after: query.text('after'), limit: limitOf(query), signal: signal() }),
-    }),
+    handle: listStocks,
   },
   {
     method: 'GET',
@@ -97,12 +100,28 @@ export const STOCK_ROUTES: readonly Route[] = [
   },
 ];
 
+/** The order of a take may be under a key that the caller must not read. */
+function shownTo(caller: Caller, stock: StockReport): StockReport {
+  if (stock.shortfall === undefined) return stock;
+  const takes = stock.shortfall.takes.map((take) => ({
+    ...take,
+    keys: take.keys.filter((key) => mayRead(caller, key)),
+  }));
+  return { ...stock, shortfall: { ...stock.shortfall, takes } };
+}
+
+async function listStocks({ store, query, caller, signal }: Call): Promise<Answer> {
+  const range = { prefix: query.text('prefix'), after: query.text('after'), limit: limitOf(query) };
+  const { items, next } = (await store.inspect().stocks({ ...range, signal: signal() })) as StockPage;
+  return { json: { items: items.map((stock) => shownTo(caller, stock)), next } };
+}
+
 function read(call: Call): Promise<Answer> {
   const { store, part: key, query } = call;
   const fields = query.all('field');
   return reading(call, key, async () => {
     const stock = await store.inspect().stock(key, { fields });
-    if (stock !== undefined) return stock;
+    if (stock !== undefined) return shownTo(call.caller, stock as StockReport);
     const place = [key, ...fields].map((part) => JSON.stringify(part)).join(' → ');
     throw new HearsayError('NotFound', `There is no stock at ${place}.`);
   });

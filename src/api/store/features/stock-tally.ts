@@ -1,5 +1,5 @@
 /**
- * Sums the overdrafts and stranded shares of all spaces on a member, for its status and metrics. Only a loaded space
+ * Sums the overdrafts, shortfalls and stranded shares of all spaces on a member, for its status and metrics. Only a loaded space
  * reviews its stocks, so the last result of each is stored.
  */
 import { Writer } from '../../../../crdts/bytes.ts';
@@ -17,7 +17,7 @@ const TALLIES: Key = 'h\0\0Ks';
 const REMEMBERED_MAX = 10_000;
 /** The most spaces that the status names. */
 const NAMES_MAX = 10;
-const COUNTS = ['overdrawn', 'unpaid', 'stranded'] as const;
+const COUNTS = ['overdrawn', 'unpaid', 'stranded', 'short'] as const;
 
 export class StockTally {
   readonly #node: Node;
@@ -30,6 +30,7 @@ export class StockTally {
         overdrawn: reader.varint(),
         unpaid: reader.varint(),
         stranded: reader.varint(),
+        ...(!reader.done && { short: reader.varint() }),
       }));
       if (status !== null) this.#bySpace.set(Buffer.from(key.slice(TALLIES.length), 'latin1').toString(), status);
     }
@@ -51,7 +52,7 @@ export class StockTally {
     }
     this.#bySpace.set(space, status);
     const writer = new Writer();
-    for (const name of COUNTS) writer.varint(status[name]);
+    for (const count of COUNTS.flatMap((name) => status[name] ?? [])) writer.varint(count);
     this.#node.keep(key, withChecksum(writer.finish()));
   }
 
@@ -60,8 +61,14 @@ export class StockTally {
     for (const space of this.#bySpace.keys()) if (!isStored(space)) this.#set(space, undefined);
     if (this.#bySpace.size === 0) return own;
     const sumOf = (name: keyof StockStatus): number =>
-      [...this.#bySpace.values()].reduce((sum, each) => sum + each[name], own?.[name] ?? 0);
+      [...this.#bySpace.values()].reduce((sum, each) => sum + (each[name] ?? 0), own?.[name] ?? 0);
     const spaces = [...this.#bySpace.keys()].slice(0, NAMES_MAX);
-    return { overdrawn: sumOf('overdrawn'), unpaid: sumOf('unpaid'), stranded: sumOf('stranded'), spaces };
+    return {
+      overdrawn: sumOf('overdrawn'),
+      unpaid: sumOf('unpaid'),
+      stranded: sumOf('stranded'),
+      ...(sumOf('short') > 0 && { short: sumOf('short') }),
+      spaces,
+    };
   }
 }

@@ -61,7 +61,9 @@ function importStock(host: Host<unknown>, item: ExportedItem): 'written' | 'unch
   const map = typed(prefixOf(key, fields), 'map');
   const ledger = new Ledger(host, map);
   if (ledger.exists) return ledger.amount === BigInt(value) ? 'unchanged' : 'keptStocks';
-  new StockHandle(host, map).add(value);
+  const stock = new StockHandle(host, map);
+  stock.add(value);
+  if (item.allowsShortfall === true) stock.allowShortfall();
   return 'written';
 }
 

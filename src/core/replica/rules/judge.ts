@@ -27,6 +27,7 @@ import { addRepeatedRemovals } from './late-removals.ts';
 import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import { awaitsIndex, READS_MAX } from './reader.ts';
+import type { HappenedTakes } from '../stock/happened-takes.ts';
 import type { Change, Refusal } from './rule.ts';
 import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
@@ -47,6 +48,7 @@ export const SURPLUS = 'It depends on an earlier change, which was refused.';
 export interface RuleEvaluator {
   readonly hasNotes: boolean;
   readonly restores: Pick<Restores, 'accepting'> | null;
+  readonly happenedTakes: Pick<HappenedTakes, 'accepting'>;
   readonly chargedReadCount: number;
   /** See `Shares.ledgerOf`. */
   readonly ledgerOf: (map: Path) => Ledger;
@@ -192,6 +194,7 @@ export class Judge {
     else {
       const kept = changed.filter((change) => !this.#evaluator.isDiscarded(change));
       this.#evaluator.restores?.accepting(kept, this.#token);
+      this.#evaluator.happenedTakes.accepting(kept);
       const stateOf = this.#evaluator.hasNotes ? this.#preJoinStates.among(batch, coverageOf) : null;
       for (const arrival of batch) {
         const preJoinState = stateOf?.(arrival) ?? null;

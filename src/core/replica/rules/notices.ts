@@ -41,7 +41,7 @@ import { noticeAt, noticeIn, outlineOf, refusedAt } from '../outcomes/notice-rea
 import { NOTE_MS, type Write } from './notes.ts';
 import { reportedChanges, surplusOf, writeRecordNotice } from './record-notices.ts';
 import { type Change, type Refusal, writesOf } from './rule.ts';
-import { isTransferPath } from '../../../../crdts/stock-path.ts';
+import { isAllowancePath, isTransferPath } from '../../../../crdts/stock-path.ts';
 
 /** Bytes of notices for all leaves. Each counts at least `NOTICE_BYTES_MIN`, which also limits their number. */
 const ALL_BYTES_MAX = 160 * 2 ** 20;
@@ -109,7 +109,7 @@ export class Notices {
     if (leaf.keepsRefusals) {
       // The user has not asked for a share to be moved, and has lost nothing with it.
       const records = recordsOf(
-        changes.filter(({ path }) => !isTransferPath(path)),
+        changes.filter(({ path }) => !isTransferPath(path) || isAllowancePath(path)),
         batchRefusal.atMs,
       );
       const dots = clockOf(changes.flatMap(({ added }) => added));

@@ -33,6 +33,10 @@ export interface ProposedWrite {
   /** Stocks only: what the batch adds and takes. Rules are not asked about moving shares. */
   readonly added?: number;
   readonly taken?: number;
+  /** Stocks only: the batch has a take that is marked as having already happened. */
+  readonly hasHappened?: true;
+  /** Stocks only: after the batch, the stock allows such takes. */
+  readonly allowsShortfall?: true;
   /** The wall clock time at which the value expires, if it has a time to live. */
   readonly expiresMs?: number;
   /**

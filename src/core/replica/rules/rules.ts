@@ -57,6 +57,7 @@ import { Restores } from './restores.ts';
 import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
 import { isTransferPath } from '../../../../crdts/stock-path.ts';
+import { HappenedTakes } from '../stock/happened-takes.ts';
 import type { RuleEvaluator } from './judge.ts';
 import { writesIn } from './stocks.ts';
 
@@ -94,6 +95,7 @@ export class Rules {
   /** Set when the space starts, if a rule names collections. */
   indexes: RuleIndexes | undefined;
   readonly inquiries: Inquiries;
+  readonly happenedTakes: HappenedTakes;
   readonly ledgerOf: RuleEvaluator['ledgerOf'] = (map) => this.#parts.ledgerOf(map);
   /** Null unless a rule needs them. */
   readonly restores: Restores | null;
@@ -150,6 +152,7 @@ export class Rules {
     this.restores = rules.some((rule) => rule.needsRestores)
       ? new Restores({ engine: core.engine, write, wallMs, hash: parts.hash, records: this.#records })
       : null;
+    this.happenedTakes = new HappenedTakes(core.engine, write, wallMs);
     this.#usage = new Usage(core.engine);
     this.#unsettled = new Unsettled(core, (node) => parts.links.to(node));
     this.inquiries = new Inquiries(core, now);
@@ -166,8 +169,10 @@ export class Rules {
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
     if (this.#reported.size > 0) this.#reported.delete(path);
     this.restores?.changed(path, before, after);
-    if (path[0] !== SYSTEM) this.#usage.changed(path, before.entries, after.entries);
-    else if (isNote(path)) this.#hasNotes = true;
+    if (path[0] !== SYSTEM) {
+      this.#usage.changed(path, before.entries, after.entries);
+      if (isCounter(path)) this.happenedTakes.changed(path, before.entries, after.entries);
+    } else if (isNote(path)) this.#hasNotes = true;
     else if (path.startsWith(NOTICES)) this.#notices.changed(path, after);
   }
 

@@ -6,8 +6,9 @@
  */
 import { readStored } from '../../../../crdts/corruption.ts';
 import { nameAt, type Path } from '../../../../crdts/path.ts';
+import type { Entry } from '../../../../crdts/record.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { type Line, placeOfStock, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { isAllowance, isHappened, type Line, placeOfStock, stockRecordAt } from '../../../../crdts/stock-path.ts';
 import { ledgerIn } from '../../../../crdts/stock-records.ts';
 import { chainOf, counterValue } from '../../../../crdts/types/counter.ts';
 import type { Core } from '../../sync/core.ts';
@@ -17,6 +18,8 @@ import { type Change, type ProposedBatch, type ProposedWrite, proposedWrites, ty
 const FOREIGN = "A device can write only its own lines of a stock's ledger.";
 const LOWERED = "The lines of a stock's ledger cannot be lowered or removed.";
 const RECLAIMED = 'Only a member can reclaim a share of a stock.';
+const NOT_NEW = 'Only a member can allow a shortfall in a stock that exists.';
+const STRICT = 'This stock does not allow a take that has already happened.';
 const BEYOND_SHARE = "The amount exceeds this device's share of the stock. An operator may have reclaimed that share.";
 
 /** Returns null if the changes of the leaf with this id keep to its own share. Throws `RecordDamaged`. */
@@ -26,37 +29,67 @@ export function checkLedgers(
   leaf: string,
   changes: readonly Change[],
 ): Refusal | null {
-  const refusal = (path: Path, reason: string): Refusal => ({ path, key: nameAt(path, 0), reason });
   for (const [map, ofStock] of byStock(changes)) {
-    const spent: { readonly path: Path; readonly generation: number }[] = [];
+    const own: LineChange[] = [];
     for (const { change, line } of ofStock) {
       if (line === null) continue;
       const { path, added } = change;
-      if (isLowering(change)) return refusal(path, LOWERED);
-      if (added.some(({ actor }) => identity.nodeOf(actor) !== line.writer)) return refusal(path, FOREIGN);
+      if (isLowering(change)) return refusalOf(path, LOWERED);
+      if (added.some(({ actor }) => identity.nodeOf(actor) !== line.writer)) return refusalOf(path, FOREIGN);
       if (line.writer !== leaf || line.sign === '+') continue;
-      if (line.sign === '<' || line.sign === '!') return refusal(path, RECLAIMED);
-      spent.push({ path, generation: line.generation });
+      if (line.sign === '!' || (line.sign === '<' && !isAllowance(line))) return refusalOf(path, RECLAIMED);
+      own.push({ change, line });
     }
-    if (spent.length === 0) continue;
+    if (own.length === 0) continue;
     // Reading the whole ledger would cost more with every device that has ever sold.
-    const stored = ledgerIn(
-      ofStock.map(({ change: { path } }) => [path, engine.read(path).entries]),
-      map,
-    );
-    const proposed = ledgerIn(
-      ofStock.map(({ change: { path, after } }) => [path, after]),
-      map,
-    );
-    const balanceIn = (generation: number): bigint =>
-      ledgerOf(map).balanceOf(leaf, generation) -
-      stored.balanceOf(leaf, generation) +
-      proposed.balanceOf(leaf, generation);
-    const overdrawn = spent.find(({ generation }) => balanceIn(generation) < 0n);
-    if (overdrawn !== undefined) return refusal(overdrawn.path, BEYOND_SHARE);
+    const ledgerWith = (read: (change: Change) => readonly Entry[]): Ledger =>
+      ledgerIn(
+        ofStock.map(({ change }) => [change.path, read(change)]),
+        map,
+      );
+    const before = ledgerWith(({ path }) => engine.read(path).entries);
+    const refusal = checkOwnLines(own, { whole: ledgerOf(map), before, after: ledgerWith(({ after }) => after) });
+    if (refusal !== null) return refusal;
   }
   return null;
 }
+
+interface LineChange {
+  readonly change: Change;
+  readonly line: Line;
+}
+
+/** `whole` is the stored ledger. The others have only the records that the batch changes. */
+function checkOwnLines(
+  own: readonly LineChange[],
+  { whole, before, after }: Readonly<Record<'whole' | 'before' | 'after', Ledger>>,
+): Refusal | null {
+  const growthIn = (generation: number, isCounted: (line: Line) => boolean): bigint =>
+    own.reduce(
+      (sum, { change, line }) => sum + (line.generation === generation && isCounted(line) ? growthOf(change) : 0n),
+      0n,
+    );
+  for (const { change, line } of own) {
+    const { generation, writer, sign } = line;
+    const wasAllowed = whole.allowsShortfallIn(generation);
+    if (isAllowance(line)) {
+      if (wasAllowed === false) return refusalOf(change.path, NOT_NEW);
+      continue;
+    }
+    if (isHappened(line)) {
+      if (wasAllowed !== true && after.allowsShortfallIn(generation) !== true) return refusalOf(change.path, STRICT);
+      continue;
+    }
+    const [taken, happened] = [growthIn(generation, (each) => each.sign === '-'), growthIn(generation, isHappened)];
+    if (sign === '-' && happened >= taken && happened > 0n) continue;
+    const [stored, replaced, proposed] = [whole, before, after].map((each) => each.balanceOf(writer, generation));
+    const excused = happened < taken ? happened : taken;
+    if (stored! - replaced! + proposed! + excused < 0n) return refusalOf(change.path, BEYOND_SHARE);
+  }
+  return null;
+}
+
+const refusalOf = (path: Path, reason: string): Refusal => ({ path, key: nameAt(path, 0), reason });
 
 /** A tombstone counts even if it has no effect yet, because it may cancel later additions. */
 const isLowering = (change: Change): boolean =>
@@ -89,15 +122,20 @@ export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]
 /** Yields one write for each stock that the batch adds to, takes from, creates or deletes, with one of its paths. */
 function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatch): Generator<[Path, ProposedWrite]> {
   for (const [map, ofStock] of byStock(changes)) {
-    const [oldValue, newValue] = [reader, reader.after].map(({ records }) => {
-      const ledger = new Ledger(records, map);
-      return ledger.exists ? Number(ledger.amount) : undefined;
-    });
+    const [before, after] = [new Ledger(reader.records, map), new Ledger(reader.after.records, map)];
+    const [oldValue, newValue] = [before, after].map(({ exists, amount }) => (exists ? Number(amount) : undefined));
+    const marks = {
+      ...(after.happened > before.happened && { hasHappened: true as const }),
+      ...(after.allowsShortfall && { allowsShortfall: true as const }),
+    };
     const sumOf = (sign: Line['sign']): number =>
       ofStock.reduce((sum, { change, line }) => sum + (line?.sign === sign ? Number(growthOf(change)) : 0), 0);
     const isRestore = ofStock.every(({ change }) => restoreOf?.(change.path)?.isExact);
     const facts = { ...(space !== undefined && { space }), ...(isRestore && { isRestore: true as const }) };
     const amounts = { oldValue, newValue, added: sumOf('+'), taken: sumOf('-') };
-    yield [ofStock[0]?.change.path ?? map, { token, ...placeOfStock(map), type: 'stock', ...amounts, ...facts }];
+    yield [
+      ofStock[0]?.change.path ?? map,
+      { token, ...placeOfStock(map), type: 'stock', ...amounts, ...marks, ...facts },
+    ];
   }
 }

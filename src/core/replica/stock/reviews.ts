@@ -7,7 +7,7 @@
  * - A leaf returns what it has not reserved, and so does a member that closes. A leaf asks for what its standing reserve
  *   lacks.
  * - A member that leaves, or does not hold the space, returns everything.
- * - The richest member pays an overdraft, so that the shares add up to the amount again.
+ * - The richest member pays an overdraft, or the debt of a take that had already happened, so that the shares add up to the amount again.
  */
 import { isCorruptionError } from '../../../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
@@ -34,6 +34,8 @@ export interface StockStatus {
   readonly unpaid: number;
   /** A share belongs to a node that was removed, has left, or does not hold the space. See `reclaimStock`. */
   readonly stranded: number;
+  /** More was taken than added, in a stock that allows a shortfall. Absent if 0. */
+  readonly short?: number;
 }
 
 export class Reviews {
@@ -45,7 +47,12 @@ export class Reviews {
   #postponedDueMs = Number.POSITIVE_INFINITY;
   /** The last stock that the pass over all of them has reviewed. Null if there is no pass. */
   #position: Path | null = null;
-  readonly #found = { overdrawn: new Set<Path>(), unpaid: new Set<Path>(), stranded: new Set<Path>() };
+  readonly #found = {
+    overdrawn: new Set<Path>(),
+    unpaid: new Set<Path>(),
+    stranded: new Set<Path>(),
+    short: new Set<Path>(),
+  };
   /** The stocks whose shares could not be returned for lack of a member, or because of a fence. */
   readonly #owed = new Set<Path>();
 
@@ -55,9 +62,14 @@ export class Reviews {
   }
 
   get status(): StockStatus | undefined {
-    const { overdrawn, unpaid, stranded } = this.#found;
-    if (overdrawn.size + stranded.size === 0) return undefined;
-    return { overdrawn: overdrawn.size, unpaid: unpaid.size, stranded: stranded.size };
+    const { overdrawn, unpaid, stranded, short } = this.#found;
+    if (overdrawn.size + stranded.size + short.size === 0) return undefined;
+    return {
+      overdrawn: overdrawn.size,
+      unpaid: unpaid.size,
+      stranded: stranded.size,
+      ...(short.size > 0 && { short: short.size }),
+    };
   }
 
   get isPassing(): boolean {
@@ -159,7 +171,7 @@ export class Reviews {
     }
   }
 
-  /** Reports overdrafts and stranded shares, and pays the overdrafts. Returns false if that has to wait for other members. */
+  /** Reports overdrafts, shortfalls and stranded shares, and pays debts. Returns false if that has to wait for other members. */
   #settle(map: Path): boolean {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
@@ -169,14 +181,19 @@ export class Reviews {
     if (debtors.length > 0 && !this.#hasAllCauses(map)) return false;
     const listed = shares.core.holders.listed();
     const isStranded = holders.some((holder) => ledger.shareOf(holder) > 0n && this.#isGone(holder, listed));
-    const isOverdrawn = debtors.length > 0 || holders.some((holder) => ledger.paidFor(holder) > 0n);
-    if (debtors.length > 0 && !this.#found.overdrawn.has(map))
+    const isOverdrawn = holders.some((holder) => ledger.overdraftOf(holder).total > 0n);
+    const unpaid = debtors.filter((holder) => ledger.overdraftOf(holder).unpaid > 0n);
+    const shortfall = Number(ledger.shortfall);
+    if (shortfall > 0 && !this.#found.short.has(map))
+      shares.core.log('warn', 'a stock is short: more was taken than there was', { ...placeOfStock(map), shortfall });
+    note(this.#found.short, map, shortfall > 0);
+    if (unpaid.length > 0 && !this.#found.overdrawn.has(map))
       shares.core.log('warn', 'a stock is overdrawn: more was taken than a share held', {
         ...placeOfStock(map),
-        holders: debtors,
+        holders: unpaid,
       });
     note(this.#found.overdrawn, map, isOverdrawn);
-    note(this.#found.unpaid, map, debtors.length > 0);
+    note(this.#found.unpaid, map, unpaid.length > 0);
     note(this.#found.stranded, map, isStranded);
     if (debtors.length === 0 || !shares.isResident || !shares.mayWrite(map)) return true;
     if (richestOf([...listed], ledger) === shares.holder)

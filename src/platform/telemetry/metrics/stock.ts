@@ -12,6 +12,7 @@ export const STOCK: readonly Metric[] = [
     'Stocks with an overdraft that the other shares have not covered. More was taken than there was.',
     ({ stock }) => stock?.unpaid ?? 0,
   ),
+  gauge('stocks_short', 'Stocks that allow a shortfall, and have one.', ({ stock }) => stock?.short ?? 0),
   gauge(
     'stocks_stranded',
     'Stocks with a share of a replica that has left or was removed.',

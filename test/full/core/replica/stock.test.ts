@@ -437,6 +437,40 @@ test('a leaf with a read-only token gets no share', () => {
 const SEEDS = Array.from({ length: runs(3) }, (_, at) => SEED + at);
 
 test.each(SEEDS)(
+  '[seed %i] under partitions, no take that has happened is refused, and the shortfall is exact',
+  (seed) => {
+    const random = new Random(seed);
+    const shop = new Shop().stocked(6);
+    stockOf(shop.at(0)).allowShortfall();
+    const leaves = [shop.leaf(shop.at(0)), shop.leaf(shop.at(1))];
+    let balance = 6;
+    for (let step = 0; step < 80; step++) {
+      const [node, member, amount] = [random.pick(shop.nodes), random.pick(shop.members), 1 + random.int(3)];
+      const actions = {
+        add: () => [stockOf(node).add(amount), (balance += amount)],
+        sell: () => [stockOf(node).take(amount, { hasHappened: true }), (balance -= amount)],
+        take: () => stockOf(node).share >= amount && [stockOf(node).take(amount), (balance -= amount)],
+        reserve: () => node.role === 'leaf' && node.replica.stocks.reserve(TEAPOT, amount, true),
+        cut: () => shop.isolate(node),
+        link: () => node !== member && shop.link(node, member),
+      };
+      actions[random.weighted({ add: 6, sell: 5, take: 2, reserve: 1, cut: 2, link: 6 })]();
+      shop.run(50 * random.int(5));
+    }
+    shop.mesh();
+    for (const leaf of leaves) shop.link(leaf, shop.at(0));
+    for (const leaf of leaves) leaf.replica.stocks.reserve(TEAPOT, 0);
+    shop.run(10_000);
+    const [left, shortfall] = [Math.max(0, balance), Math.max(0, -balance)];
+    const status = shortfall > 0 ? { overdrawn: 0, unpaid: 0, stranded: 0, short: 1 } : undefined;
+    for (const node of shop.nodes) expect([stockOf(node).get(), stockOf(node).shortfall]).toEqual([left, shortfall]);
+    expect(shop.members.map(({ replica }) => replica.stocks.status)).toEqual([status, status, status]);
+    expect(shop.shares.reduce((a, b) => a + b)).toBe(left);
+    expect(leaves.flatMap(({ store }) => [...refusalsIn(store)])).toEqual([]);
+  },
+);
+
+test.each(SEEDS)(
   '[seed %i] under partitions, crashes and lost messages, nothing is oversold, refused or stranded',
   (seed) => {
     const random = new Random(seed);

@@ -174,3 +174,17 @@ test('the hint for a missed quorum names only options that the command has', asy
   const { err } = await hearsay('stock add cup 1 --w all --timeout 50ms');
   expect(err).toContain('lower --w.');
 });
+
+test('the commands record a sale that has happened, and name a shortfall', async () => {
+  const till = await openMember({ name: 'till' });
+  const hearsay = commandOn(till);
+  await hearsay('import - --format csv --stock left --allow-shortfall', 'id,left\ncup,1\n');
+  await hearsay('stock add pot 1');
+  expect((await hearsay('stock take pot 2 --happened')).err).toContain('allow a shortfall first');
+  expect((await hearsay('stock allow-shortfall pot')).out).toBe('1\n');
+  expect((await hearsay('stock take cup 3 --field left --happened')).out).toBe('0\n');
+  expect((await hearsay('stock ls --problems')).out).toContain('0 (short by 2)');
+  expect((await hearsay('stock shares cup --field left')).err).toMatch(/Short by 2\. The latest takes:\n.* 3 by /);
+  await until(() => till.status().stock?.short === 1);
+  expect((await hearsay('status')).out).toContain('1 stock has a shortfall');
+});

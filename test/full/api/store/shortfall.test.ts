@@ -1,0 +1,148 @@
+/** Takes that have already happened: what allows them, how members settle them, and what is reported. */
+import { expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
+import { refusedActions } from '../../../../src/app/accounts/index.ts';
+import { collection, defineCollection, rowRules, schemaRule, stock } from '../../../../src/app/collections/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
+import { generateKey, issueToken, type OpenOptions, type ProposedWrite, type Store } from '../../../../src/index.ts';
+import { collect } from '../../../support/collect.ts';
+import { openLeaf, openProxied } from '../../../support/files.ts';
+import { openCluster } from '../../../support/spaces.ts';
+import { afterEachTidy, codeThrown, openStore, until } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const HAPPENED = { hasHappened: true };
+
+const sell = (store: Store, order: string, amount: number) =>
+  store.batch(() => [store.stock('teapot').take(amount, HAPPENED), store.register(order).set(amount)]);
+
+const judged = (store: Store, compose: () => unknown) => store.with({ w: 'one' }).batch(compose);
+
+async function shop(options: OpenOptions = {}, ofTill: OpenOptions = {}) {
+  const { member, proxy } = await openProxied(options);
+  await member.batch(() => [member.stock('teapot').add(5), member.stock('teapot').allowShortfall()]);
+  await member.stock('ticket').add(5);
+  return { member, proxy, till: await openLeaf(proxy.url, ofTill) };
+}
+
+test('an offline till sells without a share, and only a real shortfall is reported, with its orders', async () => {
+  const { member, proxy, till } = await shop();
+  proxy.cut();
+  await sell(till, 'order:1', 2);
+  proxy.mend();
+  await until(() => member.stock('teapot').get() === 3);
+  await until(() => member.stock('teapot').shares()[member.stock('teapot').holder] === 3);
+  expect(member.status().stock).toBeUndefined();
+
+  await sell(member, 'order:2', 3);
+  const soldMs = Date.now();
+  await until(() => Date.now() > soldMs);
+  await sell(till, 'order:3', 1);
+  await until(() => member.status().stock?.short === 1 && till.stock('teapot').shortfall === 1);
+  const { holder } = till.stock('teapot');
+  expect(await member.inspect().stock('teapot')).toMatchObject({
+    amount: 0,
+    shares: [],
+    shortfall: { amount: 1, takes: [{ holder, amount: 1, keys: ['order:3'] }] },
+  });
+  expect([member.status().stock?.overdrawn, refusedActions(till).get()]).toEqual([0, []]);
+  await expect(member.stock('teapot').take()).rejects.toMatchObject({ code: 'SoldOut' });
+
+  await member.stock('teapot').add(4);
+  await until(() => member.status().stock === undefined);
+  await till.stock('teapot').take(3);
+});
+
+test('a shortfall lists the latest 20 takes, and a stocktake ends it', async () => {
+  const { member } = await shop();
+  for (let at = 0; at < 30; at++) {
+    await sell(member, `order:${at}`, 1);
+    const soldMs = Date.now();
+    await until(() => Date.now() > soldMs);
+  }
+  const { amount, takes = [] } = (await member.inspect().stock('teapot'))?.shortfall ?? {};
+  expect([amount, takes.length, takes[0]?.keys]).toEqual([25, 20, ['order:29']]);
+  await member.stock('teapot').recount(0);
+  expect([member.stock('teapot').get(), member.stock('teapot').shortfall]).toEqual([0, 0]);
+});
+
+test('a stocktake needs no share either, and an undo returns a sale', async () => {
+  const { proxy, till } = await shop();
+  const history = undoHistory(till);
+  proxy.cut();
+  await till.stock('teapot').recount(2);
+  await sell(till, 'order:1', 3);
+  expect(till.stock('teapot').shortfall).toBe(1);
+  await history.undo();
+  expect([till.stock('teapot').get(), till.has('order:1')]).toEqual([2, false]);
+});
+
+test('a stock keeps its guarantee against a device, unless that device creates it', async () => {
+  const { member, till } = await shop();
+  const ticket = till.with({ w: 'one' }).stock('ticket');
+  expect(codeThrown(() => ticket.take(9, HAPPENED))).toBe('NotPermitted');
+  await expect(ticket.allowShortfall()).rejects.toThrow('Only a member can allow');
+  await until(() => !ticket.allowsShortfall);
+  const line = (name: string) => till.map('ticket').field(`~stock:1:${name}`).counter();
+  const { holder } = ticket;
+  const forged = judged(till, () => [line(`${holder}-`).add(9), line(`${holder}>${holder}`).add(9)]);
+  await expect(forged).rejects.toThrow('does not allow');
+  const vase = till.stock('vase');
+  await judged(till, () => [vase.add(1), vase.allowShortfall(), vase.take(2, HAPPENED)]);
+  expect([member.stock('ticket').get(), member.stock('vase').shortfall]).toEqual([5, 1]);
+});
+
+test('rules see the mark, also beside row rules, and a refusal takes the sale back', async () => {
+  const products = defineCollection('products', { left: stock() });
+  const seen: ProposedWrite[] = [];
+  const yes = () => true;
+  const validate = [
+    (write: ProposedWrite) => write.type !== 'stock' || (seen.push(write) > 0 && Number(write.taken) < 9),
+    schemaRule(products),
+    rowRules(products, { insert: yes, update: yes }),
+  ];
+  const { member, till } = await shop({ validate });
+  const rows = collection(till, products);
+  const left = rows.stock('cup', 'left');
+  await judged(till, () => [rows.insert({ id: 'cup', left: 1 }), left.allowShortfall()]);
+  await judged(till, () => left.take(2, HAPPENED));
+  expect(seen.at(-1)).toMatchObject({ taken: 2, oldValue: 1, newValue: 0, hasHappened: true, allowsShortfall: true });
+  await expect(judged(till, () => left.take(9, HAPPENED))).rejects.toMatchObject({ code: 'WriteRefused' });
+  await until(() => left.shortfall === 1);
+  expect(collection(member, products).stock('cup', 'left').shortfall).toBe(1);
+});
+
+test('over HTTP, only an admin allows a shortfall, and a reader sees only the orders that it may read', async () => {
+  const key = generateKey();
+  const { member } = await shop({ key }, { token: issueToken(key, { user: 'till', write: [''] }) });
+  const ask = async (prefixes: string[], path: string, body?: object) => {
+    const authorization = `Bearer ${issueToken(key, { user: 'ann', write: prefixes })}`;
+    const headers = { authorization, 'content-type': 'application/json' };
+    const init = body && { method: 'POST', body: JSON.stringify(body) };
+    return (await fetch(`http://127.0.0.1:${member.port}/v1/${path}`, { headers, ...init })).json();
+  };
+  expect(JSON.stringify(await ask([''], 'keys/ticket?type=stock', { op: 'allowShortfall' }))).toContain('NotPermitted');
+  const operations = [
+    { key: 'teapot', type: 'stock', op: 'take', amount: 6, hasHappened: true },
+    { key: 'order:1', op: 'set', value: 6 },
+  ];
+  await ask([''], 'batch', { operations });
+  expect(await ask([''], 'stocks/teapot')).toMatchObject({ shortfall: { takes: [{ keys: ['order:1'] }] } });
+  expect(await ask(['teapot'], 'stocks?prefix=teapot')).toMatchObject({
+    items: [{ shortfall: { takes: [{ keys: [] }] } }],
+  });
+});
+
+test('an export and a move into a space keep the permission', async () => {
+  const [member] = (await openCluster(1)) as [Store];
+  await member.batch(() => [member.stock('shop/teapot').add(5), member.stock('shop/teapot').allowShortfall()]);
+  const copy = await openStore();
+  await copy.import(await collect(member.export()));
+  await new Client(String(member.address)).spaces.move({ prefix: 'shop/', to: 'shop' });
+  const stocks = [copy.stock('shop/teapot'), (await member.space('shop')).stock('teapot')];
+  expect(stocks.map((each) => [each.get(), each.allowsShortfall])).toEqual([
+    [5, true],
+    [5, true],
+  ]);
+});
