@@ -142,15 +142,30 @@ export class Ledger {
     return this.#open.length > 0;
   }
 
+  isOpen(generation: number): boolean {
+    return this.#generations.get(generation)?.isOpen === true;
+  }
+
   /** What is left in all shares together. */
   get amount(): bigint {
-    return sumOf(this.#open.map(amountIn));
+    return positive(this.#net);
+  }
+
+  /** The shortfall of one open generation lowers the amount of the others. An overdraft does not. */
+  get #net(): bigint {
+    return sumOf(this.#open.map((each) => (each.allowsShortfall ? each.total : amountIn(each))));
+  }
+
+  /** The generation that an addition opens if the stock does not exist. */
+  get nextGeneration(): number {
+    return this.#lastGeneration + 1;
   }
 
   /** What `add` needs to bring the stock up to `amount`. An addition first covers what was taken beyond the stock. */
   lackingFor(amount: number): bigint {
-    const lacking = BigInt(amount) - this.amount;
-    return lacking >= 0n ? lacking + positive(-(this.#open.at(-1)?.total ?? 0n)) : 0n;
+    const last = this.#open.at(-1);
+    const overdraft = last?.allowsShortfall === false ? positive(-last.total) : 0n;
+    return BigInt(amount) >= this.amount ? BigInt(amount) - this.#net + overdraft : 0n;
   }
 
   /** The holders that have a share or an overdraft in an open generation, sorted. */
@@ -160,7 +175,7 @@ export class Ledger {
 
   /** What this holder may take or give. */
   shareOf(holder: string): bigint {
-    return sumOf(this.#open.map((generation) => shareIn(generation, holder)));
+    return least(sumOf(this.#open.map((generation) => shareIn(generation, holder))), this.amount);
   }
 
   /** How far this holder's share is below zero. It is an overdraft only if the replica has all causes of its events. */
@@ -179,14 +194,14 @@ export class Ledger {
     return this.#open.at(-1)?.allowsShortfall === true;
   }
 
-  /** Like `allowsShortfall`, for a generation that may be closed. Undefined if the generation has never been used. */
-  allowsShortfallIn(generation: number): boolean | undefined {
-    return this.#generations.get(generation)?.allowsShortfall;
+  /** Like `allowsShortfall`, for a generation that may be closed. */
+  allowsShortfallIn(generation: number): boolean {
+    return this.#generations.get(generation)?.allowsShortfall === true;
   }
 
   /** How much more was taken than added, where that is allowed. */
   get shortfall(): bigint {
-    return sumOf(this.#open.map(({ allowsShortfall, total }) => (allowsShortfall ? positive(-total) : 0n)));
+    return positive(-this.#net);
   }
 
   /** Whether this holder has a share, also in a closed generation. */
@@ -223,7 +238,7 @@ export class Ledger {
 
   /** Adds to the share of `receiver`. An amount of 0 only makes the stock exist. Throws `InvalidAmount`. */
   add(writer: string, amount: number, receiver = writer): Edit[] {
-    const generation = this.#open.at(-1)?.number ?? this.#lastGeneration + 1;
+    const generation = this.#open.at(-1)?.number ?? this.nextGeneration;
     if (generation > GENERATION_MAX)
       throw overLimit('InvalidAmount', 'The number of deletes of this stock', GENERATION_MAX, 'use another key');
     const edits = [turnOn(openPath(this.#map, generation), 0)];
@@ -258,7 +273,7 @@ export class Ledger {
   /** It creates the stock if needed. Throws `InvalidAmount`. */
   allowShortfall(writer: string): Edit[] {
     if (this.allowsShortfall) return [];
-    const generation = this.#open.at(-1)?.number ?? this.#lastGeneration + 1;
+    const generation = this.#open.at(-1)?.number ?? this.nextGeneration;
     const allowance = this.#edit({ generation, writer, sign: '<', other: writer }, 1);
     return this.exists ? [allowance] : [...this.add(writer, 0), allowance];
   }
@@ -310,7 +325,7 @@ export class Ledger {
         edits.push(this.#edit({ generation: generation.number, writer: holder, sign, other }, Number(part)));
       left -= part;
     }
-    if (left > 0n) throw this.shortage(holder, amount);
+    if (left > 0n || amount > this.amount) throw this.shortage(holder, amount);
     return edits;
   }
 

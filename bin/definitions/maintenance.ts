@@ -206,8 +206,8 @@ records, except counters.`,
     )
     .option('--stock <column>', 'load this column as stocks; one that exists keeps its amount; repeatable', collect)
     .option('--stocktake', 'also set the stocks that exist to the amounts in the file')
-    .option('--allow-shortfall', 'let the stocks in the file take sales that have already happened')
-    .option('--without-quorum', 'create stocks although too few members are connected')
+    .option('--allow-shortfall', 'let the stocks in the file accept sales that have already happened')
+    .option('--without-quorum', 'create and recount stocks although too few members are connected')
     .option('--counter <column>', 'load this column as counters; repeatable', collect)
     .option('--ignore <column>', 'collection: leave out this column; repeatable', collect)
     .addOption(

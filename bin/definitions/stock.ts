@@ -37,7 +37,7 @@ held by replicas that do not answer within --timeout.`,
       (await stock()).change('take', key, amount, options),
     );
 
-  withW(placeCommand(commands, 'recount', 'Record a stocktake: what is on the shelf, be it more or less.'))
+  withW(placeCommand(commands, 'recount', 'Record a stocktake: what is on the shelf, whether more or less.'))
     .argument('<amount>', 'a whole number', AMOUNT)
     .addHelpText(
       'after',
@@ -50,7 +50,7 @@ later lowers the amount, even if it was made before the count.`,
       (await stock()).change('recount', key, amount, options),
     );
 
-  withW(placeCommand(commands, 'allow-shortfall', 'Let a stock take sales that have already happened.'))
+  withW(placeCommand(commands, 'allow-shortfall', 'Let a stock accept sales that have already happened.'))
     .addHelpText('after', '\nMore can then be taken than there is. It lasts until the stock is deleted.')
     .addHelpText('after', examples('hearsay stock allow-shortfall products/cup --field left'))
     .action(async (key: string, options: PlaceOptions) =>

@@ -28,7 +28,7 @@ export class StockImport {
     this.#newStocks = withoutQuorum === true ? 'alone' : undefined;
   }
 
-  /** `post` sends one request with these further fields. Once a quorum has failed, all but the new stocks is imported. */
+  /** `post` sends one request with these further fields. Once a quorum has failed, all but the amounts of stocks is imported. */
   async send<Answer extends object>(post: (fields: object) => Promise<Answer>): Promise<Answer> {
     const attempt = (): Promise<Answer> =>
       post({ newStocks: this.#newStocks, isStocktake: this.#isStocktake, allowsShortfall: this.#allowsShortfall });
@@ -57,7 +57,7 @@ export class StockImport {
     if (this.#isStocktake) note(`Recounted ${counted(recountedStocks, 'stock')} with another amount than in the file.`);
     if (skippedStocks > 0)
       note(
-        `Not created: ${counted(skippedStocks, 'stock')}, because too few members are connected. Everything else was imported.`,
+        `Not created${this.#isStocktake ? ' or recounted' : ''}: ${counted(skippedStocks, 'stock')}, because too few members are connected. Everything else was imported.`,
         'Import the file again when they are back. If no other member can have imported it, add --without-quorum.',
       );
   }

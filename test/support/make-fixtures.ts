@@ -266,6 +266,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
       },
     ],
     ['gave', { type: 'gave', shard, request: 7, written: 12, taken: 5 }],
+    ['staying', { type: 'staying', shard }],
     ['stopping', { type: 'stopping', shard }],
     ['reclaim', { type: 'reclaim', shard, request: 8, holder: 'ab'.repeat(16) }],
     ['consent', { type: 'consent', shard, request: 8, isReachable: false, isClaiming: true }],

@@ -93,6 +93,7 @@ const CODES = {
   reclaim: 42,
   consent: 43,
   stopping: 44,
+  staying: 45,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -207,6 +208,7 @@ function itemsOf(m: Message): unknown[] {
     case 'consent':
       return [m.shard, m.request, m.isReachable, m.isClaiming];
     case 'stopping':
+    case 'staying':
       return [m.shard];
     case 'beat':
       if (m.restMs !== undefined) return [m.wallMs, m.sent, m.suspects, m.restMs];
@@ -513,6 +515,7 @@ function read(type: Message['type'], items: Items): Message {
         isClaiming: items.flag(),
       };
     case 'stopping':
+    case 'staying':
       return { type, shard: items.count() };
     case 'beat':
       return {

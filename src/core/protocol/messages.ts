@@ -481,6 +481,12 @@ export interface Stopping {
   readonly shard: number;
 }
 
+/** A member's reply to `stopping`: it is running, and takes the shares. */
+export interface Staying {
+  readonly type: 'staying';
+  readonly shard: number;
+}
+
 export interface Beat {
   readonly type: 'beat';
   readonly wallMs: number;
@@ -551,6 +557,7 @@ export type Message =
   | Reclaim
   | Consent
   | Stopping
+  | Staying
   | Beat
   | Part
   | PartAck

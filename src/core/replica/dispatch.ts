@@ -162,6 +162,9 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'stopping':
       checkIsMember(link);
       return parts.stocks.peerStops(link);
+    case 'staying':
+      checkIsMember(link);
+      return parts.stocks.peerStays(link);
     case 'part-ack':
       return link.queue.partArrived(link.lastReceivedMs);
     case 'bye':

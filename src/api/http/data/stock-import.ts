@@ -22,7 +22,7 @@ export const STOCK_IMPORT_BODY = {
   'newStocks?': {
     ...oneOf('quorum', 'skip', 'alone'),
     description:
-      'With `skip` and `alone`, no quorum is needed: absent stocks are left out, or created anyway. Default: quorum.',
+      'With `skip` and `alone`, no quorum is needed: stocks are neither created nor recounted, or both anyway. Default: quorum.',
   },
   'allowsShortfall?': { ...BOOLEAN, description: 'Let all these stocks allow a shortfall, also those that exist.' },
   'isStocktake?': { ...BOOLEAN, description: 'Recount the stocks that exist, after the batch.' },
@@ -52,21 +52,21 @@ export async function importingStocks(
   const keys = new Set([...stocks.slice(0, 1), ...absent()].map(({ key }) => key));
   for (const key of newStocks === 'quorum' ? keys : []) await store.refresh(key, { r: 'quorum', signal });
   const work = async (): Promise<object> => {
+    const host = batchingHostOf(store);
     const skipped = new Set(newStocks === 'skip' ? absent() : []);
-    const result = { ...(await write(skipped)), ...(skipped.size > 0 && { skippedStocks: skipped.size }) };
-    if (body['allowsShortfall'] === true)
-      await allowShortfalls(
-        batchingHostOf(store),
-        stocks.filter((item) => !skipped.has(item)),
-      );
-    if (isStocktake !== true) return result;
-    const recountedStocks = await recount(
-      batchingHostOf(store),
-      stocks.filter((item) => !skipped.has(item)),
-    );
-    return { ...result, keptStocks: 0, recountedStocks };
+    const written = await write(skipped);
+    const rest = stocks.filter((item) => !skipped.has(item));
+    if (body['allowsShortfall'] === true) await allowShortfalls(host, rest);
+    const counts = isStocktake === true ? differingCounts(host, rest) : [];
+    if (newStocks !== 'skip') await recount(counts);
+    const skippedStocks = skipped.size + (newStocks === 'skip' ? counts.length : 0);
+    return {
+      ...written,
+      ...(skippedStocks > 0 && { skippedStocks }),
+      ...(isStocktake === true && { keptStocks: 0, recountedStocks: newStocks === 'skip' ? 0 : counts.length }),
+    };
   };
-  const needsTurn = isStocktake === true || (newStocks !== 'skip' && absent().length > 0);
+  const needsTurn = newStocks !== 'skip' && (isStocktake === true || absent().length > 0);
   const result = await (needsTurn ? inStockTurn(store, signal, work) : work());
   if (newStocks === 'quorum')
     await (store.with({ w: 'quorum', signal }).key('')['host'] as BatchingHost).batch(() => {}, stocks.map(mapOf));
@@ -77,17 +77,23 @@ async function allowShortfalls(host: BatchingHost, items: readonly ExportedItem[
   await host.batch(() => items.map((item) => new StockHandle(host, mapOf(item)).allowShortfall()));
 }
 
-/** Returns the number of stocks that had another amount. One that fails does not keep the others from being recounted. */
-async function recount(host: BatchingHost, items: readonly ExportedItem[]): Promise<number> {
-  const differing = items
-    .map((item) => ({ stock: new StockHandle(host, mapOf(item)), amount: Number(item.value) }))
+interface Count {
+  readonly stock: StockHandle<unknown>;
+  readonly amount: number;
+}
+
+const differingCounts = (host: BatchingHost, items: readonly ExportedItem[]): Count[] =>
+  items
+    .map((item) => ({ stock: new StockHandle<unknown>(host, mapOf(item)), amount: Number(item.value) }))
     .filter(({ stock, amount }) => stock.get() !== amount || stock.shortfall > 0);
+
+/** One that fails does not keep the others from being recounted. */
+async function recount(counts: readonly Count[]): Promise<void> {
   const failures: unknown[] = [];
-  for (let at = 0; at < differing.length; at += RECOUNTS_AT_ONCE) {
-    const some = differing.slice(at, at + RECOUNTS_AT_ONCE);
+  for (let at = 0; at < counts.length; at += RECOUNTS_AT_ONCE) {
+    const some = counts.slice(at, at + RECOUNTS_AT_ONCE);
     for (const outcome of await Promise.allSettled(some.map(async ({ stock, amount }) => stock.recount(amount))))
       if (outcome.status === 'rejected') failures.push(outcome.reason);
   }
   if (failures.length > 0) throw failures[0] as Error;
-  return differing.length;
 }

@@ -14,6 +14,8 @@ import { type FetchOptions, keepsAddition, type SpaceStocks } from './taking.ts'
 
 /** How long a store that ends waits for a member to take its shares. */
 const RETURN_MS = 3_000;
+/** The part of that in which another member must say that it stays. One of an earlier release never does. */
+const ANSWER_MS = 1_500;
 
 export interface LocalStocksParts {
   readonly node: Node;
@@ -174,15 +176,18 @@ export class LocalStocks implements SpaceStocks {
     const { engine } = node.subject();
     const before = engine.clock.clone();
     node.change((replica, at) => replica.withStocks(at, () => keeper.beginStop()));
+    await this.until(() => keeper.stopState !== 'asking', AbortSignal.timeout(ANSWER_MS));
     // A gift may have crossed the announcement.
     do {
-      await this.until(() => keeper.isReviewed, signal);
+      await this.until(() => keeper.stopState !== 'giving', signal);
       const { actor } = engine;
       if (actor === null) return;
       const first = before.max(actor) + 1;
       const dots = Array.from({ length: engine.clock.max(actor) - first + 1 }, (_, at) => ({ actor, n: first + at }));
-      if (dots.length > 0) await node.quorum.replicate(dots, { copies: 2, signal });
-    } while (!keeper.isReviewed);
+      if (dots.length === 0) return;
+      const isAlone = this.until(() => keeper.stopState === 'alone', signal);
+      await Promise.race([node.quorum.replicate(dots, { copies: 2, signal }), isAlone]);
+    } while (keeper.stopState === 'giving');
   }
 
   async #send(returns: readonly (readonly Edit[])[]): Promise<void> {

@@ -12,7 +12,7 @@ import type { LocalStocks } from './local-stocks.ts';
 /** Two claims that meet both fail, so each waits for a random time up to this before the next. */
 const PAUSE_MS_MAX = 200;
 
-/** Rejects like `work`, or with the signal's reason. A member that is linked but does not answer is waited for only once. */
+/** Rejects like `work`, with the signal's reason, or with `QuorumNotReached` if this member does not catch up in time. */
 export async function inTurn<Result>(
   node: Node,
   stocks: LocalStocks,
@@ -41,10 +41,9 @@ async function claim(node: Node, stocks: LocalStocks, signal: AbortSignal): Prom
     await stocks.until(() => reclaims.outcomeOf(TURN), signal);
     return true;
   } catch (error) {
-    const isUnclaimed = hasCode(error, ['QuorumNotReached']);
-    if (isUnclaimed && (error as HearsayError).facts['missing'] !== undefined) return true;
     reclaims.end(TURN);
-    if (isUnclaimed) return false;
+    const isContested = hasCode(error, ['QuorumNotReached']) && !('missing' in (error as HearsayError).facts);
+    if (isContested) return false;
     throw error;
   }
 }

@@ -73,11 +73,12 @@ function checkOwnLines(
     const { generation, writer, sign } = line;
     const wasAllowed = whole.allowsShortfallIn(generation);
     if (isAllowance(line)) {
-      if (wasAllowed === false) return refusalOf(change.path, NOT_NEW);
+      const isNew = !whole.exists && generation >= whole.nextGeneration && after.isOpen(generation);
+      if (!wasAllowed && !isNew) return refusalOf(change.path, NOT_NEW);
       continue;
     }
     if (isHappened(line)) {
-      if (wasAllowed !== true && after.allowsShortfallIn(generation) !== true) return refusalOf(change.path, STRICT);
+      if (!wasAllowed && !after.allowsShortfallIn(generation)) return refusalOf(change.path, STRICT);
       continue;
     }
     const [taken, happened] = [growthIn(generation, (each) => each.sign === '-'), growthIn(generation, isHappened)];

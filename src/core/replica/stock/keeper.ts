@@ -141,21 +141,33 @@ export class Keeper {
     return shares.index.isUsed && shares.isResident && shares.receivers.length > 0;
   }
 
-  /** On a member that closes: begins to give away what it has not reserved, including later gifts. */
+  /** On a member that closes: asks who stays. Those then get what it has not reserved, including later gifts. */
   beginStop(): void {
     const shares = this.#shares;
     shares.isStopping = true;
     for (const link of shares.links) shares.send(link, { type: 'stopping', shard: this.#core.engine.shard });
-    this.#reviews.scheduleAll();
   }
 
   peerStops(link: Link): void {
-    this.#shares.stoppingLinks.add(link);
+    const shares = this.#shares;
+    shares.stoppingLinks.add(link);
+    if (shares.isResident && !shares.isStopping) shares.send(link, { type: 'staying', shard: this.#core.engine.shard });
   }
 
-  /** Whether every stock has been reviewed since it last changed. */
-  get isReviewed(): boolean {
-    return this.#reviews.isIdle;
+  peerStays(link: Link): void {
+    const shares = this.#shares;
+    if (!shares.isStopping) return;
+    const isFirst = shares.receivers.length === 0;
+    shares.stayingLinks.add(link);
+    if (isFirst) this.#reviews.scheduleAll();
+  }
+
+  /** How far a member that closes has got. With `alone`, no other member is linked and running. */
+  get stopState(): 'alone' | 'asking' | 'giving' | 'given' {
+    const shares = this.#shares;
+    if (shares.runningLinks.length === 0) return 'alone';
+    if (shares.receivers.length === 0) return 'asking';
+    return this.#reviews.isIdle ? 'given' : 'giving';
   }
 
   /** Whether a member that is leaving has stocks left to review. */

@@ -8,7 +8,7 @@
  * therefore fails. A later claim sees the lines of an earlier one.
  *
  * A claim on `TURN`, which is no holder, lets the connected members take turns at writing an amount that they have computed
- * from the ledger. It asks only those.
+ * from the ledger. It asks only those, and at its deadline goes on without the ones that are silent.
  *
  * Only an operator starts a claim, even on a member that has left. That member may return behind a partition, and sell its share.
  */
@@ -99,8 +99,7 @@ export class Reclaims {
   asked(link: Link, { request, holder }: Reclaim): void {
     const { core } = this.#shares;
     const { shard } = core.engine;
-    // A turn goes on although a member has not answered.
-    const isClaiming = holder === TURN ? this.has(TURN) : typeof this.#claims.get(holder)?.state === 'string';
+    const isClaiming = typeof this.#claims.get(holder)?.state === 'string';
     link.advertise(shard, core.batch());
     this.#shares.send(link, { type: 'consent', shard, request, isReachable: this.#isReachable(holder), isClaiming });
   }
@@ -136,10 +135,15 @@ export class Reclaims {
       asked.set(node, link);
       shares.send(link, { type: 'reclaim', shard: engine.shard, request, holder });
     }
-    if (missing.length === 0 && engine.clock.contains(claim.awaited)) claim.state = 'granted';
-    else if (nowMs >= claim.deadlineMs) {
+    const isOverdue = nowMs >= claim.deadlineMs;
+    const isAnswered = missing.length === 0 || (holder === TURN && isOverdue);
+    if (isAnswered && engine.clock.contains(claim.awaited)) claim.state = 'granted';
+    else if (isOverdue) {
       const names = missing.map((node) => shares.entryOf(node)?.name ?? node).join(', ') || 'the other members';
-      const text = `Nothing was reclaimed, because this member is not in sync with ${names}. Retry, or remove lost members first.`;
+      const text =
+        holder === TURN
+          ? 'Nothing was changed, because this member is still catching up with the others. Retry.'
+          : `Nothing was reclaimed, because this member is not in sync with ${names}. Retry, or remove lost members first.`;
       claim.state = new HearsayError('QuorumNotReached', text, { holder, missing });
     }
   }

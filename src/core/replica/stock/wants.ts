@@ -150,8 +150,7 @@ export class Wants {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
     const amount = Math.min(lacking, clamped(ledger.amount - ledger.shareOf(shares.holder)));
-    const links = shares.memberLinks.filter((link) => !shares.stoppingLinks.has(link));
-    const [link] = links.sort((a, b) => Number(ledger.shareOf(nodeOf(b)) - ledger.shareOf(nodeOf(a))));
+    const [link] = shares.runningLinks.sort((a, b) => Number(ledger.shareOf(nodeOf(b)) - ledger.shareOf(nodeOf(a))));
     if (link === undefined || amount === 0) return;
     this.#send(link, { map, sinceMs: wallMs, origin: shares.holder, isReserving: true }, HOPS_MAX, amount);
   }

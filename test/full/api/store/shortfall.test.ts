@@ -78,6 +78,22 @@ test('a stocktake needs no share either, and an undo returns a sale', async () =
   expect([till.stock('teapot').get(), till.has('order:1')]).toEqual([2, false]);
 });
 
+test('a stock that has two open generations has one amount and one shortfall', async () => {
+  const store = await openStore();
+  const teapot = store.stock('teapot');
+  await teapot.add(5);
+  await store.delete('teapot');
+  await store.batch(() => [teapot.add(1), teapot.allowShortfall()]);
+  await store.map('teapot').field('~stock:1').flag().enable();
+  for (const amount of [2, 2, 7, 1]) {
+    await teapot.recount(amount);
+    expect([teapot.get(), teapot.shortfall]).toEqual([amount, 0]);
+  }
+  await expect(teapot.take(2)).rejects.toMatchObject({ code: 'SoldOut' });
+  await teapot.take(3, HAPPENED);
+  expect([teapot.get(), teapot.shortfall]).toEqual([0, 2]);
+});
+
 test('a stock keeps its guarantee against a device, unless that device creates it', async () => {
   const { member, till } = await shop();
   const ticket = till.with({ w: 'one' }).stock('ticket');
@@ -88,7 +104,11 @@ test('a stock keeps its guarantee against a device, unless that device creates i
   const { holder } = ticket;
   const forged = judged(till, () => [line(`${holder}-`).add(9), line(`${holder}>${holder}`).add(9)]);
   await expect(forged).rejects.toThrow('does not allow');
+  const beside = (name: string) => till.map('ticket').field(`~stock:2:${name}`).counter();
+  await expect(judged(till, () => beside(`${holder}<${holder}`).add(1))).rejects.toThrow('Only a member can allow');
   const vase = till.stock('vase');
+  await judged(till, () => vase.add(0));
+  await till.with({ w: 'one' }).delete('vase');
   await judged(till, () => [vase.add(1), vase.allowShortfall(), vase.take(2, HAPPENED)]);
   expect([member.stock('ticket').get(), member.stock('vase').shortfall]).toEqual([5, 1]);
 });

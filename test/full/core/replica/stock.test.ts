@@ -242,6 +242,15 @@ describe('in the background', () => {
     expect(stopper.replica.stocks.ledgerOf(TEAPOT).volume).toBe(written);
   });
 
+  test('a member that closes gives nothing to one that is silent', () => {
+    const shop = new Shop(2).stocked(20);
+    const { replica } = shop.at(0);
+    shop.tap = () => null;
+    replica.withStocks(shop.now(), () => replica.stocks.beginStop());
+    shop.run(1_000);
+    expect([replica.stocks.stopState, shop.shares]).toEqual(['asking', [10, 10]]);
+  });
+
   test('standing reserves that want more than is left come to rest, and do not keep a take from the last items', () => {
     const shop = new Shop().stocked(4);
     const tills = [shop.leaf(shop.at(0)), shop.leaf(shop.at(1))];

@@ -165,6 +165,8 @@ test.each([
   expect(await hearsay(line, next)).toMatchObject({ code: 1, err: expect.stringContaining('Not created: 1 stock') });
   const prices = ['cup', 'vase'].map((id) => till.map(`products/${id}`).get('price'));
   expect([prices, leftOn(till, 'vase')]).toEqual([[7, 30], 0]);
+  const stocktake = await hearsay(`${line} --stocktake`, 'id,price,left\ncup,7,9\n');
+  expect([stocktake.code, leftOn(till, 'cup')]).toEqual([1, 5]);
   expect((await hearsay(`${line} --without-quorum`, next)).code).toBe(0);
   expect(leftOn(till, 'vase')).toBe(8);
 });
