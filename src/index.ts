@@ -55,7 +55,7 @@ export type { StockHandle, TakeOptions } from '../crdts/stock.ts';
 export type { Completion, ReserveOptions } from '../crdts/host.ts';
 export type { Reclaimed, ReclaimOptions } from './api/types/stock.ts';
 export type { StockPage, StockReport, StockShare, StocksOptions } from './core/inspect/stocks.ts';
-export type { HappenedTake } from './core/replica/stock/happened-takes.ts';
+export type { HappenedTake } from './core/inspect/happened-takes.ts';
 export type { StockStatus } from './core/replica/stock/reviews.ts';
 export type { AppStore } from './api/store/app-store.ts';
 export type { OrderedStore, RangeOptions } from '../crdts/store.ts';

@@ -89,7 +89,7 @@ export {
 } from './client.ts';
 export type { SpacesSummary } from '../../core/spaces/summary.ts';
 export type { StockReport, StockShare } from '../../core/inspect/stocks.ts';
-export type { HappenedTake } from '../../core/replica/stock/happened-takes.ts';
+export type { HappenedTake } from '../../core/inspect/happened-takes.ts';
 export type { Reclaimed, ReclaimOptions } from '../types/stock.ts';
 export type { BatchOperation, RowOperation } from './batch.ts';
 export type { ShardedKeys } from './sharded.ts';

@@ -3,7 +3,7 @@ import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
 import { Ledger } from '../../../crdts/stock-ledger.ts';
 import { isCarrier, placeOfStock, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
 import type { Role } from '../protocol/terms.ts';
-import { type HappenedTake, latestTakes } from '../replica/stock/happened-takes.ts';
+import { type HappenedTake, latestTakes } from './happened-takes.ts';
 import { LIMIT_DEFAULT, pathOfToken, pathToken } from './place.ts';
 import type { Page, PageOptions } from './reports.ts';
 import type { Subject } from './subject.ts';

@@ -4,10 +4,16 @@
  * member has what the others had.
  */
 import { hasCode, type HearsayError } from '../../../../crdts/error.ts';
+import type { Keeper } from '../../../core/replica/stock/keeper.ts';
 import { TURN } from '../../../core/replica/stock/reclaims.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';
-import type { LocalStocks } from './local-stocks.ts';
+
+/** See local-stocks.ts. */
+interface Stocks {
+  readonly keeper: Keeper;
+  until(check: () => boolean | HearsayError, signal: AbortSignal): Promise<void>;
+}
 
 /** Two claims that meet both fail, so each waits for a random time up to this before the next. */
 const PAUSE_MS_MAX = 200;
@@ -15,7 +21,7 @@ const PAUSE_MS_MAX = 200;
 /** Rejects like `work`, with the signal's reason, or with `QuorumNotReached` if this member does not catch up in time. */
 export async function inTurn<Result>(
   node: Node,
-  stocks: LocalStocks,
+  stocks: Stocks,
   work: () => Promise<Result>,
   signal: AbortSignal,
 ): Promise<Result> {
@@ -33,7 +39,7 @@ export async function inTurn<Result>(
 }
 
 /** Resolves with false if it is somebody else's turn. */
-async function claim(node: Node, stocks: LocalStocks, signal: AbortSignal): Promise<boolean> {
+async function claim(node: Node, stocks: Stocks, signal: AbortSignal): Promise<boolean> {
   const { reclaims } = stocks.keeper;
   if (reclaims.has(TURN)) return false;
   node.change((replica, at) => replica.withStocks(at, () => reclaims.begin(TURN, at.monoMs + QUORUM_TIMEOUT_MS)));

@@ -27,7 +27,7 @@ import { addRepeatedRemovals } from './late-removals.ts';
 import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import { awaitsIndex, READS_MAX } from './reader.ts';
-import type { HappenedTakes } from '../stock/happened-takes.ts';
+import type { HappenedTakes } from '../../inspect/happened-takes.ts';
 import type { Change, Refusal } from './rule.ts';
 import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';

@@ -57,7 +57,7 @@ import { Restores } from './restores.ts';
 import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
 import { isTransferPath } from '../../../../crdts/stock-path.ts';
-import { HappenedTakes } from '../stock/happened-takes.ts';
+import { HappenedTakes } from '../../inspect/happened-takes.ts';
 import type { RuleEvaluator } from './judge.ts';
 import { writesIn } from './stocks.ts';
 
