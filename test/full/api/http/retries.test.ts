@@ -81,6 +81,8 @@ test.each([undefined, 'shop'])('a sale that two members have confirmed counts on
   const spaceOf = async (store: Store) => (name === undefined ? store : store.space(name));
   const members = await openCluster(2, { each: (i) => ({ dir: dirs[i] }) });
   for (const member of members) await (await spaceOf(member)).with({ w: 'all' }).stock('cups').add(50);
+  // A member that closes keeps only what it has reserved.
+  for (const member of members) await (await spaceOf(member)).stock('cups').reserve(1);
   for (const member of members) await member.close();
   const operations = [
     take(1),

@@ -7,7 +7,7 @@ const browser = consoleBrowser();
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 20_000, interval: 20 });
 
 test.skipIf(!hasChromium)(
-  'a stock is added to, taken from and reclaimed, and shows its overdraft',
+  'a stock is added to, taken from and reclaimed, shows its overdraft and shortfall, and is recounted',
   async () => {
     const shop = await shopWithLostMember();
     const { till, lost } = shop;
@@ -43,6 +43,14 @@ test.skipIf(!hasChromium)(
     await page.getByRole('columnheader', { name: 'left stock' }).waitFor();
     await page.getByRole('link', { name: '12', exact: true }).click();
     await poll(amount).toBe('12');
+
+    const left = till.map('products/cup').field('left').stock();
+    await left.allowShortfall();
+    await till.batch(() => [left.take(14, { hasHappened: true }), till.register('orders/7').set(14)]);
+    await page.getByRole('list', { name: 'Latest takes' }).getByText('orders/7').waitFor();
+    await page.getByLabel('Amount').fill('4');
+    await press('Recount');
+    await poll(amount).toBe('4');
   },
   60_000,
 );
