@@ -33,7 +33,9 @@ export class StockImport {
     const attempt = (): Promise<Answer> =>
       post({ newStocks: this.#newStocks, isStocktake: this.#isStocktake, allowsShortfall: this.#allowsShortfall });
     const answer = await attempt().catch(async (error: unknown) => {
-      if (this.#newStocks !== undefined || failureOf(error).code !== 'QuorumNotReached') throw error;
+      // With a holder, the members are connected, and this one is still catching up for its turn.
+      const isTurn = (error as { facts?: { holder?: unknown } }).facts?.holder !== undefined;
+      if (this.#newStocks !== undefined || isTurn || failureOf(error).code !== 'QuorumNotReached') throw error;
       this.#newStocks = 'skip';
       return attempt().catch((later: unknown) => {
         // A node of an earlier release does not know the field.

@@ -57,14 +57,13 @@ export async function importingStocks(
     const written = await write(skipped);
     const rest = stocks.filter((item) => !skipped.has(item));
     if (body['allowsShortfall'] === true) await allowShortfalls(host, rest);
-    const counts = isStocktake === true ? differingCounts(host, rest) : [];
-    if (newStocks !== 'skip') await recount(counts);
-    const skippedStocks = skipped.size + (newStocks === 'skip' ? counts.length : 0);
-    return {
-      ...written,
-      ...(skippedStocks > 0 && { skippedStocks }),
-      ...(isStocktake === true && { keptStocks: 0, recountedStocks: newStocks === 'skip' ? 0 : counts.length }),
-    };
+    // Without a quorum, an amount that matches here may differ elsewhere.
+    const skippedStocks = newStocks === 'skip' && isStocktake === true ? stocks.length : skipped.size;
+    const result = { ...written, ...(skippedStocks > 0 && { skippedStocks }) };
+    if (isStocktake !== true) return result;
+    const counts = newStocks === 'skip' ? [] : differingCounts(host, rest);
+    await recount(counts);
+    return { ...result, keptStocks: 0, recountedStocks: counts.length };
   };
   const needsTurn = newStocks !== 'skip' && (isStocktake === true || absent().length > 0);
   const result = await (needsTurn ? inStockTurn(store, signal, work) : work());

@@ -109,6 +109,8 @@ test('a stock keeps its guarantee against a device, unless that device creates i
   const vase = till.stock('vase');
   await judged(till, () => vase.add(0));
   await till.with({ w: 'one' }).delete('vase');
+  const unopened = till.map('vase').field(`~stock:2:${holder}<${holder}`).counter();
+  await expect(judged(till, () => unopened.add(1))).rejects.toThrow('Only a member can allow');
   await judged(till, () => [vase.add(1), vase.allowShortfall(), vase.take(2, HAPPENED)]);
   expect([member.stock('ticket').get(), member.stock('vase').shortfall]).toEqual([5, 1]);
 });

@@ -167,6 +167,7 @@ test.each([
   expect([prices, leftOn(till, 'vase')]).toEqual([[7, 30], 0]);
   const stocktake = await hearsay(`${line} --stocktake`, 'id,price,left\ncup,7,9\n');
   expect([stocktake.code, leftOn(till, 'cup')]).toEqual([1, 5]);
+  expect((await hearsay(`${line} --stocktake`, 'id,price,left\ncup,7,5\n')).code).toBe(1);
   expect((await hearsay(`${line} --without-quorum`, next)).code).toBe(0);
   expect(leftOn(till, 'vase')).toBe(8);
 });
