@@ -84,7 +84,7 @@ export class Ledger {
   readonly #map: Path;
   readonly #generations = new Map<number, Generation>();
   readonly #lines = new Map<Path, { readonly line: Line; amount: bigint }>();
-  /** Sums of lines in all generations: of each writer, of each pair's gifts, of all takes and of everything. */
+  /** Sums of lines in all generations: of each writer, of each pair's gifts, of all takes, of those that had happened, and of everything. */
   readonly #sums = new Map<string, bigint>();
   /** Oldest first. There are several only if a stock was created again while its delete was undone. */
   #open: readonly Generation[] = [];

@@ -84,7 +84,7 @@ export function stockRecordAt(path: Path): StockRecord | null {
 
 export const isLedgerPath = (path: Path): boolean => Boolean(stockRecordAt(path)?.line);
 
-/** Whether the line only moves an amount between shares. */
+/** Whether the line leaves the amount as it is: it moves a share, or is from a holder to itself. */
 export const isTransfer = ({ sign }: Pick<Line, 'sign'>): boolean => sign !== '+' && sign !== '-';
 
 export const isAllowance = ({ writer, sign, other }: Line): boolean => sign === '<' && other === writer;

@@ -15,7 +15,7 @@ export interface TakeOptions {
 
 /**
  * An amount that never falls below zero, even while replicas are cut off from each other. It is divided into shares,
- * and each replica takes only from its own.
+ * and each replica takes only from its own, unless the stock `allowsShortfall`.
  */
 export class StockHandle<W> {
   readonly #host: Host<W>;
@@ -43,7 +43,7 @@ export class StockHandle<W> {
     return keeper.isFenced?.(this.path) === true ? 0 : Number(this.#ledger.shareOf(keeper.holder));
   }
 
-  /** Whether the stock takes what `hasHappened`. */
+  /** Whether `take` accepts the option `hasHappened`. */
   get allowsShortfall(): boolean {
     return this.#ledger.allowsShortfall;
   }

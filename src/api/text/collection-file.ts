@@ -70,7 +70,7 @@ export interface ExportEnd {
   end: number;
   orphans: number;
   hidden: number;
-  /** Rows in the trash, and the descendants of trashed or purged rows. Absent if there are none. */
+  /** The number of rows that are in the trash, or descend from a trashed or purged row. Omitted if 0. */
   trashed?: number;
   /** The fields with a stored value that the app rejects, and the first of them. The file has what the app shows instead. */
   invalid?: { count: number; id: string; field: string };

@@ -106,10 +106,11 @@ export class HappenedTakes {
 /** Newest first. With a corrupt note, it returns only those before it. */
 function notesAt(engine: Engine, map: Path, nowMs: number): [Path, HappenedTake & { readonly stock: string }][] {
   const notes: ReturnType<typeof notesAt> = [];
+  const [start, name] = [prefixOf(map), nameOf(map)];
   try {
-    for (const [path, { entries }] of engine.records(prefixOf(map), endOfPrefix(prefixOf(map)), true)) {
+    for (const [path, { entries }] of engine.records(start, endOfPrefix(start), true)) {
       const note = registerValue(entries, nowMs) as (typeof notes)[number][1] | undefined;
-      if (note?.stock === nameOf(map)) notes.push([path, note]);
+      if (note?.stock === name) notes.push([path, note]);
     }
   } catch (error) {
     if (!isCorruptionError(error)) throw error;

@@ -404,8 +404,8 @@ export class LocalSpace implements SpaceBackend {
   }
 
   /**
-   * Gives away the shares of stocks at a close: nobody could sell those of a stopped member, or of a leaf without a disk.
-   * Returns undefined if there are none.
+   * Hands over this replica's shares before it closes, because nobody can sell the shares of a stopped member or of a closed
+   * leaf without a disk. Returns undefined if no share can be handed over.
    */
   returnShares(): Promise<unknown> | undefined {
     const { stocks } = this.host;

@@ -22,7 +22,7 @@ const NOT_NEW = 'Only a member can allow a shortfall in a stock that exists.';
 const STRICT = 'This stock does not allow a take that has already happened.';
 const BEYOND_SHARE = "The amount exceeds this device's share of the stock. An operator may have reclaimed that share.";
 
-/** Returns null if the changes of the leaf with this id keep to its own share. Throws `RecordDamaged`. */
+/** Returns null if the changes of the leaf with this id keep to its own share, or are takes that the stock allows without one. Throws `RecordDamaged`. */
 export function checkLedgers(
   { engine, identity }: Core,
   ledgerOf: (map: Path) => Ledger,
@@ -64,16 +64,16 @@ function checkOwnLines(
   own: readonly LineChange[],
   { whole, before, after }: Readonly<Record<'whole' | 'before' | 'after', Ledger>>,
 ): Refusal | null {
-  const growthIn = (generation: number, isCounted: (line: Line) => boolean): bigint =>
-    own.reduce(
-      (sum, { change, line }) => sum + (line.generation === generation && isCounted(line) ? growthOf(change) : 0n),
-      0n,
-    );
+  // A holder has one line of each of these kinds in a generation.
+  const growthsOf = (isOfKind: (line: Line) => boolean): Map<number, bigint> =>
+    new Map(own.filter(({ line }) => isOfKind(line)).map(({ change, line }) => [line.generation, growthOf(change)]));
+  const [takenIn, happenedIn] = [growthsOf(({ sign }) => sign === '-'), growthsOf(isHappened)];
+  const nextGeneration = whole.exists ? Number.POSITIVE_INFINITY : whole.nextGeneration;
   for (const { change, line } of own) {
     const { generation, writer, sign } = line;
     const wasAllowed = whole.allowsShortfallIn(generation);
     if (isAllowance(line)) {
-      const isNew = !whole.exists && generation >= whole.nextGeneration && after.isOpen(generation);
+      const isNew = generation >= nextGeneration && after.isOpen(generation);
       if (!wasAllowed && !isNew) return refusalOf(change.path, NOT_NEW);
       continue;
     }
@@ -81,7 +81,7 @@ function checkOwnLines(
       if (!wasAllowed && !after.allowsShortfallIn(generation)) return refusalOf(change.path, STRICT);
       continue;
     }
-    const [taken, happened] = [growthIn(generation, (each) => each.sign === '-'), growthIn(generation, isHappened)];
+    const [taken, happened] = [takenIn.get(generation) ?? 0n, happenedIn.get(generation) ?? 0n];
     if (sign === '-' && happened >= taken && happened > 0n) continue;
     const [stored, replaced, proposed] = [whole, before, after].map((each) => each.balanceOf(writer, generation));
     const excused = happened < taken ? happened : taken;
