@@ -57,7 +57,7 @@ export const jsonError = (code: string, message: string, hint?: string): string 
 /** Hints for the library and API errors that the user can fix, by error code. */
 export const HINTS: Readonly<Record<string, string>> = {
   PortInUse:
-    'Is a node already running? Choose another port with --port (or --console-port), or any free one with --port 0.',
+    'Is a node already running? Choose another port with --port, or any free one with --port 0. The console has --console-port.',
   PortForbidden: 'Ports below 1024 are reserved on most systems. Choose another one with --port.',
   AddressUnavailable: 'Pass an address of this machine to --host, such as 127.0.0.1.',
   StorageLocked: 'Each node needs its own directory. Choose another one with --dir.',
@@ -82,9 +82,9 @@ export const HINTS: Readonly<Record<string, string>> = {
   QuorumNotReached:
     'Run "hearsay status" to see which members are unreachable. To require fewer members, lower --w or --r.',
   QuorumImpossible: 'Run "hearsay members" to list the members.',
-  Timeout: 'Increase --timeout, or check "hearsay status".',
+  Timeout: 'Check "hearsay status". To wait longer, increase --timeout.',
   InvalidSession: 'Remove the session file to start a new session.',
-  LeaveFailed: 'Run "hearsay status" to see which members are behind, or increase --timeout.',
+  LeaveFailed: 'Run "hearsay status" to see which members are behind. To wait longer, increase --timeout.',
   MemberAlive:
     'Run "hearsay leave" on that machine. If you cannot, add --force; writes that only that node has are then lost.',
   RemoveSelf: 'Run "hearsay leave" instead.',
@@ -95,19 +95,21 @@ export const HINTS: Readonly<Record<string, string>> = {
   ShareUnreachable: 'Run "hearsay stock shares" to see who holds the rest. For a lost one: hearsay stock reclaim',
   FeedInUse: 'Run "hearsay feed list" to see where its consumer is connected.',
   SpaceUnavailable: 'Run "hearsay placement" to see which members are unreachable.',
-  DirectoryNotWritable: 'Choose another directory with --dir, or change its permissions.',
+  DirectoryNotWritable: "Change the directory's permissions. Or choose another one with --dir.",
 };
 
 /** Returns the hint of a failure without its advice of options that the command lacks. `flags` are the command's. */
 export function fittedHint({ code, hint }: Failure, flags: readonly string[]): string | undefined {
   if (hint === undefined || hint !== HINTS[code]) return hint;
   const levels = ['--w', '--r'].filter((flag) => flags.includes(flag));
-  if (code === 'QuorumNotReached')
-    return levels.length > 0 ? hint.replace('--w or --r', levels.join(' or ')) : hint.replace(/ To require .*/, '');
-  if (code === 'Timeout' && !flags.includes('--timeout')) return 'Check "hearsay status", and try again.';
-  if (code === 'AnswerTooLarge' && !(flags.includes('--type') && flags.includes('--all'))) return undefined;
-  return hint;
+  const sentences = hint.replace('--w or --r', levels.join(' or ') || '--w').split(/(?<=[.?]) /);
+  const fits = (sentence: string): boolean =>
+    OTHER_COMMAND.test(sentence) || (sentence.match(/--[a-z-]+/g) ?? []).every((flag) => flags.includes(flag));
+  return sentences.filter(fits).join(' ') || undefined;
 }
+
+/** The options in such a sentence belong to the command that it names. */
+const OTHER_COMMAND = /^(Start the node|See: hearsay)/;
 
 /** Converts any error to a `Failure` with a code and, if one is known, a hint. */
 export function failureOf(error: unknown): Failure {
