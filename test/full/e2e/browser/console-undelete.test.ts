@@ -21,4 +21,20 @@ describe.skipIf(!hasChromium)('undelete in the console', { timeout: 60_000 }, ()
     await page.getByText('Brought back 2 keys.').waitFor();
     expect([...node.keys('')]).toEqual([MARKUP, 'p/tea']);
   });
+
+  test('it adds an old amount to a stock that was entered again only when told to', async () => {
+    const node = await openNode({ backups: { dir: temporaryDir() } });
+    await node.stock('p/cup').add(5);
+    await node.backups.take();
+    await node.delete('p/cup');
+    await node.stock('p/cup').add(2);
+    const page = await browser.open(node, { hash: '#/data?prefix=p%2F' });
+    await page.getByRole('button', { name: 'Undelete' }).click();
+    await page.getByRole('list', { name: 'Stocks that were created again' }).getByText('p/cup').waitFor();
+    expect(await page.getByRole('button', { name: 'Bring back' }).isDisabled()).toBe(true);
+    await page.getByLabel('Add old amounts').check();
+    await page.getByRole('button', { name: 'Bring back' }).click();
+    await page.getByText('Brought back 1 key.').waitFor();
+    expect(node.stock('p/cup').get()).toBe(7);
+  });
 });
