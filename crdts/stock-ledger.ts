@@ -79,6 +79,8 @@ const amountIn = ({ total }: Generation): bigint => positive(total);
 const shareIn = (generation: Generation, holder: string): bigint =>
   least(positive(generation.shares.get(holder) ?? 0n), amountIn(generation));
 
+export type Totals = Pick<Ledger, 'exists' | 'amount' | 'happened' | 'allowsShortfall'>;
+
 /** The state of one stock. Its operations return edits, and change nothing. */
 export class Ledger {
   readonly #map: Path;
@@ -86,6 +88,8 @@ export class Ledger {
   readonly #lines = new Map<Path, { readonly line: Line; amount: bigint }>();
   /** Sums of lines in all generations: of each writer, of each pair's gifts, of all takes, of those that had happened, and of everything. */
   readonly #sums = new Map<string, bigint>();
+  /** By holder: the lines of others that have raised its share. */
+  readonly #gifts = new Map<string, Set<Path>>();
   /** Oldest first. There are several only if a stock was created again while its delete was undone. */
   #open: readonly Generation[] = [];
 
@@ -104,6 +108,9 @@ export class Ledger {
       if (record?.map !== this.#map) return;
       if (record.line === null) return this.#setOpen(record.generation, isOn(entries, 0));
       this.#lines.set(path, (known = { line: record.line, amount: 0n }));
+      const { writer, sign, other } = record.line;
+      if (other !== '' && other !== writer && sign !== '<')
+        this.#gifts.set(other, (this.#gifts.get(other) ?? new Set<Path>()).add(path));
     }
     const amount = readStored(path, () => counterValue(entries));
     const [{ line }, growth] = [known, amount - known.amount];
@@ -111,6 +118,21 @@ export class Ledger {
     if (growth === 0n) return;
     enter(this.#generation(line.generation), line, growth);
     for (const name of sumsOf(line)) raise(this.#sums, name, growth);
+  }
+
+  /** Returns the totals as they would be with these records. The cost does not grow with the holders. Throws `RecordDamaged`. */
+  totalsWith(records: Iterable<readonly [Path, readonly Entry[]]>): Totals {
+    const copy = new Ledger({ scan: () => [] }, this.#map);
+    for (const [number, each] of this.#generations)
+      copy.#generations.set(number, { ...each, shares: new Map(), paid: new Map() });
+    copy.#open = this.#open.map(({ number }) => copy.#generation(number));
+    copy.#sums.set(HAPPENED, this.happened);
+    for (const [path, entries] of records) {
+      const known = copy.#lines.get(path) ?? this.#lines.get(path);
+      if (known !== undefined) copy.#lines.set(path, { ...known });
+      copy.update(path, entries);
+    }
+    return copy;
   }
 
   #generation(number: number): Generation {
@@ -140,6 +162,16 @@ export class Ledger {
 
   get exists(): boolean {
     return this.#open.length > 0;
+  }
+
+  /** The paths of the flags of the open generations. */
+  get openPaths(): Path[] {
+    return this.#open.map(({ number }) => openPath(this.#map, number));
+  }
+
+  /** Returns the paths of the lines by which others have raised this holder's share, in path order. */
+  giftsTo(holder: string): Path[] {
+    return [...(this.#gifts.get(holder) ?? [])].sort();
   }
 
   isOpen(generation: number): boolean {
@@ -175,7 +207,22 @@ export class Ledger {
 
   /** What this holder may take or give. */
   shareOf(holder: string): bigint {
-    return least(sumOf(this.#open.map((generation) => shareIn(generation, holder))), this.amount);
+    return least(positive(this.#heldBy(holder) - this.#chargeFor(holder)), this.amount);
+  }
+
+  #heldBy(holder: string): bigint {
+    return sumOf(this.#open.map((generation) => shareIn(generation, holder)));
+  }
+
+  /**
+   * No line pays the shortfall of one open generation from another. It is charged to the holders in the order of their ids
+   * instead, so that the shares add up to the amount. Returns what is left of it at this holder's turn.
+   */
+  #chargeFor(holder: string): bigint {
+    const shortfalls = sumOf(this.#open.map(amountIn)) - this.#net;
+    if (shortfalls === 0n || this.amount === 0n) return 0n;
+    const earlier = new Set(this.#open.flatMap(({ shares }) => [...shares.keys()].filter((each) => each < holder)));
+    return positive(shortfalls - sumOf([...earlier].map((each) => this.#heldBy(each))));
   }
 
   /** How far this holder's share is below zero. It is an overdraft only if the replica has all causes of its events. */
@@ -325,7 +372,7 @@ export class Ledger {
         edits.push(this.#edit({ generation: generation.number, writer: holder, sign, other }, Number(part)));
       left -= part;
     }
-    if (left > 0n || amount > this.amount) throw this.shortage(holder, amount);
+    if (amount > this.shareOf(holder)) throw this.shortage(holder, amount);
     return edits;
   }
 

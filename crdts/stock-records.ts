@@ -9,6 +9,16 @@ type Records = readonly (readonly [Path, readonly Entry[]])[];
 /** Returns the ledger of the stock at `map`. `records` must include all of its records, and may include others. */
 export const ledgerIn = (records: Records, map: Path): Ledger => new Ledger({ scan: () => records }, map);
 
+/** The end of the path of a gift or a payment. Most of a long ledger is gifts, and neither changes the amount. */
+const GIFT = /[>!][0-9a-f]+\0c$/;
+
+/** Like `ledgerIn(…).amount`, but faster. */
+export const amountIn = (records: Records, map: Path): bigint =>
+  ledgerIn(
+    records.filter(([path]) => !GIFT.test(path)),
+    map,
+  ).amount;
+
 /** Whether the record is the flag of a generation. */
 export const isStockFlag = (path: Path): boolean => stockRecordAt(path)?.line === null;
 

@@ -37,6 +37,11 @@ export class StockHandle<W> {
     return Number(this.#ledger.amount);
   }
 
+  /** False before the first addition, and after a delete. */
+  get exists(): boolean {
+    return this.#ledger.exists;
+  }
+
   /** The part of the amount that this replica can take without a network. */
   get share(): number {
     const keeper = this.#keeper;

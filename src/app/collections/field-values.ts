@@ -4,7 +4,7 @@ import { isPresent } from '../../../crdts/host.ts';
 import { endOfName, parsePath, type Path, TYPE_BYTES } from '../../../crdts/path.ts';
 import { type Entry, hasLiveEntry } from '../../../crdts/record.ts';
 import type { RowRecords } from '../../../crdts/row-access.ts';
-import { ledgerIn } from '../../../crdts/stock-records.ts';
+import { amountIn, ledgerIn } from '../../../crdts/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
@@ -78,7 +78,7 @@ class StoredFields implements FieldValues {
   }
 
   stock(suffix: Path): number {
-    return Number(ledgerIn(this.#records(), this.#row.map + suffix).amount);
+    return Number(amountIn(this.#records(), this.#row.map + suffix));
   }
 
   elements(suffix: Path): Value[] {

@@ -8,6 +8,7 @@ import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf, TRASHED_SUFFIX } from
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import type { SpaceReader, PathEntries } from '../../core/replica/rules/reader.ts';
 import type { Change, RestoreOf } from '../../core/replica/rules/rule.ts';
+import { hasHappenedIn } from '../../core/replica/rules/stocks.ts';
 import { except } from '../../core/replica/rules/values.ts';
 import type { Column, Definition } from './definition.ts';
 import { recordsOf } from './read-rows.ts';
@@ -123,6 +124,15 @@ export class ProposedRow {
   /** The fields of the schema that the batch writes. */
   get columns(): Column[] {
     return [...new Set(this.#own.flatMap(({ path }) => this.#decoder.columnAt(path.slice(this.#map.length)) ?? []))];
+  }
+
+  /** See `RowInsert.happened`. */
+  get happened(): string[] {
+    const stocks = this.columns.filter(({ type }) => type === 'stock');
+    const marked = stocks.filter(({ storedName }) =>
+      hasHappenedIn(this.#reader, this.#map + suffixOf(storedName, 'stock')),
+    );
+    return marked.map(({ name }) => name);
   }
 
   get hasTtl(): boolean {

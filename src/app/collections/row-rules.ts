@@ -50,6 +50,8 @@ export interface RowRequest {
 
 export interface RowInsert<F extends Fields> extends RowRequest {
   readonly after: Row<F>;
+  /** The stocks of the row from which the batch takes with `hasHappened`. Absent if there are none. */
+  readonly happened?: readonly (keyof F & string)[];
 }
 
 export interface RowRestore<F extends Fields> extends RowInsert<F> {
@@ -257,12 +259,13 @@ class RowChecker {
   }
 
   #checkWrite(row: ProposedRow, after: RowState): unknown {
-    const { before, idChange } = row;
+    const { before, idChange, happened } = row;
+    const outcome = { after: after.row, ...(happened.length > 0 && { happened }) };
     if (before !== null) {
-      const answer = this.#ask('update', row, { before: before.row, after: after.row, changed: row.changed });
+      const answer = this.#ask('update', row, { before: before.row, ...outcome, changed: row.changed });
       if (answer !== true || idChange === undefined || isRemoval(idChange)) return answer;
     }
-    return this.#ask('insert', row, { after: after.row });
+    return this.#ask('insert', row, outcome);
   }
 
   #ask(operation: keyof typeof PARTICIPLES, { prefix, id }: ProposedRow, rows: Partial<AnyRequest>): unknown {

@@ -82,8 +82,8 @@ export class MemberRole implements RoleHooks {
     this.#core = core;
     this.journal = journalOf(parts);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
-    const { hash, shown, ledgerOf } = parts;
-    this.rules = new Rules({ core, now, links, writing, corrupt, hash, shown, ledgerOf }, rules);
+    const { hash, shown } = parts;
+    this.rules = new Rules({ core, now, links, writing, corrupt, hash, shown }, rules);
     this.founding = new Founding(parts.replica);
     this.duplicates = new Duplicates({
       core,

@@ -56,7 +56,6 @@ export interface RoleParts {
     readonly linkTimers: { isAdvanceDue: boolean };
   };
   readonly shown: RulesParts['shown'];
-  readonly ledgerOf: RulesParts['ledgerOf'];
   /** See `ReplicaOptions`. */
   readonly isEphemeral: boolean;
   readonly journalBounds: JournalBounds | null;

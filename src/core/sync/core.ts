@@ -8,6 +8,7 @@ import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Entry, StoredRecord, SentRecord } from '../../../crdts/record.ts';
+import type { Ledger } from '../../../crdts/stock-ledger.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { WrittenRecords } from './compressed-rounds.ts';
@@ -50,6 +51,8 @@ export interface Core {
   readonly memberLinks: ReadonlySet<Link>;
   /** Whether a connected leaf writes under this actor. */
   isOfLinkedLeaf(actor: Actor): boolean;
+  /** The cached ledger of the stock at `map`. It is valid until the next write. Throws `RecordDamaged`. */
+  ledgerOf(map: Path): Ledger;
   /** The number of the batch whose commit makes the store's current contents durable. */
   batch(): number;
   /** The last known clock of another member. Returns undefined if it has not connected in this run. */

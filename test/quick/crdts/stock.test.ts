@@ -70,3 +70,21 @@ test('a whole value shows a stock as its amount', () => {
   a.map('row').set('name', 'cup');
   expect(Array.from(a.scan(), ({ value }) => value())).toEqual([{ left: 4, name: 'cup' }, 3]);
 });
+
+test.each([1, 2, 3, 4])('a shortfall of %i in one open generation lowers the shares of another', (sold) => {
+  const { a, atA, atB, sync } = twoReplicas();
+  a.delete('teapot');
+  atA.allowShortfall();
+  atA.take(sold, { hasHappened: true });
+  // As an undo of the delete does.
+  a.map('teapot').field('~stock:1').flag().enable();
+  sync();
+  const left = Math.max(3 - sold, 0);
+  expect([atA.get(), atA.share + atB.share]).toEqual([left, left]);
+  for (const stock of [atA, atB]) {
+    expect(() => stock.take(stock.share + 1)).toThrow();
+    stock.take(stock.share);
+  }
+  sync();
+  expect([atB.get(), atB.shortfall]).toEqual([0, Math.max(sold - 3, 0)]);
+});

@@ -13,7 +13,7 @@ import type { Edit } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
-import { endOfName, type Path } from '../../../../crdts/path.ts';
+import { endOfName, endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../../../crdts/record.ts';
 import { runAt } from '../../../../crdts/run.ts';
 import { defaultTime, restoredTime } from '../../../../crdts/timestamp.ts';
@@ -69,6 +69,12 @@ export class Draft {
   /** True if the batch has an edit under the key of this path. */
   touches(path: Path): boolean {
     return this.#lastEdits.has(keyOf(path));
+  }
+
+  /** True if the batch changes a record whose path starts with `prefix`, which must be within one key. */
+  changes(prefix: Path): boolean {
+    if (this.#isUntried(keyOf(prefix))) this.#tryAll();
+    return this.#paths.range(prefix, endOfPrefix(prefix), { limit: 1 }).next().done !== true;
   }
 
   /** See `Host`. */

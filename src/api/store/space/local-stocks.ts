@@ -4,6 +4,7 @@ import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { ReserveOptions } from '../../../../crdts/host.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { stockPrefix } from '../../../../crdts/stock-path.ts';
 import type { Keeper } from '../../../core/replica/stock/keeper.ts';
 import type { Need } from '../../../core/replica/stock/wants.ts';
 import { check, checkWait } from '../../../platform/system/checks.ts';
@@ -20,8 +21,8 @@ const ANSWER_MS = 1_500;
 export interface LocalStocksParts {
   readonly node: Node;
   readonly keeper: Keeper;
-  /** Whether reads come straight from the replica. */
-  readonly isPlain: () => boolean;
+  /** Whether reads under this prefix show what the replica has. */
+  readonly isPlain: (prefix: Path) => boolean;
   readonly isRepeated: (operationId: string) => boolean;
   /** Throws `NotPermitted` or `OutsideInterests`. */
   readonly checkWritable: (path: Path) => void;
@@ -57,7 +58,7 @@ export class LocalStocks implements SpaceStocks {
   }
 
   ledgerOf(map: Path): Ledger | undefined {
-    return this.#parts.isPlain() ? this.keeper.ledgerOf(map) : undefined;
+    return this.#parts.isPlain(stockPrefix(map)) ? this.keeper.ledgerOf(map) : undefined;
   }
 
   isFenced(map: Path): boolean {

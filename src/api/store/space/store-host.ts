@@ -101,7 +101,7 @@ export class StoreHost implements Host<Write> {
     this.stocks = new LocalStocks({
       node,
       keeper: replica.stocks,
-      isPlain: () => this.#isPlain && !context.isDestroyed,
+      isPlain: (prefix) => this.#showsEngine && !context.isDestroyed && this.#drafting.draft?.changes(prefix) !== true,
       isRepeated: (id) => this.#isRepeated(id),
       checkWritable: (path) => replica.checkWritable(path),
     });
@@ -160,7 +160,12 @@ export class StoreHost implements Host<Write> {
   }
 
   get #isPlain(): boolean {
-    return this.#drafting.draft === null && this.#removed.size === 0 && this.#node.state === 'open';
+    return this.#drafting.draft === null && this.#showsEngine;
+  }
+
+  /** Apart from the edits of an open batch. */
+  get #showsEngine(): boolean {
+    return this.#removed.size === 0 && this.#node.state === 'open';
   }
 
   get lists(): Lists | undefined {

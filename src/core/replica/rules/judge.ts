@@ -15,7 +15,6 @@ import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import { isCorruptionError } from '../../../../crdts/engine.ts';
 import { nameAt, type Path } from '../../../../crdts/path.ts';
 import { type Entry, join, type SentRecord } from '../../../../crdts/record.ts';
-import type { Ledger } from '../../../../crdts/stock-ledger.ts';
 import type { WideContext } from '../../../../crdts/wide-context.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
@@ -50,8 +49,6 @@ export interface RuleEvaluator {
   readonly restores: Pick<Restores, 'accepting'> | null;
   readonly happenedTakes: Pick<HappenedTakes, 'accepting'>;
   readonly chargedReadCount: number;
-  /** See `Shares.ledgerOf`. */
-  readonly ledgerOf: (map: Path) => Ledger;
   applyTo(token: Grant | null): boolean;
   evaluate(
     changes: readonly Change[],
@@ -222,7 +219,7 @@ export class Judge {
     if (reason !== undefined) return { path, key: nameAt(path, 0), reason };
     const forged = this.#forgedAmong(changes, batch)?.path;
     if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
-    const overreach = checkLedgers(this.#core, this.#evaluator.ledgerOf, this.#link.info?.node ?? '', changes);
+    const overreach = checkLedgers(this.#core, this.#link.info?.node ?? '', changes);
     if (overreach !== null) return overreach;
     const before = this.#evaluator.chargedReadCount;
     try {

@@ -13,6 +13,7 @@ import { Handles, type Host } from '../../../../crdts/handles.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
 import { SortedMap } from '../../../../crdts/sorted-map.ts';
+import { Ledger } from '../../../../crdts/stock-ledger.ts';
 
 /** Records that the rules may read for one batch: 20 for each record of the largest batch. */
 export const READS_MAX = 200_000;
@@ -23,6 +24,8 @@ export type PathEntries = readonly [Path, readonly Entry[]];
 export interface RecordSource extends Pick<Host<never>, 'entries' | 'scan'> {
   /** Yields the paths in a range that it may show differently than the replica has them. */
   overlaid?(start: Path, end: Path): Iterable<Path>;
+  /** Returns a cached ledger. */
+  ledgerOf?(map: Path): Ledger;
 }
 
 /** The indexes of collections in one space (src/app/collections/indexes/member-indexes.ts). */
@@ -77,6 +80,11 @@ export class SpaceReader extends Handles<never> {
   /** Internal: counts work against `READS_MAX`, and throws beyond it. */
   countReads(count: number): void {
     countReads(this.judging, count);
+  }
+
+  /** Internal. A large delete that is still running may not have closed its generations yet. */
+  ledgerOf(map: Path): Ledger {
+    return this.#source.ledgerOf?.(map) ?? new Ledger(this.host, map);
   }
 
   /** Internal: see `RecordSource.overlaid`. */

@@ -58,7 +58,6 @@ import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
 import { isTransferPath } from '../../../../crdts/stock-path.ts';
 import { HappenedTakes } from '../../inspect/happened-takes.ts';
-import type { RuleEvaluator } from './judge.ts';
 import { writesIn } from './stocks.ts';
 
 /** Longer reasons are cut. */
@@ -84,7 +83,6 @@ export interface RulesParts {
   readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
   /** See `PendingRemovals.shown`. */
   readonly shown: (path: Path, row: StoredRecord) => readonly Entry[];
-  readonly ledgerOf: RuleEvaluator['ledgerOf'];
   /** Tells the consistency guard of a corrupt record. */
   readonly corrupt: (path: Path) => void;
 }
@@ -96,7 +94,6 @@ export class Rules {
   indexes: RuleIndexes | undefined;
   readonly inquiries: Inquiries;
   readonly happenedTakes: HappenedTakes;
-  readonly ledgerOf: RuleEvaluator['ledgerOf'] = (map) => this.#parts.ledgerOf(map);
   /** Null unless a rule needs them. */
   readonly restores: Restores | null;
   readonly #core: Core;
@@ -133,6 +130,7 @@ export class Rules {
     this.#write = write;
     this.#records = {
       entries: (path) => shown(path, core.engine.read(path)),
+      ledgerOf: (map) => core.ledgerOf(map),
       *scan(start, end, reverse) {
         for (const [path, row] of core.engine.records(start, end, reverse)) yield [path, shown(path, row)];
       },

@@ -5,14 +5,22 @@
  * only that they grow and that their events belong to their writers. Refusing more could cancel a real sale.
  */
 import { readStored } from '../../../../crdts/corruption.ts';
-import { nameAt, type Path } from '../../../../crdts/path.ts';
+import { endOfPrefix, nameAt, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { isAllowance, isHappened, type Line, placeOfStock, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import type { Ledger, Totals } from '../../../../crdts/stock-ledger.ts';
+import {
+  isAllowance,
+  isHappened,
+  type Line,
+  placeOfStock,
+  stockPrefix,
+  stockRecordAt,
+} from '../../../../crdts/stock-path.ts';
 import { ledgerIn } from '../../../../crdts/stock-records.ts';
 import { chainOf, counterValue } from '../../../../crdts/types/counter.ts';
 import type { Core } from '../../sync/core.ts';
 import { endsChain } from './forwarded.ts';
+import type { SpaceReader } from './reader.ts';
 import { type Change, type ProposedBatch, type ProposedWrite, proposedWrites, type Refusal } from './rule.ts';
 
 const FOREIGN = "A device can write only its own lines of a stock's ledger.";
@@ -23,12 +31,8 @@ const STRICT = 'This stock does not allow a take that has already happened.';
 const BEYOND_SHARE = "The amount exceeds this device's share of the stock. An operator may have reclaimed that share.";
 
 /** Returns null if the changes of the leaf with this id keep to its own share, or are takes that the stock allows without one. Throws `RecordDamaged`. */
-export function checkLedgers(
-  { engine, identity }: Core,
-  ledgerOf: (map: Path) => Ledger,
-  leaf: string,
-  changes: readonly Change[],
-): Refusal | null {
+export function checkLedgers(core: Core, leaf: string, changes: readonly Change[]): Refusal | null {
+  const { engine, identity } = core;
   for (const [map, ofStock] of byStock(changes)) {
     const own: LineChange[] = [];
     for (const { change, line } of ofStock) {
@@ -48,7 +52,7 @@ export function checkLedgers(
         map,
       );
     const before = ledgerWith(({ path }) => engine.read(path).entries);
-    const refusal = checkOwnLines(own, { whole: ledgerOf(map), before, after: ledgerWith(({ after }) => after) });
+    const refusal = checkOwnLines(own, { whole: core.ledgerOf(map), before, after: ledgerWith(({ after }) => after) });
     if (refusal !== null) return refusal;
   }
   return null;
@@ -123,7 +127,8 @@ export function* writesIn(batch: ProposedBatch): Generator<[Path, ProposedWrite]
 /** Yields one write for each stock that the batch adds to, takes from, creates or deletes, with one of its paths. */
 function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatch): Generator<[Path, ProposedWrite]> {
   for (const [map, ofStock] of byStock(changes)) {
-    const [before, after] = [new Ledger(reader.records, map), new Ledger(reader.after.records, map)];
+    const stored = reader.ledgerOf(map);
+    const [before, after] = [totalsIn(reader, stored, map), totalsIn(reader.after, stored, map)];
     const [oldValue, newValue] = [before, after].map(({ exists, amount }) => (exists ? Number(amount) : undefined));
     const marks = {
       ...(after.happened > before.happened && { hasHappened: true as const }),
@@ -139,4 +144,17 @@ function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatc
       { token, ...placeOfStock(map), type: 'stock', ...amounts, ...marks, ...facts },
     ];
   }
+}
+
+/** Whether the reader's batch has a take from the stock at `map` that had already happened. */
+export function hasHappenedIn(reader: SpaceReader, map: Path): boolean {
+  const stored = reader.ledgerOf(map);
+  return totalsIn(reader.after, stored, map).happened > stored.happened;
+}
+
+/** Reads only the records that the reader may show differently than the `stored` ledger. */
+function totalsIn(reader: SpaceReader, stored: Ledger, map: Path): Totals {
+  const start = stockPrefix(map);
+  const paths = [...stored.openPaths, ...reader.overlaid(start, endOfPrefix(start))];
+  return stored.totalsWith(paths.map((path) => [path, reader.records.entries(path)]));
 }

@@ -16,7 +16,7 @@
 import { Clock, dotsOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import { batchTimeAt } from '../../../../crdts/origin.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import { type Path } from '../../../../crdts/path.ts';
 import { type Entry, entryOf, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
 import { isEntered, type Timestamp } from '../../../../crdts/timestamp.ts';
 import type { Core } from '../core.ts';
@@ -25,7 +25,7 @@ import { omitted, type Outbox } from '../outbox.ts';
 import { isBelow } from '../watermarks.ts';
 import type { Batch } from './format.ts';
 import { type History, type Replaced, WITHHELD_PATH } from './history.ts';
-import { isLedgerPath, stockPrefix, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { isLedgerPath, stockRecordAt } from '../../../../crdts/stock-path.ts';
 
 /** Events read for one message, unless a single batch has more: about 20 ms. */
 const EVENTS_MAX = 4_096;
@@ -121,10 +121,8 @@ export class BatchReader {
   /** The lines that gave this leaf its share, if the peer lacks them. A take must not wait for a giver that is cut off. */
   *#giftsIn(map: Path): Generator<SentRecord> {
     const { engine, identity } = this.#core;
-    const start = stockPrefix(map);
-    for (const [path, { entries }] of engine.records(start, endOfPrefix(start))) {
-      const line = stockRecordAt(path)?.line;
-      if (line?.other !== identity.node || line.sign === '<' || line.writer === identity.node) continue;
+    for (const path of this.#core.ledgerOf(map).giftsTo(identity.node)) {
+      const { entries } = engine.read(path);
       const record = entries.some((entry) => !this.#link.peer.has(entry.actor, entry.n)) && this.#recordOf(path, []);
       if (record && record.entries.some(({ kind }) => kind !== 'omitted')) yield record;
     }

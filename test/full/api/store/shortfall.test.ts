@@ -94,6 +94,37 @@ test('a stock that has two open generations has one amount and one shortfall', a
   expect([teapot.get(), teapot.shortfall]).toEqual([0, 2]);
 });
 
+test('any member can take all that a shortfall in another open generation leaves', async () => {
+  const members = await openCluster(3);
+  const [first] = members;
+  for (const [i, taker] of members.entries()) {
+    const key = `teapot${i}`;
+    const all = first.with({ w: 'all' });
+    await all.stock(key).add(9);
+    await until(() => Object.keys(first.stock(key).shares()).length === 3);
+    await all.delete(key);
+    await all.batch(() => [first.stock(key).allowShortfall(), first.stock(key).take(4, HAPPENED)]);
+    await all.map(key).field('~stock:1').flag().enable();
+    await taker.with({ w: 'all' }).stock(key).take(5);
+    expect(members.map((each) => [each.stock(key).share, each.stock(key).shortfall])).toEqual(
+      members.map(() => [0, 0]),
+    );
+  }
+});
+
+test('a batch sees its own takes, also after it has read the stock', async () => {
+  const { member } = await shop();
+  const ticket = member.stock('ticket');
+  await member.batch(() => {
+    for (const left of [5, 4, 3]) {
+      expect(ticket.get()).toBe(left);
+      ticket.take();
+    }
+  });
+  expect(codeThrown(() => member.batch(() => [ticket.take(2), ticket.take()]))).toBe('SoldOut');
+  expect(ticket.get()).toBe(2);
+});
+
 test('a stock keeps its guarantee against a device, unless that device creates it', async () => {
   const { member, till } = await shop();
   const ticket = till.with({ w: 'one' }).stock('ticket');
@@ -118,11 +149,12 @@ test('a stock keeps its guarantee against a device, unless that device creates i
 test('rules see the mark, also beside row rules, and a refusal takes the sale back', async () => {
   const products = defineCollection('products', { left: stock() });
   const seen: ProposedWrite[] = [];
-  const yes = () => true;
+  const marks: unknown[] = [];
+  const noting = ({ happened }: { happened?: unknown }) => marks.push(happened) > 0;
   const validate = [
     (write: ProposedWrite) => write.type !== 'stock' || (seen.push(write) > 0 && Number(write.taken) < 9),
     schemaRule(products),
-    rowRules(products, { insert: yes, update: yes }),
+    rowRules(products, { insert: noting, update: noting }),
   ];
   const { member, till } = await shop({ validate });
   const rows = collection(till, products);
@@ -130,6 +162,7 @@ test('rules see the mark, also beside row rules, and a refusal takes the sale ba
   await judged(till, () => [rows.insert({ id: 'cup', left: 1 }), left.allowShortfall()]);
   await judged(till, () => left.take(2, HAPPENED));
   expect(seen.at(-1)).toMatchObject({ taken: 2, oldValue: 1, newValue: 0, hasHappened: true, allowsShortfall: true });
+  expect(marks).toEqual([undefined, ['left']]);
   await expect(judged(till, () => left.take(9, HAPPENED))).rejects.toMatchObject({ code: 'WriteRefused' });
   await until(() => left.shortfall === 1);
   expect(collection(member, products).stock('cup', 'left').shortfall).toBe(1);
