@@ -2,7 +2,8 @@
 import { hasColour } from './output.ts';
 
 /** The code goes in the fragment. Browsers do not send it to the server, so it appears in no access log. */
-export const inviteUrl = (app: string, code: string): string => `${app}#invite=${code}`;
+export const inviteUrl = (app: string, code: string, device?: string): string =>
+  `${app}#${device === undefined ? '' : `device=${encodeURIComponent(device)}&`}invite=${code}`;
 
 /** Returns the URL of the web app of the node at `address`: the same path prefix, with a trailing slash. */
 export function appUrlOf(address: string): string {

@@ -1,4 +1,5 @@
 /** The cluster commands: listing, inviting and removing members, and managing keys and tokens. */
+import { NAME_CHARS_MAX } from '../../src/core/protocol/messages.ts';
 import { type Client, ClientError, type ListedToken, type Member, type Status } from '../../src/api/client/index.ts';
 import {
   type ClusterKey,
@@ -81,11 +82,15 @@ export interface InviteOptions extends NodeOptions {
   readonly dir?: string;
   readonly app?: boolean;
   readonly qr?: boolean;
+  readonly name?: string;
+  /** An invitation's URL or code. */
+  readonly revoke?: string;
 }
 
 /** The key is never sent over HTTP. It is read from the data directory, so the user needs read access to that. */
 export async function invite({ dir, json, ...options }: InviteOptions): Promise<void> {
   if (options.qr === true) throw usageFailure('--qr requires --app.');
+  if (options.name !== undefined) throw usageFailure('--name requires --app.');
   const status = dir === undefined ? await statusAt(options) : null;
   const home = dir ?? status?.storage.dir ?? null;
   const key = home === null ? undefined : keyIn(home);
@@ -124,7 +129,9 @@ const outOfReach = (): Failure =>
     hint: 'Restart it with --lan or --host 0.0.0.0.',
   });
 
-export async function inviteToApp({ dir, json, qr, ...options }: InviteOptions): Promise<void> {
+export async function inviteToApp({ dir, json, qr, name, ...options }: InviteOptions): Promise<void> {
+  if (name !== undefined && (name.trim() === '' || name.length > NAME_CHARS_MAX))
+    throw usageFailure(`--name must have 1 to ${NAME_CHARS_MAX} characters.`);
   if (dir !== undefined) throw usageFailure('--app needs a running node and cannot be used with --dir.');
   const status = await statusAt(options);
   const named = status.appServers?.find(({ node, mdns }) => node === status.node && mdns !== null);
@@ -133,12 +140,19 @@ export async function inviteToApp({ dir, json, qr, ...options }: InviteOptions):
   const address = named?.url ?? (isOutside(asked) ? asked : outsideAddressesOf(status)[0]);
   if (address === undefined) throw outOfReach();
   const { json: invitation } = await connect(options).request<Invitation>('POST', '/v1/invitations', { body: {} });
-  const url = inviteUrl(appUrlOf(address), invitation.code);
+  const url = inviteUrl(appUrlOf(address), invitation.code, name?.trim());
   if (named?.mdns?.conflicts.length) note('Another device answers for the name in this link. See: hearsay doctor');
   if (json) return printJson({ ...invitation, url });
   note('This invitation is valid for one device and expires in a day:');
   await print(url);
   if (isTerminal || qr === true) for (const line of await qrLines(url)) await print(line);
+}
+
+export async function revokeInvitation({ revoke = '', json, ...options }: InviteOptions): Promise<void> {
+  const code = /hi1_[\w-]+/.exec(revoke)?.[0];
+  if (code === undefined) throw usageFailure('--revoke needs the URL of an invitation, or its code (hi1_…).');
+  const { json: result } = await connect(options).request('POST', '/v1/invitations/revoke', { body: { code } });
+  await (json ? printJson(result) : print('Revoked the invitation.'));
 }
 
 async function statusAt(address: NodeAddress): Promise<Status> {

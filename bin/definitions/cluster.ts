@@ -16,13 +16,29 @@ export function defineCluster(program: Command): void {
     .option('--dir <directory>', 'read the key from this data directory; the node need not be running')
     .option('--app', "print a URL for the node's web app, valid for one device within a day")
     .option('--qr', 'with --app: print the QR code even if the output is not a terminal')
+    .option('--name <name>', "with --app: the device's name in the token list")
+    .addOption(
+      new Option('--revoke <invitation>', 'end an unused invitation to the app, given as its URL or code').conflicts([
+        'dir',
+        'qr',
+        'name',
+      ]),
+    )
     .addHelpText(
       'after',
-      examples('hearsay invite', 'hearsay invite --dir ./.hearsay', 'hearsay invite --json', 'hearsay invite --app'),
+      examples(
+        'hearsay invite',
+        'hearsay invite --dir ./.hearsay',
+        'hearsay invite --json',
+        'hearsay invite --app',
+        "hearsay invite --app --name 'Front till'",
+      ),
     )
-    .action(async (options: InviteOptions) =>
-      options.app === true ? (await cluster()).inviteToApp(options) : (await cluster()).invite(options),
-    );
+    .action(async (options: InviteOptions) => {
+      const { invite, inviteToApp, revokeInvitation } = await cluster();
+      if (options.revoke !== undefined) await revokeInvitation(options);
+      else await (options.app === true ? inviteToApp(options) : invite(options));
+    });
 
   const memberCommands = readOnlyCommand(program, 'members', 'List the members of the cluster, or remove one.')
     .enablePositionalOptions()

@@ -1,7 +1,8 @@
 /**
  * Obtains a token from an invitation link, so that the user need not type one. The link ends in `#invite=hi1_…`, and
  * `hearsay start --serve` shows it as a QR code. The page redeems the invitation at the node that serves it and keeps
- * the token in `localStorage`. An invitation works once, so it is then removed from the URL.
+ * the token in `localStorage`. An invitation works once, so it is then removed from the URL. In
+ * `#device=Front&invite=hi1_…`, the first part names the token, and stays for the app to read.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { keptToken, placeOf } from './kept-token.ts';
@@ -51,7 +52,8 @@ function prefixOf(join: readonly string[]): string {
 /** Returns null if no node answers under `prefix`. */
 async function redeem(prefix: string, code: string, name: string): Promise<Answer | null> {
   const { platform } = globalThis.navigator;
-  const body = JSON.stringify({ code, name: `${name} ${platform}`.trim().slice(0, 64) });
+  const device = new URLSearchParams(globalThis.location.hash.slice(1)).get('device')?.trim();
+  const body = JSON.stringify({ code, name: (device || `${name} ${platform}`.trim()).slice(0, 64) });
   const headers = { 'content-type': 'application/json' };
   try {
     const response = await fetch(`${globalThis.location.origin}${prefix}/v1/invitations/redeem`, {

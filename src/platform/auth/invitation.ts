@@ -5,7 +5,7 @@
  *     text    `hi1_` + base64url(expiry in ms (6 bytes) · id (9 random bytes) · MAC of both (15 bytes))
  *
  * The MAC's key is derived from the cluster key. Every member can therefore check a code at once, also if the member
- * that created it has died since. Only the use of a code is stored and replicated.
+ * that created it has died since. Only the use of a code is stored and replicated. Revoking a code uses it up.
  *
  * Invariants: a code works within a day, and not at a member that knows of its use. A wrong code reveals nothing about
  * valid ones, through either the response or its timing. Known limit: members that are cut off from each other each
@@ -45,6 +45,11 @@ const TRIES_MS = 60_000;
 /** The most addresses tracked for the rate limit, at about 100 bytes each. */
 const ADDRESSES_MAX = 1_024;
 
+interface Verified {
+  readonly id: string;
+  readonly expiresMs: number;
+}
+
 interface Tries {
   readonly sinceMs: number;
   count: number;
@@ -78,16 +83,32 @@ export class Invitations {
    * Throws `InvitationRefused`, `TooManyTries`.
    */
   async redeem<Result>(code: string, from: string, issue: () => Promise<Result>): Promise<Result> {
-    const nowMs = this.#now();
-    const { id, expiresMs } = this.#verify(code) ?? { id: '', expiresMs: 0 };
-    if (expiresMs <= nowMs || this.#pending.has(id) || this.#used.has(id)) {
-      const tries = this.#triesOf(from, nowMs);
-      this.#countTry(from, tries);
-      throw new HearsayError(
-        tries.count > TRIES_MAX ? 'TooManyTries' : 'InvitationRefused',
-        'The invitation is invalid, used or expired. Each works once, within a day. Get a new one with "hearsay invite --app".',
-      );
-    }
+    const unused = this.#unused(code);
+    if (unused !== undefined) return this.#use(unused, issue);
+    const tries = this.#triesOf(from, this.#now());
+    this.#countTry(from, tries);
+    throw new HearsayError(
+      tries.count > TRIES_MAX ? 'TooManyTries' : 'InvitationRefused',
+      'The invitation is invalid, used or expired. Each works once, within a day. Get a new one with "hearsay invite --app".',
+    );
+  }
+
+  /** Ends a code that nobody has used. Throws `InvitationRefused` for any other. */
+  async revoke(code: string): Promise<void> {
+    const unused = this.#unused(code);
+    if (unused !== undefined) return this.#use(unused, () => Promise.resolve());
+    const text =
+      'The invitation is invalid, used, revoked or expired. If a device has used it, revoke that token: see "hearsay token list".';
+    throw new HearsayError('InvitationRefused', text);
+  }
+
+  #unused(code: string): Verified | undefined {
+    const found = this.#verify(code);
+    if (found === undefined || found.expiresMs <= this.#now()) return undefined;
+    return this.#pending.has(found.id) || this.#used.has(found.id) ? undefined : found;
+  }
+
+  async #use<Result>({ id, expiresMs }: Verified, issue: () => Promise<Result>): Promise<Result> {
     this.#pending.add(id);
     try {
       const result = await issue();
@@ -98,7 +119,7 @@ export class Invitations {
     }
   }
 
-  #verify(code: string): { id: string; expiresMs: number } | undefined {
+  #verify(code: string): Verified | undefined {
     if (!CODE.test(code)) return undefined;
     const bytes = Buffer.from(code.slice(PREFIX.length), 'base64url');
     const signed = bytes.subarray(0, SIGNED_BYTES);

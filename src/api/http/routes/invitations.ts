@@ -6,7 +6,9 @@ import { HearsayError } from '../../../../crdts/error.ts';
 import { NAME_CHARS_MAX } from '../../../core/protocol/messages.ts';
 import type { Invitations } from '../../../platform/auth/invitation.ts';
 import { type Answer, type Call, type Context, json, type Route } from '../route.ts';
-import { NUMBER, object, TEXT } from '../schema.ts';
+import { BOOLEAN, NUMBER, object, TEXT } from '../schema.ts';
+
+const CODE = { ...TEXT, description: 'The code (hi1_…) that follows invite= in the URL.' };
 
 export const INVITATION_ROUTES: readonly Route[] = [
   {
@@ -31,12 +33,23 @@ export const INVITATION_ROUTES: readonly Route[] = [
     summary: 'Exchange an invitation for a write token; this uses up the invitation',
     needs: 'nobody',
     body: object({
-      code: { ...TEXT, description: 'The code (hi1_…) that follows #invite= in the URL.' },
+      code: CODE,
       'name?': { ...TEXT, maxLength: NAME_CHARS_MAX, description: 'The name of the token in the token list.' },
     }),
     answer: json(object({ token: TEXT })),
     codes: ['AppMissing', 'InvitationRefused', 'StorageClosed', 'StorageFailed', 'TooManyTokens', 'TooManyTries'],
     handle: redeem,
+  },
+  {
+    method: 'POST',
+    path: '/v1/invitations/revoke',
+    /** A wrong, used, revoked or expired code fails with `InvitationRefused`. A member that is cut off accepts the code until it syncs. */
+    summary: 'Revoke an invitation that nobody has used',
+    needs: 'admin',
+    body: object({ code: CODE }),
+    answer: json(object({ isRevoked: BOOLEAN })),
+    codes: ['AppMissing', 'InvitationRefused', 'StorageClosed', 'StorageFailed'],
+    handle: revoke,
   },
 ];
 
@@ -44,6 +57,11 @@ function invitationsOf({ invitations }: Context): Invitations {
   if (invitations !== undefined) return invitations;
   const text = 'Invitations need a web app and a cluster key, and this node lacks one of them. Start it with --serve.';
   throw new HearsayError('AppMissing', text);
+}
+
+async function revoke({ body, context }: Call): Promise<Answer> {
+  await invitationsOf(context).revoke((body as { readonly code: string }).code);
+  return { json: { isRevoked: true } };
 }
 
 async function redeem({ store, body, from, context }: Call): Promise<Answer> {

@@ -39,6 +39,15 @@ describe('an invitation', () => {
     expect(await use(invitations, third.code)).toBe('InvitationRefused');
   });
 
+  test('can be revoked only while it is unused', async () => {
+    const invitations = invitationsAt();
+    const [first, second] = [invitations.create().code, invitations.create().code];
+    await invitations.revoke(first);
+    expect([await use(invitations, first), await use(invitations, second)]).toEqual(['InvitationRefused', 'token']);
+    for (const code of [first, second, 'hi1_guess'])
+      await expect(invitations.revoke(code)).rejects.toMatchObject({ code: 'InvitationRefused' });
+  });
+
   test('is refused if any character is changed', async () => {
     const invitations = invitationsAt();
     const { code } = invitations.create();

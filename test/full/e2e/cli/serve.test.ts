@@ -84,6 +84,8 @@ describe('start --serve', () => {
       expiresMs: expect.any(Number),
       url: `http://kitchen.lan:7717/#invite=${String(invitation['code'])}`,
     });
+    const named = await run(['invite', '--app', '--name', 'Front & till', '--url', `http://127.0.0.1:${port}`]);
+    expect(named.out).toMatch(/\/#device=Front%20%26%20till&invite=hi1_/);
     const drawn = await run(['invite', '--app', '--qr', '--url', `http://127.0.0.1:${port}`]);
     expect(drawn.out).toContain('▄▄▄▄▄');
   });
@@ -93,6 +95,9 @@ describe('start --serve', () => {
     [['start', '--dir', 'unused', '--console-port', '7717'], '--console-port must differ'],
     [['start', '--dir', 'unused', '--console-port', '0', '--no-console'], 'cannot be used with'],
     [['invite', '--qr'], '--qr requires --app'],
+    [['invite', '--name', 'Front'], '--name requires --app'],
+    [['invite', '--app', '--name', ' '], '--name must have'],
+    [['invite', '--revoke', 'Front'], '--revoke needs the URL'],
     [['invite', '--app', '--dir', 'unused'], '--app needs a running node'],
   ])('%j is a usage error', async (args, text) => {
     expect(await run(args)).toMatchObject({ code: 2, err: expect.stringContaining(text) });
