@@ -1,17 +1,26 @@
 /** The shop template, as `hearsay new` creates it, and its page as a cashier uses it. */
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { CDPSession, Page } from 'playwright-core';
 import { expect } from 'vitest';
 import { run } from './cli-process.ts';
 import { eventually } from './eventually.ts';
 
 /** Creates the project in `dir`. Returns the arguments that its scripts pass to `hearsay`. */
-export async function newShop(dir: string): Promise<Record<'start' | 'products', string[]>> {
+export async function newShop(dir: string): Promise<{ start: string[]; loads: string[][] }> {
   const outcome = await run(['new', dir, '--template', 'shop']);
   expect(outcome).toMatchObject({ code: 0, out: expect.stringContaining('npm start') });
   const { scripts } = JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'));
-  return { start: scripts.start.split(' ').slice(1), products: scripts.products.split(' ').slice(1) };
+  mkdirSync(join(dir, 'node_modules'));
+  symlinkSync(fileURLToPath(new URL('../..', import.meta.url)), join(dir, 'node_modules/hearsay'));
+  const argumentsOf = (script: string): string[] => scripts[script].split(' ').slice(1);
+  return { start: argumentsOf('start'), loads: ['schema', 'products', 'tickets'].map(argumentsOf) };
+}
+
+export async function load(dir: string, loads: readonly string[][], port: number): Promise<void> {
+  for (const each of loads)
+    expect(await run([...each, '--url', String(port)], { cwd: dir })).toMatchObject({ code: 0 });
 }
 
 /** Offsets from UTC in hours. Their dates differ, and the first is at least two hours from midnight. */
@@ -73,21 +82,38 @@ export class Till {
   /** Sells one basket, and returns the notice. Empties the basket if the sale fails. */
   async sell(...ids: readonly string[]): Promise<string> {
     const refusal = await this.tap(...ids);
-    if (refusal === '') await this.page.locator('#sell').click();
+    return refusal === '' ? this.pay() : this.#finish();
+  }
+
+  async pay(): Promise<string> {
+    await this.page.locator('#sell').click();
+    return this.#finish();
+  }
+
+  async #finish(): Promise<string> {
     const notice = await this.#outcome();
     const less = this.page.getByLabel('One less');
     while ((await less.count()) > 0) await less.first().click();
     return notice;
   }
 
+  /** Types like a barcode scanner, wherever the focus is. */
+  async scan(text: string): Promise<void> {
+    await this.page.keyboard.type(`${text}\n`);
+  }
+
+  async mode(name: 'Sales' | 'Refunds' | 'Stock'): Promise<void> {
+    await this.page.locator('.modes').getByText(name).click();
+  }
+
   /** Presses a button of a product's stock dialog, and returns the notice. */
   async stock(id: string, button: string, count: number): Promise<string> {
-    await this.page.locator('.modes').getByText('Stock').click();
+    await this.mode('Stock');
     await this.tap(id);
     await this.page.getByLabel('How many?').fill(String(count));
     await this.page.getByRole('button', { name: button, exact: true }).click();
     const notice = await this.#outcome();
-    await this.page.locator('.modes').getByText('Sales').click();
+    await this.mode('Sales');
     return notice;
   }
 

@@ -1,59 +1,129 @@
 /** The till's user interface. It reads and writes this device's own copy of the store, which hearsay keeps in sync. */
 import './hearsay/offline.js';
-import { describeWithheld, refusedActions, withheldWrites } from './hearsay/accounts.js';
-import { collection } from './hearsay/collections.js';
-import { open } from './hearsay/index.js';
-import { liveStatus, reloadApp } from './hearsay/live.js';
-import { counted, problemOf, shortageOf, standingOf, unsavedOf } from './messages.js';
-import { centsOf, dayOf, money, nameOf, ORDERS, PRODUCTS, sell, totalOf } from './shop.js';
+import { open } from 'hearsay';
+import { describeWithheld, refusedActions, withheldWrites } from 'hearsay/accounts';
+import { collection } from 'hearsay/collections';
+import { liveStatus, reloadApp } from 'hearsay/live';
+import { counted, lacksAccess, leftOf, problemOf, shortageOf, standingOf, unsavedOf } from './messages.js';
+import { drawList, element, show } from './page.js';
+import * as shop from './shop.js';
 
-const element = (id) => document.getElementById(id);
+const { centsOf, dayOf, isStrict, money, nameOf, ORDERS, PRODUCTS, totalOf } = shop;
 
-function show(id, tone, text) {
-  element(id).className = tone;
-  // A screen reader repeats text that is set again.
-  if (element(id).textContent !== text) element(id).textContent = text;
-}
+/** The page shows no more products than this. The search finds the others. */
+const TILES_MAX = 60;
 
-// If the page was opened through an invitation link, `open` redeems it.
-const store = await open({ name: 'shop', appVersion: 1, join: [new URL('.', location.href).href] }).catch((error) => {
+// ---------------------------------------------------------------- opening
+
+// A page on a home screen has its own storage and no address bar, so it cannot follow a link.
+element('access').onsubmit = (event) => {
+  event.preventDefault();
+  const text = element('invitation').value.trim();
+  history.replaceState(null, '', text.includes('#') ? text.slice(text.indexOf('#')) : `#invite=${text}`);
+  location.reload();
+};
+// A link that is opened in this tab changes only the fragment, and does not load the page again.
+addEventListener('hashchange', () => location.hash.includes('invite=') && location.reload());
+
+const heldOn = (day) => ['products/', 'tills/', shop.prefixOf(day)];
+const join = [new URL('.', location.href).href];
+// If the page's URL has an invitation, `open` redeems it.
+const store = await open({ name: 'shop', appVersion: 1, join, interests: heldOn(dayOf(new Date())) }).catch((error) => {
   show('notice', 'bad', error.message);
+  element('access').hidden = !['InvitationRefused', 'TooManyTries'].includes(error.code);
   throw error;
 });
-// A link that is opened in this tab changes only the fragment, and does not load the page again.
-addEventListener('hashchange', () => location.hash.startsWith('#invite=') && location.reload());
 // Otherwise the browser may evict unsent orders when its disk is full.
 void navigator.storage?.persist();
 
 const products = collection(store, PRODUCTS);
-const catalogue = products.query({ orderBy: 'name' });
+const stockOf = (id) => shop.stockOf(store, id);
 const status = liveStatus(store);
 const refused = refusedActions(store, [PRODUCTS, ORDERS]);
 const withheld = withheldWrites(store);
 
-/** The lines of the next order, by product id. */
+// A till's id is the one under which it holds shares.
+const tillId = store.status().node;
+const tillName = store.register(`tills/${tillId}`);
+const nameOfTill = () => String(tillName.get() ?? `Till ${tillId.slice(0, 8)}`);
+const link = new URLSearchParams(location.hash.slice(1));
+if (link.has('device') && !link.has('invite')) {
+  tillName.set(link.get('device'));
+  history.replaceState(null, '', location.pathname);
+}
+
+const catalogue = products.query({ orderBy: 'name', limit: TILES_MAX });
+const soldOut = products.query({ where: { left: 0 } });
+const matching = (search) => products.query({ search, limit: TILES_MAX }).get();
+
+/** The lines of the next order, by product id, or by the scanned text of an unknown item. */
 const basket = new Map();
 let today;
-let frame = 0;
+let search = '';
+let [frame, typing] = [0, 0];
 
-// ---------------------------------------------------------------- actions
+// ---------------------------------------------------------------- selling
 
-function addToBasket(product) {
-  const [name, cents] = [nameOf(product), centsOf(product)];
-  const count = (basket.get(product.id)?.count ?? 0) + 1;
-  if (cents === null) return show('notice', 'bad', `${name} has no valid price.`);
-  if (count > product.left) return show('notice', 'bad', shortageOf(name, product.left));
-  basket.set(product.id, { product: product.id, name, cents, count });
-  show('notice', '', '');
-  draw();
-  element('basket').children[[...basket.keys()].indexOf(product.id)].scrollIntoView({ block: 'nearest' });
+/** Returns null if the cashier cancels. */
+function askPrice(name) {
+  for (;;) {
+    const text = prompt(`Price of ${name}, such as 4.50:`)?.trim();
+    if (text === undefined) return null;
+    if (/^\d{1,6}([.,]\d\d?)?$/.test(text)) return Math.round(Number(text.replace(',', '.')) * 100);
+  }
 }
 
-function removeFromBasket(line) {
-  if (line.count > 1) basket.set(line.product, { ...line, count: line.count - 1 });
-  else basket.delete(line.product);
+/** `product` is null for an item that is not in the list. */
+function addToBasket(key, product, name, price) {
+  const count = (basket.get(key)?.count ?? 0) + (element('refund-mode').checked ? -1 : 1);
+  const left = product === null ? undefined : stockOf(product);
+  const isShort = left !== undefined && isStrict(left) && count > left.get();
+  show('notice', isShort ? 'bad' : '', isShort ? shortageOf(name, left.get()) : '');
+  const cents = isShort ? null : (basket.get(key)?.cents ?? price ?? askPrice(name));
+  if (cents === null) return;
+  setLine(key, { product, name, cents, count });
+  element('basket').children[[...basket.keys()].indexOf(key)]?.scrollIntoView({ block: 'nearest' });
+}
+
+function setLine(key, line) {
+  if (line.count === 0) basket.delete(key);
+  else basket.set(key, line);
   draw();
 }
+
+function choose(product) {
+  if (element('stock-mode').checked) editStock(product);
+  else addToBasket(product.id, product.id, nameOf(product), centsOf(product));
+}
+
+// A scanner types the digits of a barcode, and then Enter.
+element('finder').onsubmit = (event) => {
+  event.preventDefault();
+  const text = element('search').value.trim();
+  if (text === '') return;
+  const scanned = products.query({ where: { barcode: text } }).get();
+  // A barcode that only begins like another is not that product's.
+  const found = scanned.length > 0 || /^\d{8,}$/.test(text) ? scanned : matching(text);
+  if (found.length > 1) return show('notice', 'warning', `Several products match ${text}. Tap one.`);
+  element('search').value = '';
+  if (found.length === 1) choose(found[0]);
+  else if (element('stock-mode').checked) show('notice', 'bad', `No product matches ${text}.`);
+  else addToBasket(`/${text}`, null, text, null);
+  showMatches();
+};
+// The products follow the text after a pause, which a scanner does not make.
+element('search').oninput = () => {
+  clearTimeout(typing);
+  typing = setTimeout(showMatches, 150);
+};
+function showMatches() {
+  search = element('search').value.trim();
+  redraw();
+}
+addEventListener('keydown', ({ key, target }) => {
+  const isTyping = element('stock').open || target === element('invitation');
+  if (/^[\p{L}\d]$/u.test(key) && !isTyping) element('search').focus();
+});
 
 /** Runs one action at a time, because a take may wait for other machines. Returns whether the action has happened. */
 async function act(action, success) {
@@ -80,73 +150,80 @@ function nameAt(key) {
 }
 
 element('sell').onclick = async () => {
-  const lines = [...basket.values()];
-  if (await act(() => sell(store, lines), `Sold for ${money(totalOf(lines))}.`)) basket.clear();
+  const [lines, now] = [[...basket.values()], new Date()];
+  const total = totalOf(lines);
+  const sell = () => follow(dayOf(now)).then(() => shop.sell(store, lines, nameOfTill(), now));
+  if (await act(sell, total < 0 ? `Refunded ${money(-total)}.` : `Sold for ${money(total)}.`)) basket.clear();
+  // The next customer is a sale again.
+  if (basket.size === 0 && element('refund-mode').checked) element('sales-mode').checked = true;
   draw();
 };
 
+// ---------------------------------------------------------------- keeping stock
+
 function editStock(product) {
-  const [id, name, form] = [product.id, nameOf(product), element('stock-form')];
+  const [left, name, form] = [stockOf(product.id), nameOf(product), element('stock-form')];
+  // The first count of a product without a stock creates one that allows a shortfall.
+  const counting = (change) =>
+    store.withStock(() => {
+      if (!left.exists) left.allowShortfall();
+      change();
+    });
   form.reset();
   element('stock-name').textContent = name;
-  element('holder').textContent = `This till's id is ${products.stock(id, 'left').holder.slice(0, 8)}.`;
+  element('reserving').hidden = !isStrict(left);
   element('release').onclick = () => {
     element('stock').close();
-    void act(() => products.stock(id, 'left').release(), `${name}: the reservation has ended.`);
+    void act(() => left.release(), `${name}: the reservation has ended.`);
   };
   form.onsubmit = ({ submitter }) => {
     const count = element('count').valueAsNumber;
     const actions = {
-      add: [() => products.update(id, { left: { add: count } }), `${name}: ${count} delivered.`],
-      take: [() => products.update(id, { left: { take: count } }), `${name}: ${count} written off.`],
-      reserve: [() => products.stock(id, 'left').reserve(count), `${name}: this till holds at least ${count}.`],
+      add: [() => counting(() => left.add(count)), `${name}: ${count} delivered.`],
+      take: [() => counting(() => shop.takeFrom(left, count)), `${name}: ${count} written off.`],
+      recount: [() => counting(() => left.recount(count)), `${name}: ${count} on the shelf.`],
+      reserve: [() => left.reserve(count, { isStanding: true }), `${name}: this till keeps up to ${count}.`],
     };
     void act(...actions[submitter.value]);
   };
   element('stock').showModal();
 }
 
-element('update').onclick = () => act(() => reloadApp(store), 'Reloading…');
 element('cancel').onclick = () => element('stock').close();
+element('update').onclick = () => act(() => reloadApp(store), 'Reloading…');
+element('modes').onchange = redraw;
+element('name').onclick = () => {
+  const name = prompt('Name of this till:', nameOfTill())?.trim();
+  if (name) void act(() => tillName.set(name), `This till is now ${name}.`);
+};
 
 // ---------------------------------------------------------------- rendering
 
-/** Makes a list show `items`. An item keeps its element, so that a redraw does not swallow a tap. */
-function drawList(id, items, keyOf, describe) {
-  const list = element(id);
-  const rows = new Map(Array.from(list.children, (row) => [row.dataset.key, row]));
-  const keys = new Set(items.map(keyOf));
-  for (const [key, row] of rows) if (!keys.has(key)) row.remove();
-  for (const [i, item] of items.entries()) {
-    const row = rows.get(keyOf(item)) ?? element(`${id}-row`).content.firstElementChild.cloneNode(true);
-    const { onTap, tone = '', ...texts } = describe(item);
-    Object.assign(row.dataset, { key: keyOf(item), tone });
-    for (const [name, text] of Object.entries(texts)) {
-      const part = row.querySelector(`.${name}`);
-      if (part.textContent !== text) part.textContent = text;
-    }
-    row.querySelector('button').onclick = onTap;
-    if (list.children[i] !== row) list.insertBefore(row, list.children[i]);
-  }
-}
-
 function describeProduct(product) {
-  const { share } = products.stock(product.id, 'left');
+  const left = stockOf(product.id);
   return {
+    key: product.id,
     name: nameOf(product),
     price: centsOf(product) === null ? 'No price' : money(centsOf(product)),
-    left: product.left === 0 ? 'Sold out' : `${product.left} left`,
-    share: share === 0 ? '' : `${share} reserved`,
-    tone: product.left === 0 ? 'out' : '',
-    onTap: () => (element('stock-mode').checked ? editStock(product) : addToBasket(product)),
+    left: leftOf(left),
+    share: isStrict(left) && left.share > 0 ? `${left.share} reserved` : '',
+    tone: isStrict(left) && product.left === 0 ? 'out' : '',
+    onTap: () => choose(product),
   };
 }
 
-const describeLine = (line) => ({
+const describeLine = ([key, line]) => ({
+  key,
   name: `${line.count} × ${line.name}`,
   price: money(totalOf([line])),
-  onTap: () => removeFromBasket(line),
+  onTap: () => setLine(key, { ...line, count: line.count - Math.sign(line.count) }),
 });
+
+function describeShortfall(product) {
+  const { shortfall } = stockOf(product.id);
+  const what = `${nameOf(product)}: ${shortfall} more sold than were in stock.`;
+  return shortfall === 0 ? [] : { key: product.id, what, onTap: () => editStock(product) };
+}
 
 /** Members refuse a sale from a reservation that was reclaimed. The till withholds one if it has lost its rights. */
 function unsavedWork() {
@@ -159,27 +236,33 @@ function unsavedWork() {
   return [...work, { id: 'withheld', reason, rows, dismiss }];
 }
 
-const describeUnsaved = ({ reason, rows, dismiss }) => ({
+const describeUnsaved = ({ id, reason, rows, dismiss }) => ({
+  key: id,
   what: `Not saved. ${unsavedOf(rows)}`,
   reason,
   onTap: () => confirm('This is the only record of it. Dismiss it?') && act(dismiss, 'Dismissed.'),
 });
 
 function draw() {
-  const lines = [...basket.values()];
-  const orders = today.orders.get();
-  drawList('products', catalogue.get(), ({ id }) => id, describeProduct);
-  drawList('basket', lines, ({ product }) => product, describeLine);
-  drawList('unsaved', unsavedWork(), ({ id }) => id, describeUnsaved);
-  element('empty').hidden = catalogue.get().length > 0 || status.get().isLoading;
+  const [lines, orders] = [[...basket.values()], today.orders.get()];
+  const [total, unsaved] = [totalOf(lines), unsavedWork()];
+  drawList('products', (search === '' ? catalogue.get() : matching(search)).map(describeProduct));
+  drawList('basket', [...basket].map(describeLine));
+  drawList('shortfalls', element('stock-mode').checked ? soldOut.get().flatMap(describeShortfall) : []);
+  drawList('unsaved', unsaved.map(describeUnsaved));
+  element('access').hidden = !lacksAccess(status.get());
+  element('empty').hidden = catalogue.get().length > 0 || status.get().isLoading || lacksAccess(status.get());
+  element('more').hidden = element('products').children.length < TILES_MAX;
   element('update').hidden = status.get().updateRequired === undefined;
   // A reload would empty the basket.
   element('update').disabled = lines.length > 0;
-  element('total').textContent = money(totalOf(lines));
   element('sell').disabled = lines.length === 0;
-  element('takings').textContent = money(totalOf(orders.flatMap((order) => order.lines)));
-  element('orders').textContent = counted(orders.length, 'order');
-  show('standing', ...standingOf(status.get(), refused.get().length + withheld.get().length > 0));
+  show('verb', '', total < 0 ? 'Refund' : 'Sell');
+  show('total', '', money(Math.abs(total)));
+  show('name', '', nameOfTill());
+  show('takings', '', money(totalOf(orders.flatMap((order) => order.lines))));
+  show('orders', '', counted(orders.length, 'order'));
+  show('standing', ...standingOf(status.get(), unsaved.length > 0));
 }
 
 function redraw() {
@@ -187,17 +270,22 @@ function redraw() {
   frame = requestAnimationFrame(draw);
 }
 
-/** Follows the orders of the current day. A timer for midnight would miss a sleeping tablet or a corrected clock. */
-function followDay() {
-  const day = dayOf(new Date());
-  if (day === today?.day) return;
-  today?.stop();
-  const orders = collection(store, ORDERS).query({ where: { day } });
-  today = { day, orders, stop: orders.subscribe(redraw) };
+/** Holds and shows the orders of this day. The store keeps those of another day until a machine has them. */
+function follow(day) {
+  if (day !== today?.day) {
+    today?.stop();
+    const orders = shop.ordersOf(store, day).query();
+    today = { day, orders, stop: orders.subscribe(redraw), held: store.hold(heldOn(day)) };
+  }
+  return today.held;
 }
 
-followDay();
-setInterval(followDay, 1_000);
-for (const value of [catalogue, status, refused, withheld]) value.subscribe(redraw);
-// A share can move while its product's row stays the same.
-for await (const _ of store.watch('products/')) redraw();
+/** A timer for midnight would miss a sleeping tablet or a corrected clock. And no live value follows a share or a shortfall. */
+function tick() {
+  void follow(dayOf(new Date()));
+  redraw();
+}
+
+tick();
+setInterval(tick, 1_000);
+for (const value of [catalogue, soldOut, status, refused, withheld]) value.subscribe(redraw);

@@ -1,22 +1,42 @@
 /** What the till says about its connection, about errors, and about work that was not saved. */
-import { money, totalOf } from './shop.js';
+import { isStrict, money, totalOf } from './shop.js';
 
 export const counted = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 const timeOf = (ms) => new Date(ms).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' });
 
+export const lacksAccess = ({ sync, peers, updateRequired }) =>
+  sync === 'cut off' && updateRequired === undefined && peers.targets.some(({ refusal }) => refusal !== null);
+
+/** A till connects to this many machines, if there are that many. */
+const LINK_COUNT = 3;
+
+/** Returns the names of the machines that this till cannot reach. */
+function cutOffIn(members) {
+  const current = members.filter(({ isCurrent }) => isCurrent);
+  const silent = current.filter(({ peer }) => !peer?.link);
+  return current.length - silent.length < LINK_COUNT ? silent.map(({ name }) => name).sort() : [];
+}
+
 /** Returns `[tone, text]` for the store's live status. */
-export function standingOf({ failure, peers, leaf, sync, updateRequired }, hasUnsaved) {
+export function standingOf(status, hasUnsaved) {
+  const { failure, members, leaf, sync, updateRequired } = status;
   if (failure !== null) return ['bad', `Cannot save: ${failure.message}`];
-  const isOffline = sync === 'cut off';
   const unsent = `${counted(leaf.onlyHere, 'change')} only on this till`;
   if (updateRequired?.reason === 'member') return ['warning', `Update needed · ${unsent}`];
-  if (isOffline && peers.targets.some(({ refusal }) => refusal !== null))
-    return ['bad', `No access · ${unsent} · scan a new invitation`];
-  if (isOffline) return ['warning', `Offline · ${leaf.onlyHere > 0 ? unsent : 'nothing to send'}`];
+  if (lacksAccess(status)) return ['bad', leaf.onlyHere > 0 ? `No access · ${unsent}` : 'No access'];
+  if (sync === 'cut off') return ['warning', `Offline · ${leaf.onlyHere > 0 ? unsent : 'nothing to send'}`];
   if (leaf.onlyHere > 0) return ['warning', unsent];
   if (hasUnsaved) return ['bad', 'Some changes were not saved'];
-  return leaf.savedOn > 0 ? ['good', `Saved on ${counted(leaf.savedOn, 'machine')}`] : ['warning', 'Connecting…'];
+  if (leaf.savedOn === 0) return ['warning', 'Connecting…'];
+  const [saved, cutOff] = [`Saved on ${counted(leaf.savedOn, 'machine')}`, cutOffIn(members)];
+  return cutOff.length === 0 ? ['good', saved] : ['warning', `${saved} · cut off from ${cutOff.join(', ')}`];
+}
+
+export function leftOf(left) {
+  if (!left.exists) return 'Not counted';
+  if (left.shortfall > 0) return `Short by ${left.shortfall}`;
+  return isStrict(left) && left.get() === 0 ? 'Sold out' : `${left.get()} left`;
 }
 
 export const shortageOf = (name, left) => (left === 0 ? `${name} is sold out.` : `${name}: only ${left} left.`);
@@ -28,13 +48,12 @@ export function problemOf({ code, facts, message }, nameAt) {
   return `${nameAt(facts.key)} is in stock, but held by a machine or till that does not answer. Try again later.`;
 }
 
-/** Describes the orders and deliveries among the rows of refused or withheld writes. */
+/** Describes the orders and additions among the rows of refused or withheld writes. */
 export function unsavedOf(rows) {
-  const texts = rows.flatMap(({ id, values }) => {
-    if (values.lines !== undefined) return orderOf(values);
-    return values.left?.add === undefined ? [] : `Delivery of ${values.left.add} × ${id}.`;
-  });
-  return texts.join(' ') || `A change of stock: ${rows.map(({ id }) => id).join(', ')}.`;
+  const orders = rows.filter(({ values }) => values.lines !== undefined).map(({ values }) => orderOf(values));
+  const added = rows.filter(({ values }) => values.left?.add > 0);
+  const texts = [...orders, ...added.map(({ id, values }) => `${values.left.add} × ${id} not added to the stock.`)];
+  return texts.join(' ') || `A change of ${rows.map(({ id }) => id).join(', ') || "this till's name"}.`;
 }
 
 function orderOf({ atMs, lines }) {

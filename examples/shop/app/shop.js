@@ -1,25 +1,41 @@
 /**
- * The shop's data, and the one write that matters: a sale.
+ * The shop's data, and the writes that change it. This file also runs in Node, for `npm test` and `npm run schema`.
  *
- * `left` is a stock, so no two tills can sell the same item. An order copies its names and prices, and so outlives its
- * products. Takings are summed from orders and never stored, so they are right after any merge.
+ * `left` is a stock. That of a teapot allows a shortfall: the customer holds it, so the sale always succeeds. That of a
+ * ticket is strict: no two tills can sell the same one. The import decides which kind a product has.
+ *
+ * An order copies its names and prices, and so outlives its products. Takings are summed from orders and never stored,
+ * so they are right after any merge.
  */
-import { collection, defineCollection, field, stock } from './hearsay/collections.js';
+import { collection, defineCollection, field, stock } from 'hearsay/collections';
 
-/** `price` is the number from products.csv, such as 24.9. All arithmetic uses whole cents. */
-export const PRODUCTS = defineCollection('products', { name: field(''), price: field(null), left: stock() });
+/** `price` is the number from the file, such as 24.9. All arithmetic uses whole cents. */
+export const PRODUCTS = defineCollection(
+  'products',
+  { name: '', price: 0, barcode: '', left: stock() },
+  { indexes: ['name', 'barcode', 'left'], search: ['name', 'barcode'] },
+);
 
-/** `lines` has one `{ product, name, cents, count }` for each product. `cents` is the price of one item. */
-export const ORDERS = defineCollection('orders', { day: '', atMs: 0, lines: field() }, { indexes: ['day'] });
+/** `lines` has one `{ product, name, cents, count }` for each product. `cents` is the price of one item. A refund has a negative count. */
+export const ORDERS = defineCollection('orders', { till: '', atMs: 0, lines: field() });
+
+/** Each day has its own prefix, so that a till need not hold the orders of earlier days. */
+export const prefixOf = (day) => `sales/${day}/`;
+
+export const ordersOf = (store, day) => collection(store, ORDERS.under(prefixOf(day)));
+
+export const stockOf = (store, product) => collection(store, PRODUCTS).stock(product, 'left');
+
+export const isStrict = (left) => left.exists && !left.allowsShortfall;
 
 const CURRENCY = new Intl.NumberFormat(undefined, { style: 'currency', currency: 'EUR' });
 
 export const money = (cents) => CURRENCY.format(cents / 100);
 
-export const nameOf = ({ id, name }) => String(name || id);
+export const nameOf = ({ id, name }) => name || id;
 
-/** Returns null if the product has no valid price. */
-export const centsOf = ({ price }) => (Number.isFinite(price) && price >= 0 ? Math.round(price * 100) : null);
+/** Returns null if the product has no price. */
+export const centsOf = ({ price }) => (price > 0 ? Math.round(price * 100) : null);
 
 export const totalOf = (lines) => lines.reduce((sum, { cents, count }) => sum + cents * count, 0);
 
@@ -27,11 +43,15 @@ export const totalOf = (lines) => lines.reduce((sum, { cents, count }) => sum + 
 export const dayOf = (date) =>
   [date.getFullYear(), date.getMonth() + 1, date.getDate()].map((part) => String(part).padStart(2, '0')).join('-');
 
-/** Writes the order and its takes together, or nothing. Rejects with `SoldOut` or `ShareUnreachable`. */
-export async function sell(store, lines) {
-  const now = new Date();
-  await store.withStock(() => {
-    for (const { product, count } of lines) collection(store, PRODUCTS).update(product, { left: { take: count } });
-    collection(store, ORDERS).insert({ day: dayOf(now), atMs: now.getTime(), lines });
+/** Writes an order and its changes of stock together, or nothing. A strict stock can reject it with `SoldOut` or `ShareUnreachable`. */
+export const sell = (store, lines, till, now) =>
+  store.withStock(() => {
+    for (const { product, count } of lines) if (product !== null) takeFrom(stockOf(store, product), count);
+    ordersOf(store, dayOf(now)).insert({ till, atMs: now.getTime(), lines });
   });
+
+/** A negative count puts items back. A product without a stock is sold, and not counted. */
+export function takeFrom(left, count) {
+  if (!left.exists) return undefined;
+  return count < 0 ? left.add(-count) : left.take(count, { hasHappened: left.allowsShortfall });
 }

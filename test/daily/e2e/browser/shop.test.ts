@@ -15,9 +15,9 @@ import { mkcert } from '../../../support/mkcert.ts';
 import { canRunTablets, Tablet } from '../../../support/tablet.ts';
 import { newShop, Till } from '../../../support/till.ts';
 
-/** From the template's products.csv. */
-const LOADED = { teapot: 3, cup: 24, honey: 12 };
-const CENTS = { teapot: 2_490, cup: 650, honey: 690 };
+/** From the template's files. Only the tickets are strict. */
+const LOADED = { ticket: 3, cup: 24, honey: 12 };
+const CENTS = { ticket: 1_200, cup: 650, honey: 690 };
 type Product = keyof typeof LOADED;
 
 interface Listing<Value> {
@@ -91,7 +91,7 @@ describe.skipIf(!canRunTablets())('a shop with three machines and two tills', { 
     await eventually(async () =>
       expect(await ann.findings('app')).toMatchObject([{ text: expect.stringMatching(/^ann, bob, cem serve/) }]),
     );
-    await ann.run(...scripts.products);
+    for (const each of scripts.loads) await ann.run(...each);
 
     const openTill = async (name: string): Promise<Till> => {
       const tablet = await Tablet.start(lan, name, { dir: join(dir, name), authority: certificates.authority });
@@ -112,15 +112,14 @@ describe.skipIf(!canRunTablets())('a shop with three machines and two tills', { 
 
   test('both tills sell, and each member takes a backup', async () => {
     await Promise.all([mustSell(front, 'cup', 'cup', 'honey'), mustSell(back, 'cup')]);
-    expect(await back.stock('honey', 'Reserve', 3)).toBe('Honey: this till holds at least 3.');
     await booksAgree();
     await Promise.all(members.map((member) => member.run('backups', 'now')));
   });
 
-  test('during a partition, both sides sell, and together no more than the three teapots', async () => {
+  test('during a partition, both sides sell, and together no more than the three tickets', async () => {
     const even = { items: [{ shares: members.map(() => ({ share: 1 })) }] };
     for (const member of members)
-      await eventually(async () => expect(await member.get('/v1/stocks?prefix=products/teapot')).toMatchObject(even));
+      await eventually(async () => expect(await member.get('/v1/stocks?prefix=products/ticket')).toMatchObject(even));
     const sides = [
       ['ann', 'front'],
       ['bob', 'cem', 'back'],
@@ -130,13 +129,15 @@ describe.skipIf(!canRunTablets())('a shop with three machines and two tills', { 
     );
     await Promise.all(cuts);
     const sellOut = async (till: Till, count: number): Promise<void> => {
-      for (let i = 0; i < count; i++) await mustSell(till, 'teapot', 'cup');
-      expect(await sell(till, 'teapot')).toMatch(/^Teapot is in stock, but held by/);
+      for (let i = 0; i < count; i++) await mustSell(till, 'ticket', 'cup');
+      expect(await sell(till, 'ticket')).toMatch(/^Tea tasting ticket is in stock, but held by/);
     };
     await Promise.all([sellOut(front, 1), sellOut(back, 2)]);
+    await front.shows('#standing', 'Saved on 1 machine · cut off from bob, cem');
+    await back.shows('#standing', 'Saved on 2 machines · cut off from ann');
     for (const name of sides.flat()) await lan.mend(name);
     await booksAgree();
-    expect(await sell(front, 'teapot')).toBe('Teapot is sold out.');
+    expect(await sell(front, 'ticket')).toBe('Tea tasting ticket is sold out.');
   });
 
   test('the member that served a till loses power, and both tills reload and sell', async () => {
@@ -180,8 +181,8 @@ describe.skipIf(!canRunTablets())('a shop with three machines and two tills', { 
     await back.shows('#products li', '');
     await bob.run('undelete', 'products/', '--yes');
     await booksAgree();
-    expect(await back.page.locator('#products li').count()).toBe(12);
-    expect(await sell(back, 'teapot')).toBe('Teapot is sold out.');
+    expect(await back.page.locator('#products li').count()).toBe(13);
+    expect(await sell(back, 'ticket')).toBe('Tea tasting ticket is sold out.');
     await Promise.all([mustSell(front, 'honey'), mustSell(back, 'cup')]);
     await booksAgree();
     for (const member of members) expect(await member.findings('stock')).toEqual([]);

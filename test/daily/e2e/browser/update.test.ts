@@ -4,9 +4,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { findBrowser, Profile } from '../../../support/browser.ts';
-import { run } from '../../../support/cli-process.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
-import { newShop, Till } from '../../../support/till.ts';
+import { load, newShop, Till } from '../../../support/till.ts';
 
 afterEachTidy();
 
@@ -22,7 +21,7 @@ test.skipIf(command === undefined)(
       openStore({ dir, key, alone: true, minAppVersion, listen: { port, serve: join(shop, 'app') } });
     let node = await startNode(0, 1);
     const port = node.port as number;
-    expect(await run([...scripts.products, '--url', String(port)], { cwd: shop })).toMatchObject({ code: 0 });
+    await load(shop, scripts.loads, port);
     const profile = new Profile(command as string);
     later(() => profile.end());
     const browser = await profile.start();
@@ -30,7 +29,6 @@ test.skipIf(command === undefined)(
       await browser.newPage(),
       `http://localhost:${port}/#invite=${node.createInvitation().code}`,
     );
-    await first.stock('teapot', 'Reserve', 2);
     await first.shows('#standing', 'Saved on 1 machine');
     await first.isCached();
     const second = await Till.open(await browser.newPage(), `http://localhost:${port}/`);

@@ -2,101 +2,179 @@
  * The shop template in Chromium, with one node. Each till is a separate browser profile, and closing the node takes them
  * offline. shop.test.ts runs the template on a LAN.
  */
+import { execFileSync } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser } from 'playwright-core';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { findBrowser, Profile } from '../../../support/browser.ts';
 import { run } from '../../../support/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
-import { newShop, Till } from '../../../support/till.ts';
+import { load, newShop, Till } from '../../../support/till.ts';
 
 afterEachTidy();
 
 const command = findBrowser();
 
-test.skipIf(command === undefined)(
-  'tills sell offline, load without a network, show a refused order, and start each day at zero',
-  async () => {
-    const shop = join(temporaryDir(), 'shop');
-    const scripts = await newShop(shop);
-    appendFileSync(join(shop, 'products.csv'), 'bread,<b>Bread</b>,1.15,5\ngift,Gift,,5\n');
-    const [dir, key] = [temporaryDir(), generateKey()];
-    const startNode = (port: number): Promise<Store> =>
-      openStore({ dir, key, alone: true, listen: { port, serve: join(shop, 'app') } });
-    let node = await startNode(0);
-    const port = node.port as number;
-    expect(await run([...scripts.products, '--url', String(port)], { cwd: shop })).toMatchObject({ code: 0 });
+async function openShop() {
+  const project = join(temporaryDir(), 'shop');
+  const { loads } = await newShop(project);
+  appendFileSync(
+    join(project, 'products.csv'),
+    'bread,<b>Bread</b>,1.15,5,0012345678905\ngift,Gift,,5,\ncard,Card,2,,\n',
+  );
+  const [dir, key] = [temporaryDir(), generateKey()];
+  const startNode = (port: number): Promise<Store> =>
+    openStore({ dir, key, alone: true, listen: { port, serve: join(project, 'app') } });
+  const node = await startNode(0);
+  const port = node.port as number;
+  await load(project, loads, port);
+  const profile = new Profile(command as string);
+  later(() => profile.end());
+  const browser = (await profile.start()).browser() as Browser;
+  const shop = {
+    node,
+    port,
+    linkOf: (part = '') => `http://localhost:${port}/#${part}invite=${shop.node.createInvitation().code}`,
+    openTill: async (link = shop.linkOf()) => Till.open(await (await browser.newContext()).newPage(), link),
+    openAlone: () => openStore({ dir, key, alone: true }),
+    restart: async () => void (shop.node = await startNode(port)),
+  };
+  return shop;
+}
 
-    const profile = new Profile(command as string);
-    later(() => profile.end());
-    const browser = (await profile.start()).browser() as Browser;
-    const openTill = async (): Promise<Till> => {
-      const page = await (await browser.newContext()).newPage();
-      return Till.open(page, `http://localhost:${port}/#invite=${node.createInvitation().code}`);
-    };
-    const [ann, ben] = [await openTill(), await openTill()];
+const answer = (till: Till, text?: string): void => void till.page.once('dialog', (dialog) => void dialog.accept(text));
 
-    await ann.shows('#products [data-key="bread"]', '<b>Bread</b> €1.15 5 left');
-    expect(await ann.tap('gift')).toBe('Gift has no valid price.');
+const ordersIn = (store: Store) => Array.from(store.scan('sales/'), ({ value }) => value());
+
+test("the template's own test passes", async () => {
+  const project = join(temporaryDir(), 'shop');
+  await newShop(project);
+  expect(execFileSync('npm', ['test'], { cwd: project, encoding: 'utf8' })).toMatch(/pass 1\n.*fail 0/);
+}, 120_000);
+
+describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
+  test('sells whatever is tapped or scanned, refunds, and lists a shortfall until it is counted', async () => {
+    const shop = await openShop();
+    const till = await shop.openTill(shop.linkOf('device=Front%20till&'));
+    await till.shows('#products [data-key="bread"]', '<b>Bread</b> €1.15 5 left');
     // As floating-point numbers, 1.15 and 4.35 are both less than their cents.
-    expect(await ann.sell('bread', 'bread', 'strainer')).toBe('Sold for €6.65.');
-    await ann.shows('#standing', 'Saved on 1 machine');
-    await ben.shows('.today', 'Today · 1 order €6.65');
-    expect(await ben.stock('bread', 'Write off', 4)).toBe('<b>Bread</b>: only 3 left.');
-    expect(await ann.stock('teapot', 'Reserve', 2)).toBe('Teapot: this till holds at least 2.');
-    await ann.has('teapot', '3 left 2 reserved');
-    await ben.stock('cup', 'Reserve', 4);
-    await ben.shows('#standing', 'Saved on 1 machine');
+    expect(await till.sell('bread', 'bread', 'strainer')).toBe('Sold for €6.65.');
 
-    await ann.shows('#holder', /^This till's id is [0-9a-f]{8}\.$/);
+    await till.scan('0012345678905');
+    answer(till, '3,5');
+    await till.scan('00123456');
+    answer(till, '10');
+    await till.tap('gift', 'card');
+    await till.scan('darj');
+    await till.shows('#basket .name', '1 × <b>Bread</b> 1 × 00123456 1 × Gift 1 × Card 1 × Darjeeling, 100 g');
+    expect(await till.pay()).toBe('Sold for €24.45.');
+    await till.has('card', 'Not counted');
+    await till.scan('tea');
+    await till.shows('#products .name', 'Tea caddy Teapot Tea tasting ticket');
+    await till.page.getByRole('searchbox').clear();
+
+    expect(await till.sell(...Array(5).fill('teapot'))).toBe('Sold for €124.50.');
+    await till.mode('Refunds');
+    expect(await till.sell('teapot')).toBe('Refunded €24.90.');
+    await till.has('teapot', 'Short by 1');
+    await till.shows('.today', 'Today · 4 orders €130.70');
+    expect(await till.sell(...Array(4).fill('ticket'))).toBe('Tea tasting ticket: only 3 left.');
+
+    await till.mode('Stock');
+    await till.shows('#shortfalls', 'Teapot: 1 more sold than were in stock. Count');
+    for (let i = 0; i < 2; i++) await till.stock('teapot', 'Counted on the shelf', 2);
+    await till.stock('card', 'Add a delivery', 1);
+    await till.sell('card', 'card');
+    await till.has('teapot', '2 left');
+    await till.mode('Stock');
+    await till.shows('#shortfalls', 'Card: 1 more sold than were in stock. Count');
+    await till.shows('#standing', 'Saved on 1 machine');
+    expect(ordersIn(shop.node)).toMatchObject(Array(5).fill({ till: 'Front till' }));
+    expect(shop.node.tokens()).toMatchObject([{ name: 'Front till' }]);
+  });
+
+  test('without access takes a pasted invitation, unless that was revoked', async () => {
+    const shop = await openShop();
+    const till = await shop.openTill(`http://localhost:${shop.port}/`);
+    const paste = async (text: string): Promise<void> => {
+      await till.page.getByRole('textbox').fill(text);
+      await Promise.all([till.page.waitForEvent('load'), till.page.keyboard.press('Enter')]);
+    };
+    await till.shows('#standing', 'No access');
+    const revoked = shop.linkOf();
+    const revoke = () => run(['invite', '--revoke', revoked, '--url', String(shop.port)]);
+    expect([await revoke(), await revoke()]).toMatchObject([{ code: 0 }, { code: 1 }]);
+    await paste(revoked);
+    await till.page.getByText('The invitation is invalid').waitFor();
+    till.faults.length = 0;
+    await paste(` ${shop.node.createInvitation().code} `);
+    await till.shows('#standing', 'Saved on 1 machine');
+    answer(till, 'Back');
+    await till.page.locator('#name').click();
+    await till.shows('#name', 'Back');
+
     // An invitation also works in a tab that has the till open.
-    await ben.page.goto(`http://localhost:${port}/#invite=${node.createInvitation().code}`);
-    await eventually(() => expect(node.tokens()).toHaveLength(3));
-    await ben.shows('#standing', 'Saved on 1 machine');
+    await till.page.goto(shop.linkOf('device=Window&'));
+    await till.shows('#name', 'Window');
+    await eventually(() => expect(Array.from(shop.node.scan('tills/'), ({ value }) => value())).toEqual(['Window']));
+    expect(shop.node.tokens()).toHaveLength(2);
+  });
+
+  test('sells offline, loads without a network, shows a refused order, and starts each day at zero', async () => {
+    const shop = await openShop();
+    const [ann, ben] = [await shop.openTill(), await shop.openTill()];
+    for (const till of [ann, ben]) {
+      expect(await till.stock('ticket', 'Reserve', 1)).toBe('Tea tasting ticket: this till keeps up to 1.');
+      await till.has('ticket', '3 left 1 reserved');
+    }
+    await ann.sell('ticket');
+    await ann.has('ticket', '2 left 1 reserved');
+    await ben.shows('.today', 'Today · 1 order €12.00');
+    const bensId = (await ben.page.locator('#name').innerText()).slice('Till '.length);
 
     await ann.isCached();
-    await node.close();
+    await shop.node.close();
     await ann.shows('#standing', 'Offline · nothing to send');
     await ann.page.reload();
-    expect(await ann.sell('teapot', 'teapot')).toBe('Sold for €49.80.');
-    expect(await ann.sell('teapot')).toMatch(/^Teapot is in stock, but held by/);
+    expect(await ann.sell('ticket', 'teapot', 'teapot')).toBe('Sold for €61.80.');
+    expect(await ann.sell('ticket')).toMatch(/^Tea tasting ticket is in stock, but held by/);
     await ann.shows('#standing', 'Offline · 1 change only on this till');
-    expect(await ben.sell('cup')).toBe('Sold for €6.50.');
+    expect(await ben.sell('teapot', 'teapot')).toBe('Sold for €49.80.');
+    expect(await ben.sell('ticket', 'cup')).toBe('Sold for €18.50.');
     expect(await ben.stock('honey', 'Add a delivery', 6)).toBe('Honey: 6 delivered.');
 
+    // The date changes while the orders of the day before are unsent.
+    for (const till of [ann, ben]) await till.changeDay();
+    await ann.shows('.today', 'Today · 0 orders €0.00');
+    await ann.sell('saucer');
+
     // The operator takes Ben's till for lost, and reclaims its reservation.
-    const alone = await openStore({ dir, key, alone: true });
-    const cups = alone.map('products/cup').field('left').stock();
-    await alone.reclaimStock(Object.keys(cups.shares()).find((each) => each !== cups.holder) as string);
+    const alone = await shop.openAlone();
+    const holders = Object.keys(alone.map('products/ticket').field('left').stock().shares());
+    await alone.reclaimStock(holders.find((each) => each.startsWith(bensId)) as string);
     await alone.close();
-    node = await startNode(port);
+    await shop.restart();
     await ben.shows('#standing', 'Some changes were not saved');
     await ben.page.reload();
-    await ben.shows('#unsaved', /^Not saved\. Order of .*: 1 × Cup, €6\.50\. It is not in the takings\./);
+    await ben.shows(
+      '#unsaved',
+      /^Not saved\. Order of .*: 1 × Tea tasting ticket, 1 × Cup, €18\.50\. It is not in the takings\./,
+    );
     for (const till of [ann, ben]) {
-      await till.shows('.today', 'Today · 2 orders €56.45');
+      await till.shows('.today', 'Today · 1 order €3.20');
       await till.has('cup', '24 left');
       await till.has('honey', '18 left');
+      await till.has('teapot', 'Short by 1');
     }
-    ben.page.once('dialog', (dialog) => void dialog.accept());
+    expect(ordersIn(shop.node)).toHaveLength(4);
+    answer(ben);
     await ben.page.getByRole('button', { name: 'Dismiss' }).click();
     await ben.shows('#standing', 'Saved on 1 machine');
 
-    expect(await ben.stock('cup', 'Reserve', 2)).toBe('Cup: this till holds at least 2.');
-    await ben.stock('cup', 'End the reservation', 1);
-    await ben.has('cup', '24 left');
-
-    // The date changes while the page is open.
-    await ann.changeDay();
-    await ann.shows('.today', 'Today · 0 orders €0.00');
-    await ann.sell('saucer');
-    await ann.shows('.today', 'Today · 1 order €3.20');
-    await ben.has('saucer', '23 left');
-    await ben.shows('.today', 'Today · 2 orders €56.45');
-    expect([...ann.faults, ...ben.faults]).toEqual([]);
-  },
-  300_000,
-);
+    for (const till of [ann, ben]) await till.stock('ticket', 'End the reservation', 1);
+    for (const till of [ann, ben]) await till.has('ticket', '1 left');
+  });
+});
