@@ -90,6 +90,8 @@ export class Ledger {
   readonly #sums = new Map<string, bigint>();
   /** By holder: the lines of others that have raised its share. */
   readonly #gifts = new Map<string, Set<Path>>();
+  /** Undefined after a change. */
+  #charges: Map<string, bigint> | undefined;
   /** Oldest first. There are several only if a stock was created again while its delete was undone. */
   #open: readonly Generation[] = [];
 
@@ -102,6 +104,7 @@ export class Ledger {
 
   /** Takes in the current dots of one record. Throws `RecordDamaged`, and then changes nothing. */
   update(path: Path, entries: readonly Entry[]): void {
+    this.#charges = undefined;
     let known = this.#lines.get(path);
     if (known === undefined) {
       const record = stockRecordAt(path);
@@ -207,7 +210,8 @@ export class Ledger {
 
   /** What this holder may take or give. */
   shareOf(holder: string): bigint {
-    return least(positive(this.#heldBy(holder) - this.#chargeFor(holder)), this.amount);
+    this.#charges ??= this.#chargesNow();
+    return least(this.#heldBy(holder) - (this.#charges.get(holder) ?? 0n), this.amount);
   }
 
   #heldBy(holder: string): bigint {
@@ -216,13 +220,17 @@ export class Ledger {
 
   /**
    * No line pays the shortfall of one open generation from another. It is charged to the holders in the order of their ids
-   * instead, so that the shares add up to the amount. Returns what is left of it at this holder's turn.
+   * instead, so that the shares add up to the amount.
    */
-  #chargeFor(holder: string): bigint {
-    const shortfalls = sumOf(this.#open.map(amountIn)) - this.#net;
-    if (shortfalls === 0n || this.amount === 0n) return 0n;
-    const earlier = new Set(this.#open.flatMap(({ shares }) => [...shares.keys()].filter((each) => each < holder)));
-    return positive(shortfalls - sumOf([...earlier].map((each) => this.#heldBy(each))));
+  #chargesNow(): Map<string, bigint> {
+    const charges = new Map<string, bigint>();
+    let rest = this.amount === 0n ? 0n : sumOf(this.#open.map(amountIn)) - this.#net;
+    for (const holder of rest === 0n ? [] : this.holders) {
+      const charge = least(rest, this.#heldBy(holder));
+      raise(charges, holder, charge);
+      rest -= charge;
+    }
+    return charges;
   }
 
   /** How far this holder's share is below zero. It is an overdraft only if the replica has all causes of its events. */
