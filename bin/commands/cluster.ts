@@ -1,5 +1,4 @@
 /** The cluster commands: listing, inviting and removing members, and managing keys and tokens. */
-import { NAME_CHARS_MAX } from '../../src/core/protocol/messages.ts';
 import { type Client, ClientError, type ListedToken, type Member, type Status } from '../../src/api/client/index.ts';
 import {
   type ClusterKey,
@@ -76,6 +75,9 @@ function memberRow(
 }
 
 // ---------------------------------------------------------------- joining
+
+/** The longest name of a token. */
+const NAME_CHARS_MAX = 64;
 
 export interface InviteOptions extends NodeOptions {
   /** Read the key from this directory instead of contacting a node. */

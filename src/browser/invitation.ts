@@ -2,7 +2,7 @@
  * Obtains a token from an invitation link, so that the user need not type one. The link ends in `#invite=hi1_…`, and
  * `hearsay start --serve` shows it as a QR code. The page redeems the invitation at the node that serves it and keeps
  * the token in `localStorage`. An invitation works once, so it is then removed from the URL. In
- * `#device=Front&invite=hi1_…`, the first part names the token, and stays for the app to read.
+ * `#device=Front&invite=hi1_…`, the first part names the token, and stays for the app to read unless the code is refused.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { keptToken, placeOf } from './kept-token.ts';
@@ -26,7 +26,8 @@ export async function invitedToken(name: string, join: readonly string[] = []): 
   const answer = (await redeem(prefix, code, name)) ?? (prefix === '' ? null : await redeem('', code, name));
   // If the node is unreachable, keep the link for the next attempt.
   if (answer === null) return undefined;
-  history.replaceState(null, '', location.href.replace(part, ''));
+  const rest = location.href.replace(part, '');
+  history.replaceState(null, '', 'token' in answer ? rest : rest.replace(/#device=[^&]*$/, ''));
   if ('token' in answer) localStorage.setItem(placeOf(name), answer.token);
   else if (keptToken(name) === undefined) throw new HearsayError(answer.code, answer.detail);
   return 'token' in answer ? answer.token : undefined;
