@@ -73,15 +73,14 @@ function askPrice(name) {
   }
 }
 
-/** `product` is null for an item that is not in the list. */
-function addToBasket(key, product, name, price) {
+/** `item` is a line without its count. Its `product` is null if it is not in the list, and its `cents` if it has no price. */
+function addToBasket(key, item) {
   const count = (basket.get(key)?.count ?? 0) + (element('refund-mode').checked ? -1 : 1);
-  const left = product === null ? undefined : stockOf(product);
-  const isShort = left !== undefined && isStrict(left) && count > left.get();
-  show('notice', isShort ? 'bad' : '', isShort ? shortageOf(name, left.get()) : '');
-  const cents = isShort ? null : (basket.get(key)?.cents ?? price ?? askPrice(name));
-  if (cents === null) return;
-  setLine(key, { product, name, cents, count });
+  const left = item.isStrict ? stockOf(item.product).get() : Infinity;
+  if (count > left) return show('notice', 'bad', shortageOf(item.name, left));
+  show('notice', '', '');
+  const cents = basket.get(key)?.cents ?? item.cents ?? askPrice(item.name);
+  if (cents !== null) setLine(key, { ...item, cents, count });
   element('basket').children[[...basket.keys()].indexOf(key)]?.scrollIntoView({ block: 'nearest' });
 }
 
@@ -92,8 +91,16 @@ function setLine(key, line) {
 }
 
 function choose(product) {
+  const item = { product: product.id, name: nameOf(product), cents: centsOf(product) };
+  clearSearch();
   if (element('stock-mode').checked) editStock(product);
-  else addToBasket(product.id, product.id, nameOf(product), centsOf(product));
+  else addToBasket(product.id, { ...item, isStrict: isStrict(product, stockOf(product.id)) });
+}
+
+/** Otherwise the next scan would be appended to the text. */
+function clearSearch() {
+  element('search').value = '';
+  showMatches();
 }
 
 // A scanner types the digits of a barcode, and then Enter.
@@ -103,13 +110,12 @@ element('finder').onsubmit = (event) => {
   if (text === '') return;
   const scanned = products.query({ where: { barcode: text } }).get();
   // A barcode that only begins like another is not that product's.
-  const found = scanned.length > 0 || /^\d{8,}$/.test(text) ? scanned : matching(text);
+  const found = scanned.length > 0 || /^\d+$/.test(text) ? scanned : matching(text);
   if (found.length > 1) return show('notice', 'warning', `Several products match ${text}. Tap one.`);
-  element('search').value = '';
+  clearSearch();
   if (found.length === 1) choose(found[0]);
   else if (element('stock-mode').checked) show('notice', 'bad', `No product matches ${text}.`);
-  else addToBasket(`/${text}`, null, text, null);
-  showMatches();
+  else addToBasket(`/${text}`, { product: null, name: text, cents: null, isStrict: false });
 };
 // The products follow the text after a pause, which a scanner does not make.
 element('search').oninput = () => {
@@ -163,15 +169,16 @@ element('sell').onclick = async () => {
 
 function editStock(product) {
   const [left, name, form] = [stockOf(product.id), nameOf(product), element('stock-form')];
-  // The first count of a product without a stock creates one that allows a shortfall.
+  const isLimited = isStrict(product, left);
+  // The first count of a product without a stock creates one.
   const counting = (change) =>
     store.withStock(() => {
-      if (!left.exists) left.allowShortfall();
+      if (!left.exists && !isLimited) left.allowShortfall();
       change();
     });
   form.reset();
   element('stock-name').textContent = name;
-  element('reserving').hidden = !isStrict(left);
+  element('reserving').hidden = !isLimited;
   element('release').onclick = () => {
     element('stock').close();
     void act(() => left.release(), `${name}: the reservation has ended.`);
@@ -180,7 +187,10 @@ function editStock(product) {
     const count = element('count').valueAsNumber;
     const actions = {
       add: [() => counting(() => left.add(count)), `${name}: ${count} delivered.`],
-      take: [() => counting(() => shop.takeFrom(left, count)), `${name}: ${count} written off.`],
+      take: [
+        () => counting(() => shop.takeFrom(left, { count, isStrict: isLimited })),
+        `${name}: ${count} written off.`,
+      ],
       recount: [() => counting(() => left.recount(count)), `${name}: ${count} on the shelf.`],
       reserve: [() => left.reserve(count, { isStanding: true }), `${name}: this till keeps up to ${count}.`],
     };
@@ -201,13 +211,14 @@ element('name').onclick = () => {
 
 function describeProduct(product) {
   const left = stockOf(product.id);
+  const isLimited = isStrict(product, left);
   return {
     key: product.id,
     name: nameOf(product),
     price: centsOf(product) === null ? 'No price' : money(centsOf(product)),
-    left: leftOf(left),
-    share: isStrict(left) && left.share > 0 ? `${left.share} reserved` : '',
-    tone: isStrict(left) && product.left === 0 ? 'out' : '',
+    left: leftOf(left, isLimited),
+    share: isLimited && left.share > 0 ? `${left.share} reserved` : '',
+    tone: isLimited && product.left === 0 ? 'out' : '',
     onTap: () => choose(product),
   };
 }

@@ -1,5 +1,5 @@
 /** What the till says about its connection, about errors, and about work that was not saved. */
-import { isStrict, money, totalOf } from './shop.js';
+import { money, totalOf } from './shop.js';
 
 export const counted = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
@@ -33,10 +33,10 @@ export function standingOf(status, hasUnsaved) {
   return cutOff.length === 0 ? ['good', saved] : ['warning', `${saved} · cut off from ${cutOff.join(', ')}`];
 }
 
-export function leftOf(left) {
-  if (!left.exists) return 'Not counted';
+export function leftOf(left, isStrict) {
   if (left.shortfall > 0) return `Short by ${left.shortfall}`;
-  return isStrict(left) && left.get() === 0 ? 'Sold out' : `${left.get()} left`;
+  if (isStrict && left.get() === 0) return 'Sold out';
+  return left.exists ? `${left.get()} left` : 'Not counted';
 }
 
 export const shortageOf = (name, left) => (left === 0 ? `${name} is sold out.` : `${name}: only ${left} left.`);

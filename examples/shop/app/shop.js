@@ -2,7 +2,7 @@
  * The shop's data, and the writes that change it. This file also runs in Node, for `npm test` and `npm run schema`.
  *
  * `left` is a stock. That of a teapot allows a shortfall: the customer holds it, so the sale always succeeds. That of a
- * ticket is strict: no two tills can sell the same one. The import decides which kind a product has.
+ * ticket is strict: no two tills can sell the same one.
  *
  * An order copies its names and prices, and so outlives its products. Takings are summed from orders and never stored,
  * so they are right after any merge.
@@ -12,11 +12,11 @@ import { collection, defineCollection, field, stock } from 'hearsay/collections'
 /** `price` is the number from the file, such as 24.9. All arithmetic uses whole cents. */
 export const PRODUCTS = defineCollection(
   'products',
-  { name: '', price: 0, barcode: '', left: stock() },
+  { name: '', price: 0, barcode: '', isStrict: false, left: stock() },
   { indexes: ['name', 'barcode', 'left'], search: ['name', 'barcode'] },
 );
 
-/** `lines` has one `{ product, name, cents, count }` for each product. `cents` is the price of one item. A refund has a negative count. */
+/** `lines` has one `{ product, name, cents, count, isStrict }` for each product. `cents` is the price of one item. A refund has a negative count. */
 export const ORDERS = defineCollection('orders', { till: '', atMs: 0, lines: field() });
 
 /** Each day has its own prefix, so that a till need not hold the orders of earlier days. */
@@ -26,7 +26,8 @@ export const ordersOf = (store, day) => collection(store, ORDERS.under(prefixOf(
 
 export const stockOf = (store, product) => collection(store, PRODUCTS).stock(product, 'left');
 
-export const isStrict = (left) => left.exists && !left.allowsShortfall;
+/** The field counts even while the stock is missing, as after an import without a quorum. */
+export const isStrict = (product, left) => product.isStrict || (left.exists && !left.allowsShortfall);
 
 const CURRENCY = new Intl.NumberFormat(undefined, { style: 'currency', currency: 'EUR' });
 
@@ -46,12 +47,13 @@ export const dayOf = (date) =>
 /** Writes an order and its changes of stock together, or nothing. A strict stock can reject it with `SoldOut` or `ShareUnreachable`. */
 export const sell = (store, lines, till, now) =>
   store.withStock(() => {
-    for (const { product, count } of lines) if (product !== null) takeFrom(stockOf(store, product), count);
+    for (const line of lines) if (line.product !== null) takeFrom(stockOf(store, line.product), line);
     ordersOf(store, dayOf(now)).insert({ till, atMs: now.getTime(), lines });
   });
 
-/** A negative count puts items back. A product without a stock is sold, and not counted. */
-export function takeFrom(left, count) {
-  if (!left.exists) return undefined;
-  return count < 0 ? left.add(-count) : left.take(count, { hasHappened: left.allowsShortfall });
+/** A negative count puts items back. An ordinary product without a stock is sold, and not counted. */
+export function takeFrom(left, { count, isStrict: isLimited }) {
+  if (count > 0 && isLimited) left.take(count);
+  else if (left.exists && count < 0) left.add(-count);
+  else if (left.exists) left.take(count, { hasHappened: left.allowsShortfall });
 }

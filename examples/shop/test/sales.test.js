@@ -8,7 +8,8 @@ const NOW = new Date(2030, 0, 31, 12);
 const LOADED = { teapot: 3, ticket: 6 };
 
 const order = (store, counts) => {
-  const lines = Object.entries(counts).map(([product, count]) => ({ product, name: product, cents: 100, count }));
+  const lineOf = ([product, count]) => ({ product, name: product, cents: 100, count, isStrict: product === 'ticket' });
+  const lines = Object.entries(counts).map(lineOf);
   return sell(store, lines, 'Front', NOW);
 };
 

@@ -65,23 +65,29 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
 
     await till.scan('0012345678905');
     answer(till, '3,5');
-    await till.scan('00123456');
+    await till.scan('0012');
     answer(till, '10');
     await till.tap('gift', 'card');
     await till.scan('darj');
-    await till.shows('#basket .name', '1 × <b>Bread</b> 1 × 00123456 1 × Gift 1 × Card 1 × Darjeeling, 100 g');
+    await till.shows('#basket .name', '1 × <b>Bread</b> 1 × 0012 1 × Gift 1 × Card 1 × Darjeeling, 100 g');
     expect(await till.pay()).toBe('Sold for €24.45.');
     await till.has('card', 'Not counted');
     await till.scan('tea');
     await till.shows('#products .name', 'Tea caddy Teapot Tea tasting ticket');
-    await till.page.getByRole('searchbox').clear();
+    await till.tap('teapot');
+    expect(await till.page.getByRole('searchbox').inputValue()).toBe('');
 
-    expect(await till.sell(...Array(5).fill('teapot'))).toBe('Sold for €124.50.');
+    expect(await till.sell(...Array(4).fill('teapot'))).toBe('Sold for €124.50.');
     await till.mode('Refunds');
     expect(await till.sell('teapot')).toBe('Refunded €24.90.');
     await till.has('teapot', 'Short by 1');
     await till.shows('.today', 'Today · 4 orders €130.70');
     expect(await till.sell(...Array(4).fill('ticket'))).toBe('Tea tasting ticket: only 3 left.');
+
+    await till.tap('ticket');
+    await shop.node.map('products/ticket').delete('left');
+    await till.has('ticket', 'Sold out');
+    expect(await till.pay()).toBe('Tea tasting ticket is sold out.');
 
     await till.mode('Stock');
     await till.shows('#shortfalls', 'Teapot: 1 more sold than were in stock. Count');
@@ -118,6 +124,9 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
 
     // An invitation also works in a tab that has the till open.
     await till.page.goto(shop.linkOf('device=Window&'));
+    await till.shows('#name', 'Window');
+    await Promise.all([till.page.waitForEvent('load'), till.page.goto(revoked.replace('#', '#device=Door&'))]);
+    await till.shows('#standing', 'Saved on 1 machine');
     await till.shows('#name', 'Window');
     await eventually(() => expect(Array.from(shop.node.scan('tills/'), ({ value }) => value())).toEqual(['Window']));
     expect(shop.node.tokens()).toHaveLength(2);
