@@ -42,7 +42,7 @@ const status = liveStatus(store);
 const refused = refusedActions(store, [PRODUCTS, ORDERS]);
 const withheld = withheldWrites(store);
 
-// A till's id is the one under which it holds shares.
+// A till has the name of its invitation, as its token does. Its id is the one under which it holds shares.
 const tillId = store.status().node;
 const tillName = store.register(`tills/${tillId}`);
 const nameOfTill = () => String(tillName.get() ?? `Till ${tillId.slice(0, 8)}`);
@@ -202,10 +202,6 @@ function editStock(product) {
 element('cancel').onclick = () => element('stock').close();
 element('update').onclick = () => act(() => reloadApp(store), 'Reloading…');
 element('modes').onchange = redraw;
-element('name').onclick = () => {
-  const name = prompt('Name of this till:', nameOfTill())?.trim();
-  if (name) void act(() => tillName.set(name), `This till is now ${name}.`);
-};
 
 // ---------------------------------------------------------------- rendering
 
@@ -271,7 +267,7 @@ function draw() {
   show('verb', '', total < 0 ? 'Refund' : 'Sell');
   show('total', '', money(Math.abs(total)));
   show('name', '', nameOfTill());
-  show('takings', '', money(totalOf(orders.flatMap((order) => order.lines))));
+  show('takings', '', money(orders.reduce((sum, { cents }) => sum + cents, 0)));
   show('orders', '', counted(orders.length, 'order'));
   show('standing', ...standingOf(status.get(), unsaved.length > 0));
 }

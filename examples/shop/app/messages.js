@@ -3,7 +3,7 @@ import { money, totalOf } from './shop.js';
 
 export const counted = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
-const timeOf = (ms) => new Date(ms).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' });
+const timeOf = (at) => new Date(at).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' });
 
 export const lacksAccess = ({ sync, peers, updateRequired }) =>
   sync === 'cut off' && updateRequired === undefined && peers.targets.some(({ refusal }) => refusal !== null);
@@ -56,7 +56,7 @@ export function unsavedOf(rows) {
   return texts.join(' ') || `A change of ${rows.map(({ id }) => id).join(', ') || "this till's name"}.`;
 }
 
-function orderOf({ atMs, lines }) {
+function orderOf({ at, lines }) {
   const items = lines.map(({ name, count }) => `${count} × ${name}`).join(', ');
-  return `Order of ${timeOf(atMs)}: ${items}, ${money(totalOf(lines))}. It is not in the takings.`;
+  return `Order of ${timeOf(at)}: ${items}, ${money(totalOf(lines))}. It is not in the takings.`;
 }

@@ -16,8 +16,11 @@ export const PRODUCTS = defineCollection(
   { indexes: ['name', 'barcode', 'left'], search: ['name', 'barcode'] },
 );
 
-/** `lines` has one `{ product, name, cents, count, isStrict }` for each product. `cents` is the price of one item. A refund has a negative count. */
-export const ORDERS = defineCollection('orders', { till: '', atMs: 0, lines: field() });
+/**
+ * `cents` is the order's total. `lines` has one `{ product, name, cents, count, isStrict }` for each product, with the
+ * price of one item. A refund has a negative count.
+ */
+export const ORDERS = defineCollection('orders', { at: '', till: '', cents: 0, lines: field() });
 
 /** Each day has its own prefix, so that a till need not hold the orders of earlier days. */
 export const prefixOf = (day) => `sales/${day}/`;
@@ -35,8 +38,8 @@ export const money = (cents) => CURRENCY.format(cents / 100);
 
 export const nameOf = ({ id, name }) => name || id;
 
-/** Returns null if the product has no price. */
-export const centsOf = ({ price }) => (price > 0 ? Math.round(price * 100) : null);
+/** Returns null if the product has no price. A negative one pays out, as for a returned deposit. */
+export const centsOf = ({ price }) => (price === 0 ? null : Math.round(price * 100));
 
 export const totalOf = (lines) => lines.reduce((sum, { cents, count }) => sum + cents * count, 0);
 
@@ -48,7 +51,7 @@ export const dayOf = (date) =>
 export const sell = (store, lines, till, now) =>
   store.withStock(() => {
     for (const line of lines) if (line.product !== null) takeFrom(stockOf(store, line.product), line);
-    ordersOf(store, dayOf(now)).insert({ till, atMs: now.getTime(), lines });
+    ordersOf(store, dayOf(now)).insert({ at: now.toISOString(), till, cents: totalOf(lines), lines });
   });
 
 /** A negative count puts items back. An ordinary product without a stock is sold, and not counted. */

@@ -118,9 +118,6 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
     till.faults.length = 0;
     await paste(` ${shop.node.createInvitation().code} `);
     await till.shows('#standing', 'Saved on 1 machine');
-    answer(till, 'Back');
-    await till.page.locator('#name').click();
-    await till.shows('#name', 'Back');
 
     // An invitation also works in a tab that has the till open.
     await till.page.goto(shop.linkOf('device=Window&'));
