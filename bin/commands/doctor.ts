@@ -184,7 +184,9 @@ function checkDirectory(dir: string): Found[] {
     found.push(
       bad(
         `${dir} is not writable (${(error as Error).message}).`,
-        'Give write access to the user that runs the node, or choose another directory with --dir.',
+        ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')
+          ? 'Free some space on its disk.'
+          : 'Give write access to the user that runs the node, or choose another directory with --dir.',
       ),
     );
   } finally {

@@ -50,6 +50,7 @@ const skipped = (text: string): Found => ({ state: 'skipped', text, todo: null }
 export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote = asIs): Finding[] {
   const warnings = warningsOf(status, disk);
   const isFine = (kind: WarningKind): boolean => !warnings.some((each) => each.kind === kind);
+  const linked = status === null || hasClosedLinks(status) ? null : status;
   const checks = {
     'open files': [checkOpenFiles(openFilesMax)],
     directory: disk !== null && isFine('disk') ? [good(diskText(disk))] : [],
@@ -59,13 +60,13 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     node: status === null ? [] : checkNode(status, quote),
     clocks: [...checkOwnClock(status), checkClocks(status)],
     members: status === null ? [] : checkMemberVersions(status),
-    agreement: status === null ? [] : checkAgreement(status, quote),
-    spaces: status === null ? [] : checkSpaces(status, quote),
+    agreement: linked === null ? [] : checkAgreement(linked, quote),
+    spaces: linked === null ? [] : checkSpaces(linked, quote),
     backups: status?.backups && isFine('backups') ? [good(`Backups: ${backupsText(status.backups)}.`)] : [],
     stock: status === null ? [] : stockProblemsOf(status, quote),
     'sign-in': providersOf(status).flatMap((each) => checkProvider(each, quote)),
     // The bad findings are among the warnings. With a certificate that ends, the pages outlive nothing.
-    app: (status === null ? [] : checkApp(status, quote)).filter(({ state }) =>
+    app: (linked === null ? [] : checkApp(linked, quote)).filter(({ state }) =>
       state === 'good' ? isFine('certificate') : state !== 'bad',
     ),
     LAN: status === null ? [] : checkDiscovery(status, quote),
@@ -179,6 +180,9 @@ export function syncText(status: Status, quote: Quote = asIs): string {
   return `up to date with connected members; ${reasons.slice(0, REASONS_MAX).join(', ')}${more}`;
 }
 
+/** A node whose disk is full closes its links. It then cannot tell which members run. */
+const hasClosedLinks = ({ failure, links }: Status): boolean => failure !== null && links.length === 0;
+
 /** Returns the problems that need action. The first sentence of each is the problem, and the rest is the fix. */
 export function problemsOf(status: Status, quote: Quote = asIs): string[] {
   const { state, failure, wentBack, isRemoved, isReturning, members, peers, links } = status;
@@ -202,7 +206,7 @@ export function problemsOf(status: Status, quote: Quote = asIs): string[] {
   }
   for (const { node, name, peer, isCurrent } of members) {
     // A removed node receives no heartbeats, so it cannot tell which members are down.
-    if (isRemoved || !isCurrent || peer?.state !== 'down') continue;
+    if (isRemoved || hasClosedLinks(status) || !isCurrent || peer?.state !== 'down') continue;
     const why = peer.reason === null ? '' : ` (${quote(peer.reason)})`;
     found.push(`${quote(name)} is down${why}. If it is permanently gone: hearsay members remove ${node.slice(0, 8)}`);
   }

@@ -105,3 +105,15 @@ test('a warning is logged when it appears, daily, when it gets worse and when it
     'a warning has ended: The disk has 500 MB free of 32 GB.',
   ]);
 });
+
+test('a node that has closed its links for a full disk does not call the other members down', () => {
+  const members = [{ ...bob, addresses: [], peer: { state: 'down', reason: null } }];
+  const adviceOf = (failure: object | null): string =>
+    JSON.stringify(
+      diagnose({ status: { ...STATUS, members, failure } as unknown as Status, disk: null, openFilesMax: null }),
+    );
+  expect(adviceOf(null)).toContain('members remove');
+  expect(adviceOf({ code: 'StorageFull', message: 'The disk is full.', isRetrying: true })).not.toContain(
+    'members remove',
+  );
+});
