@@ -25,6 +25,9 @@ export async function change(
   amount: number | undefined,
   options: ChangeOptions,
 ): Promise<void> {
+  const hint = op === 'take' || options.field !== undefined ? undefined : await fieldHintFor(key, options);
+  if (hint !== undefined)
+    throw new Failure(EXIT.failed, 'TypeMismatch', `${shellQuote(key)} is not a stock. Nothing was changed.`, { hint });
   // A take never creates a stock.
   const warnOfOtherTypes = op !== 'take' ? checkOtherTypes(key, 'stock', options) : undefined;
   const answer = await ask<{ value: Json }>(options, 'POST', key, placeQuery(options, 'stock'), {
@@ -36,19 +39,26 @@ export async function change(
   await warnOfOtherTypes?.();
 }
 
-/** Points a take from a stock that does not exist to the key's stock fields. */
-async function withFieldHint(error: Error & { code?: string }, key: string, options: PlaceOptions): Promise<never> {
-  if (error.code !== 'SoldOut') throw error;
+/** If there is no stock at the place that was named, returns the key's stock fields as a hint. */
+async function fieldHintFor(key: string, options: PlaceOptions): Promise<string | undefined> {
   const hasStock = (await typesAt(key, options.field ?? [], options).catch(() => ['stock'])).includes('stock');
   const fields = hasStock ? [] : await stockFieldsOf(key, options).catch(() => []);
-  if (fields.length === 0) throw error;
-  const hint = `The key has a stock at: ${fields.map((field) => `--field ${shellQuote(field)}`).join(', ')}`;
+  if (fields.length === 0) return undefined;
+  return `The key has a stock at: ${fields.map((field) => `--field ${shellQuote(field)}`).join(', ')}`;
+}
+
+async function withFieldHint(error: Error & { code?: string }, key: string, options: PlaceOptions): Promise<never> {
+  if (error.code !== 'SoldOut' && error.code !== 'NotFound') throw error;
+  const hint = await fieldHintFor(key, options);
+  if (hint === undefined) throw error;
   throw new Failure(EXIT.failed, error.code, error.message, { hint, cause: error });
 }
 
 export async function shares(key: string, options: PlaceOptions): Promise<void> {
   await using source = await sourceOf(options);
-  const stock = await source.ask<StockReport>('GET', `/v1/stocks/${keySegment(key)}`, { field: options.field });
+  const stock = await source
+    .ask<StockReport>('GET', `/v1/stocks/${keySegment(key)}`, { field: options.field })
+    .catch((error) => withFieldHint(error, key, options));
   if (options.json) return await printJson(stock);
   for (const line of rowsText(SHARE_HEAD, stock.shares.map(shareRow))) await print(line);
   note(`${stock.amount} left.`, ...shortfallLines(stock));
@@ -134,7 +144,7 @@ async function holderOf({ data }: Source, argument: string, prefix = ''): Promis
   }
   const [found, ...others] = matches.values();
   if (found === undefined) {
-    const text = `'${oneLine(argument)}' holds no share${prefix === '' ? '' : ' under this prefix'}.`;
+    const text = `No holder of a share${prefix === '' ? '' : ' under this prefix'} has the id or name '${oneLine(argument)}'.`;
     throw new Failure(EXIT.failed, 'NotFound', text, { hint: 'See: hearsay stock ls' });
   }
   if (others.length === 0) return found;

@@ -13,10 +13,11 @@ interface StockCounts {
   readonly keptStocks?: number;
   readonly skippedStocks?: number;
   readonly recountedStocks?: number;
+  readonly loosenedStocks?: number;
 }
 
 export class StockImport {
-  readonly #counts = { keptStocks: 0, skippedStocks: 0, recountedStocks: 0 };
+  readonly #counts = { keptStocks: 0, skippedStocks: 0, recountedStocks: 0, loosenedStocks: 0 };
   readonly #isStocktake: true | undefined;
   readonly #allowsShortfall: true | undefined;
   /** Undefined is the default, which nodes of earlier releases have too. */
@@ -33,7 +34,7 @@ export class StockImport {
     const attempt = (): Promise<Answer> =>
       post({ newStocks: this.#newStocks, isStocktake: this.#isStocktake, allowsShortfall: this.#allowsShortfall });
     const answer = await attempt().catch(async (error: unknown) => {
-      // With a holder, the members are connected, and this one is still catching up for its turn.
+      // An error with `facts.holder` comes from waiting for the turn (stock-turns.ts), so the members are connected.
       const isTurn = (error as { facts?: { holder?: unknown } }).facts?.holder !== undefined;
       if (this.#newStocks !== undefined || isTurn || failureOf(error).code !== 'QuorumNotReached') throw error;
       this.#newStocks = 'skip';
@@ -42,7 +43,7 @@ export class StockImport {
         throw /\bnewStocks\b/.test(failureOf(later).message) ? error : later;
       });
     });
-    for (const name of ['keptStocks', 'skippedStocks', 'recountedStocks'] as const)
+    for (const name of ['keptStocks', 'skippedStocks', 'recountedStocks', 'loosenedStocks'] as const)
       this.#counts[name] += (answer as StockCounts)[name] ?? 0;
     if (this.#counts.skippedStocks > 0) process.exitCode = EXIT.failed;
     return answer;
@@ -54,8 +55,12 @@ export class StockImport {
   }
 
   report(): void {
-    const { keptStocks, skippedStocks, recountedStocks } = this.#counts;
+    const { keptStocks, skippedStocks, recountedStocks, loosenedStocks } = this.#counts;
     noteKeptStocks(keptStocks);
+    if (loosenedStocks > 0)
+      note(
+        `Now allowing a shortfall: ${counted(loosenedStocks, 'stock')} that did not. That lasts until a stock is deleted.`,
+      );
     if (this.#isStocktake) note(`Recounted ${counted(recountedStocks, 'stock')} with another amount than in the file.`);
     if (skippedStocks > 0)
       note(

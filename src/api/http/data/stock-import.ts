@@ -24,11 +24,14 @@ export const STOCK_IMPORT_BODY = {
     description:
       'With `skip` and `alone`, no quorum is needed: stocks are neither created nor recounted, or both anyway. Default: quorum.',
   },
-  'allowsShortfall?': { ...BOOLEAN, description: 'Let all these stocks allow a shortfall, also those that exist.' },
+  'allowsShortfall?': {
+    ...BOOLEAN,
+    description: 'Let all these stocks allow a shortfall, also those that exist. `loosenedStocks` counts those.',
+  },
   'isStocktake?': { ...BOOLEAN, description: 'Recount the stocks that exist, after the batch.' },
 };
 
-export const STOCK_IMPORT_ANSWER = { 'skippedStocks?': COUNT, 'recountedStocks?': COUNT };
+export const STOCK_IMPORT_ANSWER = { 'skippedStocks?': COUNT, 'loosenedStocks?': COUNT, 'recountedStocks?': COUNT };
 
 const mapOf = ({ key, fields = [] }: ExportedItem): Path => typed(prefixOf(key, fields), 'map');
 
@@ -54,12 +57,19 @@ export async function importingStocks(
   const work = async (): Promise<object> => {
     const host = batchingHostOf(store);
     const skipped = new Set(newStocks === 'skip' ? absent() : []);
+    const isStrict = (stock: StockHandle<unknown>): boolean => stock.exists && !stock.allowsShortfall;
+    const loosening = body['allowsShortfall'] === true ? stocks : [];
+    const loosenedStocks = loosening.filter((item) => isStrict(new StockHandle(host, mapOf(item)))).length;
     const written = await write(skipped);
     const rest = stocks.filter((item) => !skipped.has(item));
     if (body['allowsShortfall'] === true) await allowShortfalls(host, rest);
     // Without a quorum, an amount that matches here may differ elsewhere.
     const skippedStocks = newStocks === 'skip' && isStocktake === true ? stocks.length : skipped.size;
-    const result = { ...written, ...(skippedStocks > 0 && { skippedStocks }) };
+    const result = {
+      ...written,
+      ...(skippedStocks > 0 && { skippedStocks }),
+      ...(loosenedStocks > 0 && { loosenedStocks }),
+    };
     if (isStocktake !== true) return result;
     const counts = newStocks === 'skip' ? [] : differingCounts(host, rest);
     await recount(counts);

@@ -169,7 +169,10 @@ export class LocalStocks implements SpaceStocks {
    */
   handOver(): Promise<void> | undefined {
     if (this.#node.state !== 'open' || !this.keeper.canHandOver) return undefined;
-    return this.#handOver(AbortSignal.timeout(RETURN_MS)).catch(() => {});
+    return this.#handOver(AbortSignal.timeout(RETURN_MS)).catch(() => {
+      if (this.#node.state === 'open')
+        this.#node.change((replica, at) => replica.withStocks(at, () => this.keeper.abandonStop()));
+    });
   }
 
   async #handOver(signal: AbortSignal): Promise<void> {

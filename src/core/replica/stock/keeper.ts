@@ -148,6 +148,11 @@ export class Keeper {
     for (const link of shares.links) shares.send(link, { type: 'stopping', shard: this.#core.engine.shard });
   }
 
+  /** Call if the time for the hand-over has run out. */
+  abandonStop(): void {
+    this.#core.log('warn', 'stopping before all shares of stocks are handed over; others cannot sell the rest', {});
+  }
+
   peerStops(link: Link): void {
     const shares = this.#shares;
     shares.stoppingLinks.add(link);

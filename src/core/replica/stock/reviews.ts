@@ -107,11 +107,12 @@ export class Reviews {
       this.#postponed.clear();
       this.#postponedDueMs = Number.POSITIVE_INFINITY;
     }
+    const isOfPass = this.isPassing;
     const maps = this.#takeSlice(now.monoMs);
     const receivers = maps.length === 0 ? [] : this.#shares.receivers;
     for (const map of maps) {
       try {
-        this.#review(map, receivers, now);
+        this.#review(map, receivers, now, isOfPass);
       } catch (error) {
         // The repair of the record is a change, which brings the next review.
         if (!isCorruptionError(error)) throw error;
@@ -133,7 +134,7 @@ export class Reviews {
     return maps;
   }
 
-  #review(map: Path, receivers: readonly string[], now: Now): void {
+  #review(map: Path, receivers: readonly string[], now: Now, isOfPass: boolean): void {
     const shares = this.#shares;
     this.#owed.delete(map);
     shares.core.count('stock: reviewed');
@@ -146,6 +147,9 @@ export class Reviews {
     if (!shares.mayWrite(map) || this.#wants.has(map)) return;
     if (shares.isResident && !shares.isStopping) return this.#evenOut(map, receivers);
     const ledger = shares.ledgerOf(map);
+    // A closing member has little time, and a take that has happened needs no share. So such stocks go last.
+    if (shares.isStopping && isOfPass && ledger.allowsShortfall && this.#changed.size < REMEMBERED_MAX)
+      return this.schedule(map, now.monoMs);
     const receiver = poorestOf(receivers, ledger);
     if (!isGuest) {
       const { amount, isStanding } = shares.index.reservationOf(map);

@@ -16,7 +16,7 @@ import { type Sent, type WireNode, World } from '../../../support/wire.ts';
 import { runs, SEED } from '../../../support/effort.ts';
 
 const TEAPOT = typed(keyPrefix('teapot'), 'map');
-const stockOf = (node: WireNode) => node.data.stock('teapot');
+const stockOf = (node: WireNode, key = 'teapot') => node.data.stock(key);
 
 class Shop extends World {
   readonly members: WireNode[];
@@ -240,6 +240,21 @@ describe('in the background', () => {
     shop.run(2_000);
     expect([shop.shares[0], shop.shares.reduce((a, b) => a + b)]).toEqual([0, 30]);
     expect(stopper.replica.stocks.ledgerOf(TEAPOT).volume).toBe(written);
+  });
+
+  test('a member that closes hands over strict stocks before those that allow a shortfall', () => {
+    const shop = new Shop(2).stocked(20);
+    const stopper = shop.at(0);
+    const { replica } = stopper;
+    stockOf(stopper, 'cup').add(1);
+    stockOf(stopper, 'cup').allowShortfall();
+    shop.run(2_000);
+    replica.withStocks(shop.now(), () => replica.stocks.beginStop());
+    shop.run(2_000);
+    const gifts = [...replica.subject(shop.now()).engine.records('0', '1')].filter(([path]) => path.includes('>'));
+    const [cup, teapot] = gifts.map(([, { entries }]) => Math.max(...entries.map(({ n }) => n)));
+    expect([stockOf(stopper, 'cup').share, shop.shares]).toEqual([0, [0, 20]]);
+    expect(teapot).toBeLessThan(cup);
   });
 
   test('a member that closes gives nothing to one that is silent', () => {

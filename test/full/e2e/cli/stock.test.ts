@@ -31,6 +31,8 @@ test('the commands treat a stock as one value', async () => {
     '',
   ]);
   expect(await hearsay('stock take cup 4')).toMatchObject({ code: 1, err: expect.stringContaining('3 left') });
+  for (const line of ['stock add row 5', 'stock recount row 5', 'stock shares row'])
+    expect(await hearsay(line), line).toMatchObject({ code: 1, err: expect.stringContaining('at: --field left') });
   expect(await hearsay('stock take row')).toMatchObject({
     code: 1,
     err: expect.stringMatching(/does not exist.*SoldOut.*--field left/s),
@@ -181,7 +183,10 @@ test('the hint for a missed quorum names only options that the command has', asy
 test('the commands record a sale that has happened, and name a shortfall', async () => {
   const till = await openMember({ name: 'till' });
   const hearsay = commandOn(till);
-  await hearsay('import - --format csv --stock left --allow-shortfall', 'id,left\ncup,1\n');
+  const load = (flags: string) => hearsay(`import - --format csv --stock left${flags}`, 'id,left\ncup,1\n');
+  await load('');
+  expect((await load(' --allow-shortfall')).err).toContain('Now allowing a shortfall: 1 stock');
+  expect((await load(' --allow-shortfall')).err).not.toContain('Now allowing');
   await hearsay('stock add pot 1');
   expect((await hearsay('stock take pot 2 --happened')).err).toContain('allow a shortfall first');
   expect((await hearsay('stock allow-shortfall pot')).out).toBe('1\n');
