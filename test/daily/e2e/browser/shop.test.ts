@@ -51,7 +51,7 @@ describe.skipIf(!canRunTablets())('a shop with three machines and two tills', { 
 
   async function ordersAt(member: LanMember): Promise<string[]> {
     type Order = { lines: { product: string; count: number }[] };
-    const { items } = await member.get<Listing<Order>>('/v1/keys?prefix=orders/&values=true');
+    const { items } = await member.get<Listing<Order>>('/v1/keys?prefix=sales/&values=true');
     return items.map(({ value }) => value.lines.flatMap(({ product, count }) => Array(count).fill(product)).join());
   }
 
