@@ -1311,4 +1311,53 @@ export const MUTANTS: readonly Mutant[] = [
       ),
     ],
   },
+  {
+    rule: 'stock-share',
+    without: 'a take needs a share',
+    failure: 'Oversold',
+    profile: 'stocks',
+    patches: [
+      patch(
+        'crdts/stock.ts',
+        'this.#spendable(amount).take(writer, amount)',
+        'this.#ledger.take(this.#ledger.holders.find((each) => this.#ledger.shareOf(each) >= amount) ?? writer, amount)',
+      ),
+    ],
+  },
+  {
+    rule: 'stock-share',
+    without: 'a take lowers the share by its amount',
+    failure: 'StockNotExact',
+    profile: 'stocks',
+    patches: [patch('crdts/stock.ts', 'takeHappened(writer, amount)', 'takeHappened(writer, 1)')],
+  },
+  {
+    rule: 'stock-share',
+    without: 'a take that has already happened needs none',
+    failure: 'SaleRefused',
+    profile: 'stocks',
+    patches: [patch('crdts/stock.ts', 'this.#take(amount, hasHappened === true)', 'this.#take(amount, false)')],
+  },
+  {
+    rule: 'stock-give',
+    without: 'a member answers a request for a share',
+    failure: 'StockUnavailable',
+    profile: 'stocks',
+    patches: [
+      patch(
+        'src/core/replica/stock/wants.ts',
+        'this.#countRelayed(link, 1);',
+        "if (core.role === 'member') return;\n    this.#countRelayed(link, 1);",
+      ),
+    ],
+  },
+  {
+    rule: 'stock-give',
+    without: 'a member that closes gives its shares away',
+    failure: 'ShareKept',
+    profile: 'stocks',
+    patches: [
+      patch('src/core/replica/stock/reviews.ts', 'shares.isResident && !shares.isStopping', 'shares.isResident'),
+    ],
+  },
 ];

@@ -8,7 +8,7 @@
  * closed, or a batch becomes durable.
  *
  * This file handles time and connections. The rest is delegated to `processes`, `disasters`, `directions`, `membership`,
- * `rights`, `writes` and `clients`.
+ * `rights`, `writes`, `clients` and `stocks`.
  */
 import type { Effect, LinkId, Pace } from '../../core/protocol/terms.ts';
 import { type DetectorOptions, detectorOptions } from '../../core/cluster/detector.ts';
@@ -24,6 +24,7 @@ import { Oracle } from './oracle.ts';
 import { Processes, type ProcessesOptions } from './processes.ts';
 import { Rights } from './rights.ts';
 import type { SimulatedNode } from './simulated-node.ts';
+import { Stocks } from './stocks.ts';
 import { Views } from './views.ts';
 import { Directions, type DirectionsOptions } from './directions.ts';
 import { describeMessage } from './wire.ts';
@@ -72,6 +73,7 @@ export class Cluster {
   readonly rights: Rights;
   readonly writes: Writes;
   readonly clients: Clients;
+  readonly stocks: Stocks;
   readonly views: Views;
   readonly detector: DetectorOptions;
   readonly tell: ((line: string) => void) | undefined;
@@ -125,6 +127,7 @@ export class Cluster {
     this.membership = membership;
     this.writes = writes;
     this.clients = new Clients({ processes, oracle, disasters, membership, writes });
+    this.stocks = new Stocks({ processes, oracle, disasters, writes, tell });
     this.#witnesses = new Witnesses({ processes, directions, disasters, membership, detector: this.detector });
   }
 
@@ -153,6 +156,7 @@ export class Cluster {
   /** Returns the counts of all replica runs and clients. Call it only once, at the end. */
   collectCounts(): ReadonlyMap<string, number> {
     this.processes.collect(this.clients.counts);
+    this.processes.collect(this.stocks.counts);
     this.processes.collect(this.views.counts);
     this.processes.collectAll();
     return this.processes.counts;
@@ -219,6 +223,7 @@ export class Cluster {
     this.#passTo(atMs);
     if (node === null) this.deliver(direction as Direction);
     else this.processes.wake(node);
+    this.stocks.advance();
     return true;
   }
 
@@ -363,6 +368,7 @@ export class Cluster {
   /** Closes all connections of a process that has ended, and drops its pending client requests. */
   #ended(node: SimulatedNode): void {
     this.clients.ended(node);
+    this.stocks.ended(node);
     // A schedule may have thousands of runs, so the limit applies between the ends of two processes.
     this.#eventCount = 0;
     for (const { ends } of this.network.connections) {
@@ -396,6 +402,7 @@ export class Cluster {
   endFaults(): void {
     this.#dialAtMs = Number.POSITIVE_INFINITY;
     for (const node of this.nodes) this.processes.resume(node);
+    this.stocks.endHandOvers();
     this.directions.heal(this.nowMs);
     this.directions.removeDelays(this.nowMs);
   }

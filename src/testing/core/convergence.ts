@@ -241,6 +241,7 @@ function scheduleFor(seed: number, replicas: number, profile: ProfileName, names
   const actions = steps.flatMap((step): Step[] => {
     switch (step.do) {
       case 'write':
+      case 'stock':
       case 'quorum-write': {
         const { node } = step;
         return swarm

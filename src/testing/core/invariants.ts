@@ -97,7 +97,7 @@ export function spread(cluster: Cluster): void {
 }
 
 /** Runs until the cluster is in sync. */
-function rest(cluster: Cluster): void {
+export function rest(cluster: Cluster): void {
   const endMs = cluster.nowMs + SETTLE_MS_MAX;
   let checked = -1;
   for (let dials = 0; ; ) {

@@ -132,6 +132,36 @@ const AGED = {
   waits: [5, 20, 60, 150, 400],
 } as const satisfies Partial<Profile>;
 
+/** `ax` is a strict stock, and `bx` allows a shortfall. The waits let reviews move shares, and some takes time out. */
+const STOCKS = {
+  steps: [30, 100],
+  keys: ['ax', 'bx'],
+  latencies: [0, 2, 10, 40],
+  operations: { set: 1, unset: 1 },
+  does: {
+    ...NETWORK,
+    ...MESSAGES,
+    write: 2,
+    stock: 60,
+    connect: 10,
+    partition: 3,
+    heal: 6,
+    'hold-disk': 1,
+    crash: 2,
+    'hand-over': 3,
+    start: 8,
+    pause: 1,
+    skew: 1,
+  },
+  opening: [
+    { do: 'stock', node: 0, how: 'add', at: 'ax', amount: 9 },
+    { do: 'stock', node: 0, how: 'allow', at: 'bx', amount: 0 },
+    { do: 'stock', node: 0, how: 'add', at: 'bx', amount: 9 },
+    { do: 'wait', ms: 600 },
+  ],
+  waits: [1, 10, 50, 250, 600],
+} as const satisfies Partial<Profile>;
+
 export const PROFILES = {
   /** The benchmark profile: 3 replicas, at least 30 operations and at least 8 faults. */
   small: {
@@ -490,6 +520,15 @@ export const PROFILES = {
     ttl: 0.7,
     waits: [5, 20, 50, 100, 200],
   },
+  /** Members and leaves that compete for a few items. It lacks `prefixes`, because of an open fault (stocks.test.ts). */
+  stocks: { ...STOCKS, members: [1, 4], leaves: [0, 3], does: { ...STOCKS.does, move: 3, stop: 1 } },
+  /** Disks that spend a share twice. It has no leaves, because the oracle does not model the refusal of their takes. */
+  overdrafts: {
+    ...STOCKS,
+    members: [2, 3],
+    leaves: [0, 0],
+    does: { ...STOCKS.does, backup: 6, restore: 10, clone: 0.5 },
+  },
   /** Thousands of short leaf runs beside hundreds of idle leaves. */
   aged: { ...AGED, leaves: [220, 220], visitors: { count: 20, runs: 2_000 }, steps: [800, 800] },
   /** The same at a size that takes a few seconds. */
@@ -528,6 +567,8 @@ export const SHARES: Record<ProfileName, number> = {
   lists: 1,
   expiry: 1,
   rights: 0,
+  stocks: 0,
+  overdrafts: 0,
   aged: 0,
   'aged-small': 0,
 };

@@ -84,8 +84,9 @@ class Generator {
       leaves: Array.from({ length: random.between(...leaves) }, () =>
         does.regrant !== undefined || random.chance(0.4) ? null : [random.pick(prefixes)],
       ),
-      // A member can vouch for a leaf only with regard to the members that it has heard of.
-      links: does.regrant === undefined ? random.pick(['mesh', 'mesh', 'line', 'none']) : 'mesh',
+      // A member can vouch for a leaf only with regard to the members that it has heard of. With stocks, members
+      // that have not met run into an open fault (stocks.test.ts).
+      links: (does.regrant ?? does.stock) === undefined ? random.pick(['mesh', 'mesh', 'line', 'none']) : 'mesh',
       latencyMs,
       jitterMs: random.pick([0, latencyMs, 3 * latencyMs]),
       spreadMs: random.pick([0, 0, 5 * latencyMs, 30]),
@@ -137,10 +138,19 @@ class Generator {
         ...(this.#profile.opening ?? []),
         ...drawn.flatMap((name, i) => {
           if (this.#visitorCount > 0) return [...this.#shortRuns(i, count), ...this.#withRecovery(this.#step(name))];
+          if (does.stock !== undefined) return this.#withRecovery(this.#step(name), this.#random.pick([20, 100, 600]));
           return name === 'start' && this.#profile.areVisits === true ? this.#visit() : [this.#step(name)];
         }),
       ],
     };
+  }
+
+  /**
+   * Leaves without a whole history send their takes by pushes. A member may then refuse a valid take, after the leaf's own
+   * addition or after an unreadable record. These faults are open, and stocks.test.ts has a schedule for each.
+   */
+  get #mayPushTakes(): boolean {
+    return this.#profile.does.stock !== undefined && this.#setup.historyBytes !== HISTORY_BYTES_MAX;
   }
 
   #node(): number {
@@ -205,10 +215,10 @@ class Generator {
   }
 
   /** Undoes a fault that would otherwise last: a node starts again and its peers reconnect, or its disk syncs. */
-  #withRecovery(step: Step): Step[] {
-    const wait: Step = { do: 'wait', ms: 100 };
+  #withRecovery(step: Step, ms = 100): Step[] {
+    const wait: Step = { do: 'wait', ms };
     if (step.do === 'hold-disk') return [step, wait, { do: 'sync-disk', node: step.node }];
-    if (step.do !== 'crash' && step.do !== 'stop') return [step];
+    if (step.do !== 'crash' && step.do !== 'stop' && step.do !== 'hand-over') return [step];
     const { node } = step;
     const { members } = this.#setup;
     const dials = Array.from({ length: this.#nodeCount }, (_, peer): Step[] => {
@@ -231,6 +241,13 @@ class Generator {
         const node = this.#node();
         return { do: name, node, at: this.#place(node) };
       }
+      case 'stock': {
+        const how = random.weighted({ add: 5, take: 10, sell: 4, reserve: 2, stand: 1, release: 1 });
+        const node = how === 'add' && this.#mayPushTakes ? this.#member() : this.#node();
+        return { do: name, node, how, at: this.#place(node), amount: random.between(1, how === 'add' ? 8 : 4) };
+      }
+      case 'hand-over':
+        return { do: name, node: this.#member() };
       case 'wait':
         return { do: name, ms: random.pick(this.#profile.waits ?? WAITS) };
       case 'connect': {
@@ -251,9 +268,10 @@ class Generator {
         return { do: name, ...this.#pair(), count: random.between(1, 4) };
       case 'hold':
       case 'release':
-      case 'refuse':
       case 'session':
         return { do: name, ...this.#pair() };
+      case 'refuse':
+        return this.#mayPushTakes ? this.#step('lose') : { do: name, ...this.#pair() };
       case 'forge': {
         const leaf = this.#setup.members + random.int(Math.max(1, this.#setup.leaves.length));
         return { do: name, from: leaf, to: this.#member() };

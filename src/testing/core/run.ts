@@ -11,14 +11,16 @@ import { bothOf } from '../../core/cluster/prefixes.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { Cluster } from './cluster.ts';
 import { SimulationFailure } from '../kit/failure.ts';
+import { Random } from '../kit/random.ts';
 import { checkFinal, checkMidway, settle } from './invariants.ts';
 import type { Direction } from './network.ts';
 import type { Edit } from '../../../crdts/engine.ts';
 import { describeOperation, editsOf, isHeld, keyOfPlace, type Operation, prefixOf } from './operations.ts';
 import type { ReplicaMaker } from './processes.ts';
 import { createReplica } from './replica-maker.ts';
-import type { MessageType, Schedule, Step } from './schedule.ts';
+import type { MessageType, Schedule, Step, StockCall } from './schedule.ts';
 import type { SimulatedNode } from './simulated-node.ts';
+import { checkStocks } from './stock-checks.ts';
 import { type Tampering, tampered } from './tampering.ts';
 import { resumeWatch } from './watchers.ts';
 import { readFrame } from './wire.ts';
@@ -64,6 +66,7 @@ export function runSchedule(schedule: Schedule, options: RunOptions = {}): RunRe
     else play(cluster, schedule.steps, counts);
     settle(cluster);
     checkFinal(cluster);
+    checkStocks(cluster, Random.of(schedule.seed, 12));
     options.check?.(cluster);
   } catch (error) {
     // Any other error is a bug in the simulator.
@@ -198,6 +201,10 @@ function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boole
   switch (step.do) {
     case 'empty':
       return mayWrite(node, keyOfPlace(step.at)) && cluster.writes.empty(node, prefixOf(step.at));
+    case 'stock':
+      return mayWrite(node, keyOfPlace(step.at)) && cluster.stocks.call(node, step);
+    case 'hand-over':
+      return cluster.stocks.handOver(node);
     case 'leave':
       return cluster.membership.leave(node);
     case 'rejoin':
@@ -437,6 +444,10 @@ function describeNodeStep(step: MachineStep, name: string): string {
   switch (step.do) {
     case 'empty':
       return `${name} begins to remove everything at ${step.at}`;
+    case 'stock':
+      return `${name} ${stockCallText(step)}`;
+    case 'hand-over':
+      return `${name} begins to hand over its shares and to stop`;
     case 'leave':
       return `${name} begins to leave the cluster`;
     case 'rejoin':
@@ -479,6 +490,17 @@ function describeNodeStep(step: MachineStep, name: string): string {
       return unreachable(step);
   }
 }
+
+const stockCallText = ({ how, at, amount }: StockCall): string =>
+  ({
+    add: `adds ${amount} to stock ${at}`,
+    take: `takes ${amount} of stock ${at}`,
+    allow: `allows a shortfall in stock ${at}`,
+    sell: `takes ${amount} of stock ${at}, which has already happened`,
+    reserve: `reserves ${amount} of stock ${at}`,
+    stand: `makes a standing reservation of ${amount} of stock ${at}`,
+    release: `releases its reservation of stock ${at}`,
+  })[how];
 
 const copiesText = (copies: number): string => (copies === 0 ? 'a majority of the members' : `${copies} members`);
 

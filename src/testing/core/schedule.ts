@@ -67,11 +67,23 @@ interface OfNode {
 
 export type MessageType = Message['type'];
 
+/**
+ * A call on the stock at a place. `sell` is a take that has already happened, and does nothing unless the node knows that
+ * a member has called `allow`. `stand` is a standing reservation of a leaf. `allow` and `release` ignore the amount.
+ */
+export interface StockCall {
+  readonly how: 'add' | 'take' | 'allow' | 'sell' | 'reserve' | 'stand' | 'release';
+  readonly at: string;
+  readonly amount: number;
+}
+
 export type Step =
   /** Writes the operations as one batch. */
   | ({ readonly do: 'write'; readonly ops: readonly Operation[] } & OfNode)
   /** Removes everything at a place, in slices as time passes. */
   | ({ readonly do: 'empty'; readonly at: string } & OfNode)
+  /** A take or a reservation may wait for shares while the next steps run. */
+  | ({ readonly do: 'stock' } & StockCall & OfNode)
   /** Time passes: messages arrive, timers fire, disks sync. */
   | { readonly do: 'wait'; readonly ms: number }
   | { readonly do: 'connect'; readonly a: number; readonly b: number }
@@ -107,6 +119,8 @@ export type Step =
   | ({ readonly do: 'crash'; readonly kept: number } & OfNode)
   /** A clean shutdown. */
   | ({ readonly do: 'stop' } & OfNode)
+  /** A member gives its shares of stocks to the others as time passes, and then shuts down. */
+  | ({ readonly do: 'hand-over' } & OfNode)
   | ({ readonly do: 'start' } & OfNode)
   | ({ readonly do: 'backup' } & OfNode)
   /** Crashes the node and restarts it from its last `backup`. Does nothing if there is no backup. */
@@ -178,6 +192,7 @@ export const FAULTS: ReadonlySet<StepName> = new Set<StepName>([
 export const STEP_NAMES = Object.keys({
   write: 0,
   empty: 0,
+  stock: 0,
   wait: 0,
   connect: 0,
   break: 0,
@@ -197,6 +212,7 @@ export const STEP_NAMES = Object.keys({
   'sync-disk': 0,
   crash: 0,
   stop: 0,
+  'hand-over': 0,
   start: 0,
   backup: 0,
   restore: 0,

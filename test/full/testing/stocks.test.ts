@@ -1,0 +1,107 @@
+/** Stocks in the simulator. src/testing/core/stocks.ts and stock-checks.ts have the invariants. */
+import { describe, expect, test } from 'vitest';
+import {
+  formatFailure,
+  type RunResult,
+  runSchedule,
+  type Schedule,
+  simulate,
+  type Step,
+} from '../../../src/testing/index.ts';
+import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
+
+const RANDOM_RUNS = runs(20);
+const REFUSED = 'stock: takes refused while enough was left';
+
+test.each([
+  ['stocks', ['stock: takes that had happened', 'stock: reservations', 'stock: hand-overs finished', REFUSED]],
+  ['overdrafts', ['stock: oversold after a rollback or a clone', 'stock: share paid']],
+] as const)(
+  `all invariants hold in ${RANDOM_RUNS} random schedules of the profile %s`,
+  { timeout: 2_000 * RANDOM_RUNS + 60_000 },
+  (profile, reached) => {
+    const { failures, counts } = simulate({ seed: SEED, runs: RANDOM_RUNS, profile, kept: [] });
+    expect(failures.map(formatFailure).join('\n')).toBe('');
+    if (!isDefaultSeed) return;
+    expect(reached.filter((name) => !counts.has(name))).toEqual([]);
+    // About 5 % are. Many more would mean that shares no longer move in time.
+    expect(counts.get(REFUSED)).toBeLessThan(0.1 * (counts.get('stock: takes') ?? 0));
+  },
+);
+
+const [A, B, LEAF] = [0, 1, 2];
+const add = (node: number, amount: number): Step => ({ do: 'stock', node, how: 'add', at: 'ax', amount });
+const take = (node: number, amount: number): Step => ({ do: 'stock', node, how: 'take', at: 'ax', amount });
+const wait = (ms: number): Step => ({ do: 'wait', ms });
+
+/** Two members and a leaf, which keeps no history of its unsent writes. */
+const run = (steps: readonly Step[], setup: Partial<Schedule['setup']> = {}): RunResult =>
+  runSchedule({
+    format: 1,
+    seed: 1,
+    setup: {
+      members: 2,
+      leaves: [null],
+      links: 'mesh',
+      latencyMs: 1,
+      jitterMs: 0,
+      sealMs: 0,
+      syncMs: 0,
+      redialMs: 5,
+      pace: { roundDelayMs: 10, sweepMs: 50, silenceMs: 60_000 },
+      historyBytes: 0,
+      ...setup,
+    },
+    steps,
+  });
+
+describe('the count of takes that are refused while enough is left', () => {
+  const stocked = [add(A, 8), wait(1_000)];
+
+  test.each([
+    ['includes a take that needs the share of a member that has crashed', { do: 'crash', node: B, kept: 0 }, 8, 1],
+    ['leaves out a take of more than there is', { do: 'crash', node: B, kept: 0 }, 9, undefined],
+    ['stays 0 if that member has handed over instead', { do: 'hand-over', node: B }, 8, undefined],
+  ] as const)('%s', (_, stop, amount, count) => {
+    const { failure, counts } = run([...stocked, stop, wait(500), take(LEAF, amount), wait(6_000)]);
+    expect([failure, counts.get(REFUSED)]).toEqual([null, count]);
+  });
+});
+
+// When one of these is fixed, expect no failure here, and remove its limit from the random schedules.
+describe('open faults', () => {
+  test('a gift that crosses the eviction of its stock stays out of reach on the leaf', () => {
+    const { failure } = run([add(A, 8), wait(1_000), take(LEAF, 2), { do: 'prefixes', node: LEAF, prefixes: ['b'] }]);
+    expect(failure?.code).toBe('StockUnavailable');
+  });
+
+  test('a member refuses a take from the own addition of a leaf without a history, if the leaf has added again', () => {
+    // The uninvited write is the member's correction.
+    expect(run([add(LEAF, 3), take(LEAF, 2), add(LEAF, 5)]).failure?.code).toBe('UninvitedWrite');
+  });
+
+  test('a member refuses a take that has happened, if the leaf has no history and one record is unreadable', () => {
+    const { failure } = run([
+      { do: 'stock', node: A, how: 'allow', at: 'ax', amount: 0 },
+      take(LEAF, 1),
+      wait(1_000),
+      { do: 'stock', node: LEAF, how: 'sell', at: 'ax', amount: 1 },
+      { do: 'refuse', from: LEAF, to: A },
+    ]);
+    expect(failure?.code).toBe('UninvitedWrite');
+  });
+
+  test('a leaf cannot upload while its member holds a forwarded line of a member that it had not met', () => {
+    const steps: Step[] = [
+      { do: 'connect', a: LEAF, b: A },
+      { do: 'connect', a: LEAF, b: B },
+      add(B, 8),
+      wait(300),
+      { do: 'stock', node: B, how: 'add', at: 'bx', amount: 3 },
+      { do: 'break', a: B, b: LEAF, arrives: 'all' },
+      wait(5),
+      add(LEAF, 1),
+    ];
+    expect(run(steps, { links: 'none', redialMs: null, historyBytes: 2 ** 20 }).failure?.code).toBe('NotSettled');
+  });
+});
