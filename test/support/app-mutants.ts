@@ -26,6 +26,15 @@ const ORPHANS: board.BoardOptions = { relations: 'orphans', hasRules: false, has
 const DUPLICATES: board.BoardOptions = { relations: 'duplicates', hasUndo: false };
 const TRASH: board.BoardOptions = { trash: 'all', hasUndo: false };
 
+const STOCKS: board.BoardOptions = { stocks: 'kept', hasUndo: false };
+
+/** It turns the line of an addition into that of a take. */
+const TAKE_WITHOUT_SHARE: Patch = [
+  '../crdts/stock',
+  'this.#spendable(amount).take(writer, amount)',
+  "this.#ledger.add(writer, amount).slice(1).map((edit) => ({ ...edit, path: edit.path.replace('+', '-') }))",
+];
+
 export const APP_MUTANTS: readonly AppMutant[] = [
   {
     law: 'Law1',
@@ -317,6 +326,30 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     seed: 1,
     replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12],
     patches: [['api/http/data/catalog', 'schemaOf(context.store)?.known.lastReadable()', 'undefined']],
+  },
+  {
+    law: 'Law9',
+    fault: 'a device takes without regard to its share',
+    options: STOCKS,
+    seed: 1,
+    replay: [32],
+    patches: [TAKE_WITHOUT_SHARE],
+  },
+  {
+    law: 'Law14',
+    fault: 'a device takes without regard to its share, and members accept that',
+    options: STOCKS,
+    seed: 1,
+    replay: [32],
+    patches: [TAKE_WITHOUT_SHARE, ['core/replica/rules/judge', 'overreach !== null', 'false']],
+  },
+  {
+    law: 'Law4',
+    fault: 'an undo returns one item too many to a stock',
+    options: { stocks: 'kept' },
+    seed: 1,
+    replay: [26, 28, 35],
+    patches: [['app/live/undo-stocks', 'ledger.add(writer, -amount)', 'ledger.add(writer, 1 - amount)']],
   },
 ];
 

@@ -26,6 +26,14 @@ export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count:
   ['an app with a trash, in two tabs with redo', { trash: 'all', tabs: 2, hasRedo: true }, 1],
   ['an app with a trash, in a space of two members', { trash: 'all', space: 'team:7', members: 2 }, 1],
   ['an app whose deletes meet moves and undos', { trash: 'none' }, 1],
+  ['an app with stocks', { stocks: 'kept' }, 3],
+  ['an app with stocks that are deleted, and no rules', { stocks: 'deleted', hasRules: false }, 1],
+  ['an app with stocks, in two tabs with redo', { stocks: 'deleted', tabs: 2, hasRedo: true }, 1],
+  [
+    'an app with stocks and scripts, in a space of two members that stop',
+    { stocks: 'kept', hasScripts: true, space: 'team:7', members: 2, faults: ['outage'] },
+    1,
+  ],
   ['an app with scripts', { hasScripts: true }, 1],
   [
     'an app with scripts and no rules, in a space of two members that stop',
@@ -34,5 +42,5 @@ export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count:
   ],
 ];
 
-export const isWholeBoard = ({ relations, trash, isOnlyEditing, hasScripts }: BoardOptions): boolean =>
-  relations === undefined && trash === undefined && !isOnlyEditing && !hasScripts;
+export const isWholeBoard = ({ relations, trash, stocks, isOnlyEditing, hasScripts }: BoardOptions): boolean =>
+  relations === undefined && trash === undefined && stocks === undefined && !isOnlyEditing && !hasScripts;

@@ -14,6 +14,7 @@ import { type AppTestReport, testApp } from '../../src/testing/app/test-app.ts';
 import type { Random } from '../../src/testing/kit/random.ts';
 import { relatedApp, type RelatedOptions } from './related-app.ts';
 import { scriptedApp } from './scripted-app.ts';
+import { stockApp, type StockOptions } from './stock-app.ts';
 import { trashApp, type TrashOptions } from './trash-app.ts';
 
 const common = {
@@ -164,6 +165,8 @@ export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | '
   readonly hasScripts?: boolean;
   /** Runs the app of related-app.ts instead. */
   readonly relations?: NonNullable<RelatedOptions['relations']>;
+  /** Runs the app of stock-app.ts instead. */
+  readonly stocks?: NonNullable<StockOptions['stocks']>;
   /** Runs the app of trash-app.ts instead. */
   readonly trash?: NonNullable<TrashOptions['trash']>;
 }
@@ -180,6 +183,7 @@ const EDITING: Partial<AppTestOptions<Current, Editor, Previous>> = {
 };
 
 export function testBoard(options: BoardOptions, runs: Runs): Promise<AppTestReport> {
+  if (options.stocks !== undefined) return testApp({ ...stockApp(options), ...runs });
   if (options.hasScripts) return testApp({ ...scriptedApp(options), ...runs });
   if (options.trash !== undefined) return testApp({ ...trashApp(options), ...runs });
   if (options.relations !== undefined) return testApp({ ...relatedApp(options), ...runs });

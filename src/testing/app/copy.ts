@@ -20,6 +20,7 @@ import { checkReceipt } from './receipts.ts';
 import type { RelationCheck } from './relations.ts';
 import type { Process } from './scheduler.ts';
 import { StoredRows } from './stored-rows.ts';
+import { countRefusedTakes } from './stocks.ts';
 import type { TestedSpace } from './tested-space.ts';
 import { UndoCheck } from './undo.ts';
 import { dataOf, isDocument, nameOf, NOTHING } from './values.ts';
@@ -101,6 +102,7 @@ export class Copy {
     const undo = hasUndo ? new UndoCheck(data, this.space.ledger, version) : undefined;
     if (undo !== undefined) this.undoChecks.push(undo);
     if (!this.#followed.has(sourceOf(data))) this.#follow(data, version);
+    countRefusedTakes(data, this.space.ledger, (name) => this.#parts.note(null, name));
     const [tab, opened] = [this.#parts.tab(), { data, undo }];
     for (const list of [refusedWrites(data), withheldWrites(data)])
       list.subscribe(() => this.tabs.get(tab) === opened && this.work.collect(data));

@@ -21,6 +21,7 @@ import type { App, AppDevice, Version } from './options.ts';
 import { RelationCheck } from './relations.ts';
 import { checkSaving } from './rows.ts';
 import { Process } from './scheduler.ts';
+import { SHORTAGES } from './stocks.ts';
 import type { TestedSpace } from './tested-space.ts';
 import type { UndoCheck } from './undo.ts';
 import { dataOf, nameOf } from './values.ts';
@@ -38,6 +39,7 @@ const EXPECTED = [
   'QuorumNotReached',
   'Timeout',
   'StorageClosed',
+  ...SHORTAGES,
 ] as const;
 
 /** A leader tab that is to die at a message does so after this time at the latest. */
@@ -430,7 +432,9 @@ export class Device {
       copy.work.forgetFiles(fileKeys);
       this.#parts.note(null, `${verb}s of ${kind} steps`);
     } catch (error) {
-      this.#caught(`The ${verb} of ${this.who}`, error);
+      // An undo cannot wait for a share. An action can, so there this error is a mistake of the app.
+      if (hasCode(error, ['ShareTooSmall'])) this.#parts.note(`the ${verb} lacks a share`, `errors ${error.code}`);
+      else this.#caught(`The ${verb} of ${this.who}`, error);
     }
   }
 

@@ -15,10 +15,11 @@ const LAWS = {
   11: 'No replica shows an orphan',
   12: 'A unique value has one winner',
   13: 'A confirmed row is shown',
+  14: 'A stock is exact and never oversold',
 } as const;
 
 export type Law = keyof typeof LAWS;
 
-/** Its code is `Law1` to `Law13`. */
+/** Its code is `Law1` to `Law14`. */
 export const violation = (law: Law, text: string): SimulationFailure =>
   new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`);

@@ -12,6 +12,7 @@ import type { Engine } from '../../../crdts/engine.ts';
 import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, namesOf } from '../../../crdts/record.ts';
 import { EDITED, ID, TRASHED } from '../../../crdts/row-layout.ts';
+import { stockRecordAt } from '../../../crdts/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { amountOf, isLink, readLink, type Spans } from '../../../crdts/types/counter-links.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
@@ -21,7 +22,17 @@ import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';
 import { sumOfAdditions } from './counter-sum.ts';
 import { currentProcess, type Process } from './scheduler.ts';
-import { isCounter, isDocument, nameOf, NOTHING, shown, textOfSum } from './values.ts';
+import {
+  isCounter,
+  isDocument,
+  isShareMove,
+  nameOf,
+  nameOfStock,
+  NOTHING,
+  shown,
+  stockChangeOf,
+  textOfSum,
+} from './values.ts';
 
 /** What one batch did to one record. */
 export interface Write {
@@ -264,9 +275,9 @@ export class Ledger {
       this.byPath.set(path, this.byPath.get(path)?.filter((write) => write.batch !== batch) ?? []);
   }
 
-  /** Whether the reference knows the record's value. A document's chunks are compacted, so it does not know those. */
+  /** Whether the reference knows the record's value. A document's chunks are compacted, and replicas move shares by themselves. */
   isTracked(path: Path): boolean {
-    return !this.#untracked.has(path) && !this.files.has(path) && !isDocument(path);
+    return !this.#untracked.has(path) && !this.files.has(path) && !isDocument(path) && !isShareMove(path);
   }
 
   /**
@@ -319,6 +330,13 @@ export function describe({ writes }: Batch): string {
     if (isEditedFlag(write) || rows.get(key) === true) return [];
     const name = rows.has(key) ? nameOf(path).slice(key.length + 1) : nameOf(path);
     if (isTrashField(write)) return `${isTrashing(write) ? 'trashes' : 'unmarks'} ${key}`;
+    const stock = stockRecordAt(path);
+    if (stock?.line) {
+      const change = stockChangeOf(path, Number(amount));
+      if (change === 0) return [];
+      return `${change > 0 ? `adds ${change} to` : `takes ${-change} of`} ${nameOfStock(stock.map)}`;
+    }
+    if (stock !== null && write.before === after) return [];
     if (isDocument(path)) return `edits ${name}`;
     if (isCounter(path) && !isReset) return `${name} += ${amount}`;
     return after === NOTHING ? `removes ${name}` : `${name} = ${after}`;

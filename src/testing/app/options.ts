@@ -57,13 +57,14 @@ export interface AppDevice<D extends Definitions = Definitions, State = unknown>
 
 /**
  * Something that a user does. If it returns a promise, the story goes on meanwhile. It may await the store and timers,
- * but no real I/O. An error fails the test, unless it reports a missing right, a limit, or a closed or offline store.
+ * but no real I/O. An error fails the test, unless it reports a missing right, a limit, a closed or offline store, or a
+ * take that is `SoldOut` or `ShareUnreachable`.
  */
 export type AppAction<D extends Definitions = Definitions, State = unknown> = (device: AppDevice<D, State>) => unknown;
 
 /**
  * A program beside the app that uses the HTTP API, with admin rights. The story goes on while it waits. An error fails the
- * test, unless it reports a refusal by the rules, a lost connection or members that are out of reach.
+ * test, unless it reports a refusal by the rules, a refused take, a lost connection or members that are out of reach.
  */
 export type AppScript<D extends Definitions = Definitions> = (script: {
   /** A `hearsay/client` for one of the app's spaces. */

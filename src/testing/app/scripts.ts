@@ -22,6 +22,7 @@ import type { Batch } from './ledger.ts';
 import { FAST, type Line, SLOW } from './network.ts';
 import type { App } from './options.ts';
 import type { Process } from './scheduler.ts';
+import { SHORTAGES } from './stocks.ts';
 import type { TestedSpace } from './tested-space.ts';
 import { printed } from './values.ts';
 
@@ -34,6 +35,7 @@ const EXPECTED = [
   'SpaceUnavailable',
   'Overloaded',
   'Timeout',
+  ...SHORTAGES,
 ] as const;
 
 /** The share of responses that are lost after their request has run. */

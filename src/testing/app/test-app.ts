@@ -25,7 +25,7 @@ export interface AppTestReport {
   readonly runs: number;
   /** The seed of the first run. */
   readonly seed: number;
-  /** How often each action, fault and verdict occurred, such as `batches refused`. It shows what the runs have covered. */
+  /** How often each action, fault and verdict occurred, such as `batches refused` or `takes refused while enough was left`. It shows what the runs have covered. */
   readonly counts: Readonly<Record<string, number>>;
 }
 
@@ -45,7 +45,7 @@ let queue: Promise<unknown> = Promise.resolve();
 
 /**
  * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
- * facts are `seed`, `replay` and `violation`: `Law1` to `Law13`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
+ * facts are `seed`, `replay` and `violation`: `Law1` to `Law14`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
  * that is its `cause`.
  */
 export async function testApp<

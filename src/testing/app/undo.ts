@@ -10,10 +10,13 @@
  * that changes only files must revert a change of each that is later than every certain step.
  *
  * A step is given up once the rules have refused two of its undos. No undo moves a row back under a missing parent.
+ *
+ * A ledger only grows, so an undo reverts a take by an addition. It must change each stock by the opposite of its step.
  */
 import type { Clock } from '../../../crdts/clock.ts';
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { isLedgerPath, stockRecordAt } from '../../../crdts/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import type { Reference } from '../../app/collections/definition.ts';
@@ -28,7 +31,7 @@ import { violation } from './laws.ts';
 import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
-import { isCounter, isDocument, nameOf, NOTHING, shown, textOfBody, textOfSum } from './values.ts';
+import { isCounter, isDocument, nameOf, NOTHING, shown, stockChangeOf, textOfBody, textOfSum } from './values.ts';
 
 type Verb = 'undo' | 'redo';
 
@@ -261,6 +264,7 @@ export class UndoCheck {
     if (undo === undefined) throw failure('it does nothing');
     const stray = changesOf(undo).find((write) => !isPartOf(step, write));
     if (stray !== undefined) throw failure(`it changes ${nameOf(stray.path)} to ${stray.after}`);
+    if (!revertsStocks(step, undo)) throw failure('it does not change each stock by the opposite amount');
     for (const [path, values] of expected) {
       const actual = this.#read(path);
       if (!isAmong(values, path, actual)) throw failure(`${nameOf(path)} is then ${actual}, not ${values[0]}`);
@@ -353,11 +357,25 @@ export class UndoCheck {
   }
 }
 
-/** Undoing an insert or a delete concerns the whole row. */
+/** Undoing an insert or a delete concerns the whole row. `revertsStocks` checks the lines of stocks. */
 const isPartOf = ({ batch }: Step, { path, key }: Write): boolean =>
-  batch.writes.some((write) => write.path === path || (write.key === key && isRowId(write)));
+  isLedgerPath(path) || batch.writes.some((write) => write.path === path || (write.key === key && isRowId(write)));
 
-const reaches = (step: Step, undo: Batch): boolean => changesOf(undo).every((write) => isPartOf(step, write));
+const reaches = (step: Step, undo: Batch): boolean =>
+  changesOf(undo).every((write) => isPartOf(step, write)) && revertsStocks(step, undo);
+
+/** The first amount of a row goes with the row. */
+function revertsStocks({ batch }: Step, undo: Batch): boolean {
+  const inserted = batch.writes.filter((write) => isRowId(write) && write.before === NOTHING).map(({ key }) => key);
+  const sums = new Map<string, number>();
+  for (const { path, key, amount } of [...batch.writes, ...undo.writes]) {
+    const stock = inserted.includes(key) ? null : stockRecordAt(path);
+    if (stock === null) continue;
+    const name = stock.map + stock.generation;
+    sums.set(name, (sums.get(name) ?? 0) + stockChangeOf(path, Number(amount)));
+  }
+  return [...sums.values()].every((sum) => sum === 0);
+}
 
 /** An undo takes a row out of the trash as a restore does, by writing false. */
 const isAmong = (values: readonly string[], path: Path, actual: string): boolean =>

@@ -4,6 +4,7 @@ import { inspect } from 'node:util';
 import { documentsAt } from '../../../crdts/chunk-path.ts';
 import { keyRange, parsePath, type Path, typeOf } from '../../../crdts/path.ts';
 import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import { isTransfer, placeOfStock, stockRecordAt } from '../../../crdts/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
@@ -17,6 +18,18 @@ const TEXT_CHARS_MAX = 48;
 
 export const isCounter = (path: Path): boolean => typeOf(path) === 'counter';
 export const isDocument = (path: Path): boolean => documentsAt(path) !== null;
+
+/** A line of a stock that moves a share to another holder. Those from a holder to itself are marks that a user writes. */
+export function isShareMove(path: Path): boolean {
+  const line = stockRecordAt(path)?.line;
+  return Boolean(line && isTransfer(line) && line.other !== line.writer);
+}
+
+/** Returns how the amount of a stock changes if the record at `path` grows by `growth`. */
+export function stockChangeOf(path: Path, growth: number): number {
+  const sign = stockRecordAt(path)?.line?.sign;
+  return sign === '+' ? growth : sign === '-' ? -growth : 0;
+}
 
 export const textOfSum = (sum: bigint): string => (sum === 0n ? NOTHING : String(sum));
 
@@ -48,6 +61,11 @@ export function nameOf(path: Path): string {
   const { key, fields, element } = parsePath(path);
   if (isDocument(path)) return `the document ${key}`;
   return [key, ...fields].join('.') + (element === undefined ? '' : `[${printed(element)}]`);
+}
+
+export function nameOfStock(map: Path): string {
+  const { key, fields } = placeOfStock(map);
+  return [key, ...fields].join('.');
 }
 
 /** Returns what each record of a store or space reads as. Those that read as `NOTHING` are left out. */

@@ -19,6 +19,7 @@ import { violation } from './laws.ts';
 import { type Batch, describe, type Ledger, type Write } from './ledger.ts';
 import { checkDiscard } from './member-deletes.ts';
 import { fallsWithMove } from './moves.ts';
+import { fallsWithAddition } from './stocks.ts';
 import { dataOf, isCounter, isDocument, nameOf } from './values.ts';
 
 /** The outcomes of this many disputed batches are tried in all combinations. */
@@ -124,7 +125,7 @@ export class Verdicts {
 
   /**
    * Law 9: the rules have refused the whole batch, or it builds on work of its device that no member has accepted. A delete
-   * builds on the moves out of its row.
+   * builds on the moves out of its row, and a take on the additions to its stock.
    */
   #checkRefusal(member: string, batch: Batch, judged: readonly Write[], isAllowed: ReadonlyMap<Write, boolean>): void {
     if (batch.isRefused || batch.isStored) return;
@@ -140,6 +141,7 @@ export class Verdicts {
     const missing = batch.writes.find((write) => write.entry.kind === 'live' && !judged.includes(write));
     if (missing !== undefined) return fail(`without having seen its ${nameOf(missing.path)}`);
     if (batch.writes.some((write) => isAllowed.get(write) === false) || fallsWithMove(batch)) return;
+    if (fallsWithAddition(batch, this.#ledger)) return;
     const mayDepend = !batch.isRecorded || batch.writes.some(({ path }) => isDocument(path));
     const keys = new Set(batch.intended.map(({ key }) => key));
     const isCause = (other: Batch): boolean =>

@@ -7,6 +7,7 @@ import type { Dot } from '../../../crdts/dot.ts';
 import { typeOf } from '../../../crdts/path.ts';
 import { dotOfKey } from '../../../crdts/records.ts';
 import { ID } from '../../../crdts/row-layout.ts';
+import { isAllowancePath, isTransferPath } from '../../../crdts/stock-path.ts';
 import { DEFAULT, rankOf } from '../../../crdts/timestamp.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
@@ -24,11 +25,12 @@ import { violation } from './laws.ts';
 import { type Batch, isRowId, type Ledger, type Write } from './ledger.ts';
 import type { IsKept } from './options.ts';
 import type { Orphan } from './relations.ts';
-import { isCounter, isDocument, nameOf, NOTHING, textOfBody } from './values.ts';
+import { isCounter, isDocument, nameOf, NOTHING, stockChangeOf, textOfBody } from './values.ts';
 import type { Verdicts } from './verdicts.ts';
 
 interface Item {
   readonly key: string;
+  readonly type: string;
   readonly value: Value | undefined;
   readonly reason?: string;
 }
@@ -192,8 +194,9 @@ export class Work {
 
   /** The lists fold successive writes of a record, so the item of a later write of this device may stand for it. */
   #isHandedBack(write: Write): boolean {
-    // Nobody has entered a default.
-    if (write.entry.kind === 'live' && write.batch.isApplied && rankOf(write.entry.time) === DEFAULT) return true;
+    if (isDefault(write)) return true;
+    // Moving a share loses no work, and the mark of a take is listed with that take.
+    if (isTransferPath(write.path) && !isAllowancePath(write.path)) return true;
     if (isDocument(write.path) && !isChunk(write)) {
       // A notice leaves out the markers, and the chunks that a compaction replaces.
       const chunk = write.batch.writes.find((other) => other.key === write.key && isChunk(other));
@@ -201,7 +204,9 @@ export class Work {
     }
     const own = this.#batches.flatMap(({ writes }) => writes.filter(({ path }) => path === write.path));
     const index = own.indexOf(write);
-    return [...this.#items].some(([{ key, value }, { actor, n }]) => {
+    // Only the last state of a record is withheld. After a delete, the device may have inserted the row again.
+    if (write.after === NOTHING && this.isWithheld(write.batch) && isDefault(own.at(-1) ?? write)) return true;
+    return [...this.#items].some(([{ key, type, value }, { actor, n }]) => {
       const last = own.findIndex(({ entry }) => entry.actor === actor && entry.n === n);
       if (key !== write.key || last < index) return false;
       const { path, entry, after } = own[last] as Write;
@@ -210,13 +215,18 @@ export class Work {
       if (isCounter(path) && entry.kind === 'ghost') return value === undefined;
       if (isCounter(path)) {
         const first = own.slice(index, last + 1).findLast(({ isReset }) => isReset) ?? write;
-        return sumsOf(own.slice(0, last + 1), first).includes(Number(value));
+        const sums = sumsOf(own.slice(0, last + 1), first);
+        return sums.some((sum) => (type === 'stock' ? stockChangeOf(path, sum) : sum) === Number(value));
       }
       if (typeOf(path) !== 'register') return true;
       return after === (value === undefined ? NOTHING : textOfBody(encodeValue(value)));
     });
   }
 }
+
+/** Nobody has entered a default, so it is not handed back. */
+const isDefault = ({ batch, entry }: Write): boolean =>
+  entry.kind === 'live' && batch.isApplied && rankOf(entry.time) === DEFAULT;
 
 function isChunk({ path, entry }: Write): boolean {
   const document = documentOf(path);

@@ -29,6 +29,7 @@ import { RelationCheck } from './relations.ts';
 import { checkRowsWhole } from './rows.ts';
 import { Process, Scheduler } from './scheduler.ts';
 import { Scripts } from './scripts.ts';
+import { checkStocks } from './stocks.ts';
 import type { Step } from './story.ts';
 import { type Holding, TestedSpace } from './tested-space.ts';
 import { dataOf, printed } from './values.ts';
@@ -611,6 +612,8 @@ export class World {
     for (const { verdicts, where, data } of this.#existing) verdicts.checkData(name + where, dataOf(data));
     const divergence = this.#divergence();
     if (divergence !== undefined) throw violation(1, `In the end, ${divergence}.`);
+    for (const { members, where } of this.#existing)
+      for (const [i, data] of members.entries()) checkStocks(`member ${i + 1}${where}`, data);
     for (const device of devices) device.checkSaving();
     for (const { space, work, opened } of devices.flatMap((device) => device.copies))
       if (opened !== undefined && !space.isDeleted) work.checkDeletedRows(space.ledger);

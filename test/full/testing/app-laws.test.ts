@@ -16,7 +16,8 @@ beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 test.each(APP_SETTINGS)('every law holds in %s', { timeout }, async (_, options) => {
   const { counts } = await boardWith().testBoard(options, { seed: 1_000, runs: FIRST_STORY_COUNT });
   expect(counts['batches accepted']).toBeGreaterThan(0);
-  if (options.hasScripts) expect(counts['rows confirmed']).toBeGreaterThan(0);
+  if (options.stocks) expect(counts['takes refused while enough was left']).toBeGreaterThan(0);
+  else if (options.hasScripts) expect(counts['rows confirmed']).toBeGreaterThan(0);
   if (options.trash === 'all') expect(counts['purges by members']).toBeGreaterThan(0);
   if (!isWholeBoard(options)) return;
   const expected = ['saves of shown rows', 'times offline'];
