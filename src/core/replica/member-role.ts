@@ -91,7 +91,7 @@ export class MemberRole implements RoleHooks {
       isRemoving: () => !parts.replica.removals.isIdle,
       write: (edits) => writing.applyWhole(edits),
     });
-    this.trashNotes = new TrashNotes(core, now);
+    this.trashNotes = new TrashNotes(core, now, writing);
     this.expiryTurns = new ExpiryTurns(core);
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
@@ -215,6 +215,7 @@ export class MemberRole implements RoleHooks {
 
   joined(link: Link, records: readonly SentRecord[]): void {
     this.rules.repeatRemovals(link, records);
+    this.trashNotes.clocks.joined(link);
     for (const context of this.#parts.links.get(link.id)?.traces?.arrived(records) ?? [])
       this.#parts.effect({ type: 'traced', node: link.info?.node ?? '', context });
   }
@@ -251,6 +252,7 @@ export class MemberRole implements RoleHooks {
     if (user !== undefined) this.#authors.requested(dots, user, this.#parts.now().wallMs);
     this.rules.restores?.written(dots);
     this.rules.happenedTakes.written(dots);
+    this.trashNotes.clocks.written();
     if (trace !== undefined && dots.length > 0) this.#sendTrace(dots, trace);
   }
 

@@ -14,15 +14,18 @@
  * Before each slice, the member reads from all other holders. It therefore knows of each restore, and of each move out
  * of the row, that a member has accepted. The holders take turns by rank. Two may still purge one row, and remove the same records.
  *
- * A child that arrives after the first step stays, like one that arrives after the last. Its device hands it back. A purge that is
- * continued after an interruption has a new first step.
+ * A purge removes only the events that it has seen: those that the member had at which its first flag entered the cluster
+ * (purge-clocks.ts). A child, an edit or a file that arrives later stays, like one that arrives after the last step. Its device
+ * hands it back.
  */
-import { Clock } from '../../../../crdts/clock.ts';
+import type { Clock } from '../../../../crdts/clock.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { removalsUnder } from '../../../../crdts/host.ts';
 import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
+import { type Entry, ofKind, without } from '../../../../crdts/record.ts';
 import type { Edit } from '../../../../crdts/records.ts';
 import {
+  EDITED_SUFFIX,
   ID,
   ID_SUFFIX,
   isTrashMark,
@@ -33,8 +36,11 @@ import {
 } from '../../../../crdts/row-layout.ts';
 import { removeRecord, rivals } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
+import { PURGE_CLOCKS, type Seen } from '../../../core/replica/data/purge-clocks.ts';
 import type { TrashNotes } from '../../../core/replica/data/trash-notes.ts';
+import { reissueAt } from '../../../core/replica/rules/notes.ts';
 import { awaitsIndex } from '../../../core/replica/rules/reader.ts';
+import { except } from '../../../core/replica/rules/values.ts';
 import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import { soon } from '../../../platform/system/timers.ts';
@@ -73,8 +79,8 @@ export class Purge {
   #catalog = new Catalog([]);
   /** The rows that may still be removed before the next check of the holders. */
   #rowsLeft = 0;
-  /** The events that this member had at the last check of the holders. */
-  #heard = new Clock();
+  /** What the purges that begin in this slice have seen. They share one stored clock. */
+  #seenInSlice: Seen | undefined;
   #hasWarned = false;
 
   constructor(space: LocalSpace) {
@@ -110,6 +116,7 @@ export class Purge {
       }
     }
     this.pauseMs = waitingCount * PAUSE_MS_PER_NOTE;
+    await this.#removeUnusedClocks();
     if (failure !== undefined) throw failure as Error;
     return waitingCount === 0 ? undefined : nextMs;
   }
@@ -130,6 +137,7 @@ export class Purge {
     const isDue = dueMs <= Date.now();
     if (isDue) {
       await this.#hearHolders();
+      if (this.#isPurged(map)) await this.#readClocks();
       // A holder may have had a restore.
       dueMs = this.#dueMsOf(map);
     }
@@ -211,8 +219,8 @@ export class Purge {
 
   async #purge(root: RowName): Promise<undefined> {
     const map = mapOf(root);
-    const known = this.#heard;
-    if (this.#hasId(root)) this.#erase(root, true);
+    const seen = this.#seenBy(map);
+    if (this.#hasId(root)) this.#erase(root, seen, true);
     // A device has removed only what it had. The fields and files that are left are handed back by their devices.
     else if (this.#isPurged(map)) this.#write(this.#removalsUnder(belongingsOf(root).documents));
     // The mark has met a delete without a trash. The orphans of that one are not ours to remove.
@@ -220,13 +228,27 @@ export class Purge {
     const flagged = this.#isPurged(map) ? [root] : [];
     for (let row = flagged.pop(); row !== undefined; row = flagged.pop()) {
       // A row that was inserted again meanwhile keeps its children.
-      while (!this.#hasId(row) && !this.#removeSomeBelow(row, known, flagged)) {
+      while (!this.#hasId(row) && !this.#removeSomeBelow(row, seen, flagged)) {
         await this.#endSlice();
         await this.#hearHolders();
       }
       this.#end(row);
     }
     if (!this.#hasId(root)) this.#forget(map);
+  }
+
+  /** A purge without a clock begins now. */
+  #seenBy(map: Path): Seen {
+    const { clocks } = this.#notes;
+    const flags = ofKind(this.#space.host.entries(map + PURGED_SUFFIX), 'live');
+    const stored = clocks.seenBy(flags);
+    if (stored !== undefined) return stored;
+    this.#space.node.keepAll(() => {
+      this.#seenInSlice ??= clocks.store(this.#space.replica.engine.clock.clone());
+      clocks.assign(flags, this.#seenInSlice);
+    });
+    this.#space.checkOpen();
+    return this.#seenInSlice!;
   }
 
   #end(row: RowName): void {
@@ -238,17 +260,17 @@ export class Purge {
     this.#forget(map);
   }
 
-  /** Returns true once no reference to `parent` is left among the `known` events. It adds the children that get a flag to `flagged`. */
-  #removeSomeBelow(parent: RowName, known: Clock, flagged: RowName[]): boolean {
+  /** Returns true once no reference to `parent` is left among the events `seen`. It adds the children that get a flag to `flagged`. */
+  #removeSomeBelow(parent: RowName, seen: Seen, flagged: RowName[]): boolean {
     try {
       for (const referrer of this.#catalog.referrersOf(parent.collection)) {
         const { storedName, reference } = referrer.field.description;
         for (const child of storedChildren(this.#space.host, this.#catalog, referrer, parent.id)) {
           if (this.#rowsLeft <= 0) return false;
           if (reference?.onDelete === 'clear') this.#clear(child, storedName);
-          else if (!this.#isAmong(known, child, storedName)) continue;
-          else if (this.#isReferredTo(child)) flagged.push(this.#erase(child, true));
-          else this.#erase(child, false);
+          else if (!this.#hasSeenReference(seen.events, child, storedName)) continue;
+          else if (this.#isReferredTo(child)) flagged.push(this.#erase(child, seen, true));
+          else this.#erase(child, seen, false);
         }
       }
       return true;
@@ -258,9 +280,30 @@ export class Purge {
     }
   }
 
-  #isAmong(events: Clock, row: RowName, storedName: string): boolean {
+  #hasSeenReference(events: Clock, row: RowName, storedName: string): boolean {
     const [value] = rivals(this.#space.host.entries(mapOf(row) + suffixOf(storedName, 'register')), Date.now());
-    return value !== undefined && events.has(value.actor, value.n);
+    return value !== undefined && !this.#isLate(events, value);
+  }
+
+  /** A value that a refusal has brought back is as old as its original. */
+  #isLate(events: Clock, entry: Entry): boolean {
+    if (entry.kind !== 'live' || events.has(entry.actor, entry.n)) return false;
+    const { actor, n } = reissueAt(this.#space.replica.engine, entry)?.original ?? entry;
+    return !events.has(actor, n);
+  }
+
+  /** Returns a removal that is concurrent with the late values of its record. */
+  #sparingLate(events: Clock, removal: Edit): Edit {
+    const late = this.#space.host.entries(removal.path).filter((entry) => this.#isLate(events, entry));
+    if (late.length === 0) return removal;
+    return {
+      ...removal,
+      decide(entries, dot) {
+        const earlier = except(entries, late);
+        const decision = removal.decide(earlier, dot);
+        return decision && { ...decision, keep: without(entries, without(earlier, decision.keep)) };
+      },
+    };
   }
 
   #isReferredTo({ collection, id }: RowName): boolean {
@@ -275,21 +318,21 @@ export class Purge {
   }
 
   /** If a write throws, the next run must find the row again: by its flag, or else by its fields. */
-  #erase(row: RowName, isFlagged: boolean): RowName {
+  #erase(row: RowName, seen: Seen, isFlagged: boolean): RowName {
     const map = mapOf(row);
     const flag = map + PURGED_SUFFIX;
     const { documents, files } = belongingsOf(row);
-    const belongings = this.#removalsUnder([...documents, ...files]);
-    const fields = removalsUnder(this.#space.host, map).filter(({ path }) => path !== flag);
+    const spare = (removal: Edit): Edit => this.#sparingLate(seen.events, removal);
+    const belongings = [...this.#removalsUnder(documents), ...this.#removalsUnder(files).map(spare)];
+    // Without `~edited`, nobody would hand back or remove the values that are left.
+    const isEdited = this.#space.host.entries(map + EDITED_SUFFIX).some((entry) => this.#isLate(seen.events, entry));
+    const fields = removalsUnder(this.#space.host, map)
+      .filter(({ path }) => path !== flag && path !== map + ID_SUFFIX)
+      .map((removal) => (isEdited ? spare(removal) : removal));
+    const id = removeRecord(map + ID_SUFFIX);
     // The flag and the removal of `id` are in one batch, because a flag beside an `id` is void.
-    if (isFlagged)
-      this.#write([
-        turnOn(flag, 0),
-        removeRecord(map + ID_SUFFIX),
-        ...fields.filter(({ path }) => path !== map + ID_SUFFIX),
-        ...belongings,
-      ]);
-    else this.#write([...belongings, ...fields]);
+    if (isFlagged) this.#notes.clocks.within(seen, () => this.#write([turnOn(flag, 0), id, ...fields, ...belongings]));
+    else this.#write([...belongings, id, ...fields]);
     this.#rowsLeft--;
     return row;
   }
@@ -306,6 +349,7 @@ export class Purge {
 
   async #endSlice(): Promise<void> {
     this.#rowsLeft = 0;
+    this.#seenInSlice = undefined;
     await this.#space.node.flush();
     await nextTurn();
     this.#space.checkOpen();
@@ -319,7 +363,21 @@ export class Purge {
     await this.#space.refresh('', { isPrefix: true, r: 'all', timeoutMs: READ_TIMEOUT_MS });
     if (!this.#notes.areHoldersPresent)
       throw new HearsayError('NotReady', 'A member that holds the space is not connected, or its wall clock differs.');
-    this.#heard = this.#space.replica.engine.clock.clone();
     this.#rowsLeft = SLICE_ROWS;
+  }
+
+  /** A flag may arrive before its clock, which `refresh` does not read. */
+  async #readClocks(): Promise<void> {
+    await this.#space.node.quorum.pull(PURGE_CLOCKS, { copies: 'all', timeoutMs: READ_TIMEOUT_MS });
+  }
+
+  async #removeUnusedClocks(): Promise<void> {
+    const { clocks } = this.#notes;
+    const unused = new Set(clocks.unused());
+    if (unused.size === 0) return;
+    await this.#hearHolders();
+    await this.#readClocks();
+    const paths = clocks.unused().filter((path) => unused.has(path));
+    this.#space.node.keepAll(() => clocks.remove(paths));
   }
 }

@@ -1,5 +1,6 @@
 /**
- * What a member stores about the rows in a trash (src/app/collections/trash.ts). None of it is replicated.
+ * What a member stores about the rows in a trash (src/app/collections/trash.ts). The notes are not replicated, unlike the
+ * clocks of purges (purge-clocks.ts).
  *
  *     h T <path of the row's map> → when this member last got a mark for the row
  *
@@ -19,6 +20,8 @@ import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
 import { except } from '../rules/values.ts';
+import type { Writing } from '../writing.ts';
+import { PurgeClocks } from './purge-clocks.ts';
 
 /** In the key space of a replica's own state (sync/key-spaces.ts). Earlier releases ignore these keys. */
 const TRASH_NOTES: Key = 'h\0\0T';
@@ -46,10 +49,12 @@ export function noteRestoredMark(store: OrderedStore, path: Path): void {
 export class TrashNotes {
   /** Counts the marks that have arrived in this run. */
   markCount = 0;
+  readonly clocks: PurgeClocks;
   readonly #core: Core;
   readonly #now: () => Now;
 
-  constructor(core: Core, now: () => Now) {
+  constructor(core: Core, now: () => Now, writing: Writing) {
+    this.clocks = new PurgeClocks(core.engine, writing);
     this.#core = core;
     this.#now = now;
   }
@@ -57,7 +62,10 @@ export class TrashNotes {
   /** Call for every change to a record. */
   changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
     const map = markedRowAt(path);
-    if (map === undefined || ofKind(except(after, before), 'live').length === 0) return;
+    if (map === undefined) return;
+    const added = ofKind(except(after, before), 'live');
+    if (added.length === 0) return;
+    if (path.endsWith(PURGED_SUFFIX)) this.clocks.added(added);
     this.put(map, this.#now().wallMs);
     this.markCount++;
   }

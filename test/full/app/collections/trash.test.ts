@@ -3,6 +3,8 @@ import 'fake-indexeddb/auto';
 import { writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { Clock } from '../../../../crdts/clock.ts';
+import type { Actor } from '../../../../crdts/dot.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import {
   childCount,
@@ -19,13 +21,15 @@ import {
 import { OrphanRows } from '../../../../src/app/collections/orphan-rows.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
+import { hostOf } from '../../../../src/app/live/source.ts';
+import { PURGE_CLOCKS, PurgeClocks } from '../../../../src/core/replica/data/purge-clocks.ts';
 import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
 import { openLeaf, openMember, openProxied } from '../../../support/files.ts';
 import { indexed, reading } from '../../../support/indexes.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
-import { startProxy } from '../../../support/proxy.ts';
+import { type Proxy, startProxy } from '../../../support/proxy.ts';
 import { spacesOption } from '../../../support/spaces.ts';
 import { afterEachTidy, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -324,6 +328,165 @@ describe.each([
     await until(() => listedOn(ann).length > 0 && hers.projects.get('p') === undefined);
     await ann.synced();
     expect([listedOn(ann), counts]).toEqual([['restore p'], [2, 1]]);
+  });
+});
+
+describe('work that arrives under a purged row stays for its device', () => {
+  const LEFT = ['comments/late', 'pins/pin', 'projects/q', 'tasks/late', 'tasks/other', 'tasks/t1'];
+  const urlOf = ({ port }: Store): string => `ws://127.0.0.1:${port}`;
+  const openAnn = (dir: string, url: string) => openStore({ dir, role: 'leaf', join: [url], token: tokenOf('ann') });
+  const liveRecordsIn = (store: Store, { start, end }: typeof PURGE_CLOCKS) =>
+    [...hostOf(store).context!.observed!.engine.records(start, end)].filter(([, { entries }]) =>
+      entries.some(({ kind }) => kind === 'live'),
+    );
+  const hasFlags = (store: Store): boolean => [...store.keys()].some((each) => store.map(each).has('~purged'));
+
+  /** Returns the directory of Ann's device, which has worked below the project and has not sent that. */
+  async function workOffline(proxy: Proxy): Promise<string> {
+    const dir = temporaryDir();
+    const ann = await openAnn(dir, proxy.url);
+    await ann.synced();
+    proxy.cut();
+    await until(() => ann.status().links.length === 0);
+    const { tasks, comments } = tablesOf(ann);
+    await tasks.insert({ id: 'late', title: 'An hour of work', project: 'p' });
+    await comments.insert({ id: 'late', task: 't0' });
+    await tasks.update('t1', { title: 'Mate', rank: 7 });
+    await ann.close();
+    proxy.mend();
+    return dir;
+  }
+
+  /** The device closes before it looks at its rows. */
+  async function upload(dir: string, member: Store): Promise<void> {
+    expect(member.has('tasks/late')).toBe(false);
+    const ann = await openAnn(dir, urlOf(member));
+    await until(() => member.map('tasks/t1').get('title') === 'Mate');
+    await ann.close();
+  }
+
+  async function expectHandedBack(dir: string, member: Store): Promise<void> {
+    await until(() => !hasFlags(member));
+    expect([...member.keys()]).toEqual(LEFT);
+    expect(member.map('tasks/t1').toObject()).toEqual({ title: 'Mate', rank: 7, '~edited': true });
+    const ann = await openAnn(dir, urlOf(member));
+    tablesOf(ann);
+    await until(() => listedOn(ann).length === 3);
+    expect(listedOn(ann).sort()).toEqual(['insert late', 'insert late', 'update t1']);
+    const refused = refusedActions(ann, Object.values(SCHEMA));
+    await Promise.all(refused.get().map(({ id }) => refused.dismiss(id)));
+    // A collection removes the leftovers that it reads.
+    tablesOf(ann).tasks.get('t1');
+    await until(() => isPurged(member) && liveRecordsIn(member, PURGE_CLOCKS).length === 0);
+  }
+
+  test.each(['stayed', 'was away'])('while the purge waits, and the member that %s carries it out', async (who) => {
+    const dirs = [temporaryDir(), temporaryDir()] as const;
+    const one = await openProxied({ dir: dirs[0], key });
+    const two = await openProxied({ dir: dirs[1], key, join: [one.proxy.url] });
+    await until(() => [one, two].every(({ member }) => member.status().members.length === 2));
+    // The holder with the lower id has the first turn.
+    const isOneFirst = one.member.status().node < two.member.status().node;
+    const [{ member, proxy }, away] = isOneFirst === (who === 'stayed') ? [one, two] : [two, one];
+    await away.member.close();
+    await fill(member);
+    tablesOf(member);
+    const dir = await workOffline(proxy);
+    const { projects } = tablesOf(await openLeaf(proxy.url, { token: tokenOf('bob') }));
+    await projects.delete('p');
+    await verdictOn(projects.purge('p'));
+    await upload(dir, member);
+    tablesOf(await openMember({ dir: dirs[away === one ? 0 : 1], key, join: [proxy.url] }));
+    await expectHandedBack(dir, member);
+  });
+
+  test.each(['a call', 'the retention'])('while a purge by %s is interrupted', async (cause) => {
+    const options = { dir: temporaryDir(), key };
+    const { member: first, proxy } = await openProxied(options);
+    await fill(first, 150);
+    const dir = await workOffline(proxy);
+    const refresh = Reflect.get(LocalSpace.prototype, 'refresh');
+    const stalled = new Promise<void>((resolve) =>
+      vi.spyOn(LocalSpace.prototype, 'refresh').mockImplementation(async function (this: LocalSpace, ...args) {
+        if (first.map('tasks/t0').has('id')) return refresh.apply(this, args);
+        resolve();
+        throw new Error('The member stops after its first slice.');
+      }),
+    );
+    const { projects } = tablesOf(first, cause === 'a call' ? SCHEMA : define(0));
+    await projects.delete('p');
+    if (cause === 'a call') await projects.purge('p');
+    await stalled;
+    await first.close();
+    vi.restoreAllMocks();
+    // Without the schema, nothing goes on.
+    const member = await openMember(options);
+    expect(['projects/p', 'tasks/t0'].map((each) => member.map(each).has('~purged'))).toEqual([true, true]);
+    await upload(dir, member);
+    tablesOf(member);
+    await expectHandedBack(dir, member);
+  });
+
+  /** Purges the project on a member that does not know the schema, so that its children stay for now. */
+  async function beginPurge(member: Store): Promise<void> {
+    await member.batch(() => [member.delete('projects/p'), member.map('projects/p').field('~purged').flag().enable()]);
+  }
+
+  test('so do a file and an addition, but not the earlier ones', async () => {
+    const { member, ann, bob } = await setUp(undefined);
+    const change = async (store: Store, name: string, amount: number): Promise<void> => {
+      const row = store.map('tasks/t0');
+      await filesOf(store).put(`tasks/t0/files/${name}`, Uint8Array.of(1));
+      await store.batch(() => [row.field('views').counter().add(amount), row.field('~edited').flag().enable()]);
+      await store.synced();
+      await until(() => member.has(`tasks/t0/files/${name}`));
+    };
+    await change(bob, 'early', 10);
+    await beginPurge(member);
+    await change(ann, 'late', 1);
+    tablesOf(member);
+    await until(() => !hasFlags(member));
+    expect([...member.keys('tasks/t')]).toEqual(['tasks/t0', 'tasks/t0/files/late']);
+    expect(member.map('tasks/t0').toObject()).toEqual({ views: 1, '~edited': true });
+  });
+
+  test('also if the clock is too large for one value', async () => {
+    const member = await openMember();
+    await fill(member);
+    const { engine } = hostOf(member).context!.observed!;
+    const gaps = new Clock();
+    for (let n = 1; n < 1_200_000; n += 2) gaps.add('somebody' as Actor, n);
+    engine.complete(gaps);
+    await beginPurge(member);
+    await member.batch(() => [
+      member.map('tasks/late').set('id', 'late'),
+      member.map('tasks/late').set('project', 'p'),
+    ]);
+    tablesOf(member);
+    await until(() => !hasFlags(member));
+    expect([...member.keys('tasks/')]).toEqual(['tasks/late', 'tasks/other']);
+  });
+
+  test('a reference that a refusal has brought back is not such work', async () => {
+    const { member, proxy, ann } = await setUp(() => 'No moves.');
+    proxy.cut();
+    const verdict = verdictOn(tablesOf(ann).tasks.update('t0', { project: 'q' }));
+    await beginPurge(member);
+    proxy.mend();
+    expect(await verdict).toContain('No moves.');
+    tablesOf(member);
+    await until(() => !hasFlags(member));
+    expect([...member.keys()]).toEqual(REST);
+  });
+
+  test('a flag that an earlier release has accepted has no clock, and takes all children', async () => {
+    const member = await openMember();
+    await fill(member);
+    vi.spyOn(PurgeClocks.prototype, 'added').mockImplementationOnce(() => {});
+    await beginPurge(member);
+    expect(liveRecordsIn(member, PURGE_CLOCKS)).toEqual([]);
+    tablesOf(member);
+    await until(() => isPurged(member));
   });
 });
 
