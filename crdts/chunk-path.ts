@@ -47,6 +47,11 @@ export const markerPath = (start: Path, marker: Marker): Path => typed(`${start}
 
 export const isMarker = (start: Path, path: Path): boolean => path[start.length] === '~';
 
+export function isRootMarker(path: Path): boolean {
+  const start = documentOf(path);
+  return start !== null && path === markerPath(start, 'root');
+}
+
 /** Returns the `chunksPrefix` of the document that `path` belongs to, or null if there is none. */
 export function documentOf(path: Path): Path | null {
   const place = documentsAt(path);

@@ -63,7 +63,7 @@ export class OrphanFiles implements OrphanFinder {
     if (isOfKey(path)) return [nameAt(path, 0)];
     const { definition, hub } = this.#table;
     const id = path.endsWith(ID_SUFFIX) ? this.#table.idOf(path) : undefined;
-    if (id === undefined || !this.#isAbsent(id)) return [];
+    if (id === undefined || !isAbsent(this.#table, id)) return [];
     return belongingsOf(definition, id)
       .flatMap((prefix) => Array.from(hub.source.scan(prefix, endOfPrefix(prefix)), ([each]) => each))
       .filter(isOfKey)
@@ -79,23 +79,18 @@ export class OrphanFiles implements OrphanFinder {
     const { definition, hub } = this.#table;
     this.undecided.delete(key);
     const id = this.#rowOf(key);
-    if (id === undefined || !this.#isAbsent(id)) return undefined;
+    if (id === undefined || !isAbsent(this.#table, id)) return undefined;
     const isDeleted = wasFound || this.#records.entries(this.#table.pathOf(id) + ID_SUFFIX).length > 0;
     for (const entry of rivals(this.#records.entries(pathOf(key)), Date.now())) {
       const description = descriptionIn(decodeValue(entry.body));
       if (description === undefined) continue;
       const origin = originOf(hub.source.store, key, description.file);
       if (origin === undefined) continue;
-      if (origin === `${definition.name}/${id}` || isDeleted || this.#isOverdue(entry))
+      if (origin === `${definition.name}/${id}` || isDeleted || isOverdue(this.#table, entry))
         return orphanOf(key, entry, description);
       this.undecided.add(key);
     }
     return undefined;
-  }
-
-  /** A leaf that is not in sync may lack a row that the members have. */
-  #isOverdue({ time }: Entry): boolean {
-    return Date.now() - time / 1_000 >= ROW_WAIT_MS && this.#table.hub.source.store.status().sync === 'in sync';
   }
 
   /** The item has no contents of its own. */
@@ -107,12 +102,17 @@ export class OrphanFiles implements OrphanFinder {
     const [row] = rowKeysOf(this.#table.definition, key, false);
     return row?.kind === 'files' && this.#table.canHave(row.id) ? row.id : undefined;
   }
-
-  #isAbsent(id: string): boolean {
-    const { definition } = this.#table;
-    return this.#records.holds?.(`${definition.name}/${id}`) !== false && !hasId(this.#records, definition, id);
-  }
 }
+
+/** True if the leaf holds the key of the row, and the row has no `id`. */
+export function isAbsent({ definition, hub }: Table, id: string): boolean {
+  const { records } = parentsOf(hub);
+  return records.holds?.(`${definition.name}/${id}`) !== false && !hasId(records, definition, id);
+}
+
+/** True once a write has waited long enough for its row. A leaf that is not in sync may lack a row that the members have. */
+export const isOverdue = ({ hub }: Table, { time }: Entry): boolean =>
+  Date.now() - time / 1_000 >= ROW_WAIT_MS && hub.source.store.status().sync === 'in sync';
 
 const pathOf = (key: string): Path => typed(keyPrefix(key), 'register');
 

@@ -187,7 +187,7 @@ export class OrphanRows implements OrphanFinder {
 }
 
 /** A follower tab has no identity, so this reads the stored one. */
-function ownEventsOf({ engine }: Observed): Clock {
+export function ownEventsOf({ engine }: Observed): Clock {
   const node = savedIdentity(engine.store)?.node ?? '';
   const own = new Clock();
   for (const { actor } of recordOf(node, engine.storedRecord(pathOfNode(node)))?.runs ?? [])

@@ -1,6 +1,6 @@
 /**
- * Hands back the orphans of a leaf: its rows whose parent is missing (orphan-rows.ts), and its files whose row is
- * (orphan-files.ts). With rules, a member that already has the delete refuses them. This covers those that it accepted.
+ * Hands back the orphans of a leaf: its rows whose parent is missing (orphan-rows.ts), and its files and documents whose row is
+ * (orphan-files.ts, orphan-documents.ts). With rules, a member that already has the delete refuses them. This covers those that it accepted.
  *
  *     orphan ──all writes have a verdict──▶ listed ──the app dismisses it──▶ removed
  *                                             ├──it is edited──▶ listed anew
@@ -34,7 +34,8 @@ const POLL_MS = 250;
 /** The interval at which undecided suspects are examined again. It must fit into a short visit. */
 const UNDECIDED_MS = 5_000;
 
-export type OrphanRecord = Pick<StoredRefusal, 'key' | 'fields' | 'type' | 'element' | 'value'>;
+export type OrphanRecord = Pick<StoredRefusal, 'key' | 'fields' | 'type' | 'element' | 'value'> &
+  Partial<Pick<StoredRefusal, 'slot'>>;
 
 export interface Orphan {
   /** The start of the ids of its refusals, in the format of `idOf`. It is the same in every tab. */
@@ -234,7 +235,7 @@ export class Orphans {
 /** Returns the orphan as one refused batch, and last its note. The note's `slot` changes with the values. */
 function refusalsFor(orphan: Orphan): StoredRefusal[] {
   const { name, reason } = orphan;
-  const records = orphan.records().map((record) => ({ ...record, slot: '' }));
+  const records = orphan.records().map((record) => ({ slot: '', ...record }));
   const slot = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
   const verdict = { reason, atMs: Date.now(), batchSize: records.length, batchCount: 1, missingCount: 0 };
   return [

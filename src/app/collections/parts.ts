@@ -5,6 +5,7 @@ import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition } from './definition.ts';
 import { Indexes } from './indexes/finder.ts';
 import { ManualOrder } from './order.ts';
+import { OrphanDocuments } from './orphan-documents.ts';
 import { OrphanFiles } from './orphan-files.ts';
 import { OrphanRows } from './orphan-rows.ts';
 import { Orphans } from './orphans.ts';
@@ -45,6 +46,8 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (hub.source.isLeaf && definition.references.some(isCascading))
     parts.held.push(new Orphans(table, new OrphanRows(table)));
   if (hub.source.isLeaf && definition.files.length > 0) parts.held.push(new Orphans(table, new OrphanFiles(table)));
+  if (hub.source.isLeaf && definition.documents.length > 0)
+    parts.held.push(new Orphans(table, new OrphanDocuments(table)));
   const trash = hostOf(hub.source.store).context?.trash;
   if (mayBePurged(definition)) trash?.use({ description: outlineOf(definition) });
   else trash?.useWithoutTrash(definition.name);

@@ -14,6 +14,7 @@ import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { holdsAll } from '../../core/cluster/prefixes.ts';
 import { idOf } from '../../core/cluster/notices.ts';
+import { ORPHAN_DOCUMENT_REASON } from '../../core/replica/outcomes/stored-refusals.ts';
 import { FINAL, WITHHELD } from '../../core/replica/outcomes/withholding.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
@@ -55,7 +56,7 @@ export function withRefusedChanges(store: DocumentStore, key: string, kind: stri
     else if (value !== undefined) payloads.push(encodeValue(value));
   }
   const refused = [...chunksAmong(payloads), ...drafts];
-  if (refused.length === 0) return null;
+  if (refused.length === 0 && !records.some(({ reason }) => reason === ORPHAN_DOCUMENT_REASON)) return null;
   const stored = [...new DocumentLog(store.key(key), kind).chunks()].sort((a, b) => a.timeMs - b.timeMs);
   return [...stored.map(({ bytes }) => bytes), ...refused];
 }

@@ -15,9 +15,10 @@
  * of the row, that a member has accepted. The holders take turns by rank. Two may still purge one row, and remove the same records.
  *
  * A purge removes only the events that it has seen: those that the member had at which its first flag entered the cluster
- * (purge-clocks.ts). A child, an edit or a file that arrives later stays, like one that arrives after the last step. Its device
+ * (purge-clocks.ts). A child, an edit, a file or a change of a document that arrives later stays, like one that arrives after the last step. Its device
  * hands it back.
  */
+import { documentOf } from '../../../../crdts/chunk-path.ts';
 import type { Clock } from '../../../../crdts/clock.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { removalsUnder } from '../../../../crdts/host.ts';
@@ -222,7 +223,7 @@ export class Purge {
     const seen = this.#seenBy(map);
     if (this.#hasId(root)) this.#erase(root, seen, true);
     // A device has removed only what it had. The fields and files that are left are handed back by their devices.
-    else if (this.#isPurged(map)) this.#write(this.#removalsUnder(belongingsOf(root).documents));
+    else if (this.#isPurged(map)) this.#write(this.#removalsOfDocuments(seen.events, root));
     // The mark has met a delete without a trash. The orphans of that one are not ours to remove.
     else this.#write([removeRecord(map + TRASHED_SUFFIX)]);
     const flagged = this.#isPurged(map) ? [root] : [];
@@ -293,8 +294,8 @@ export class Purge {
   }
 
   /** Returns a removal that is concurrent with the late values of its record. */
-  #sparingLate(events: Clock, removal: Edit): Edit {
-    const late = this.#space.host.entries(removal.path).filter((entry) => this.#isLate(events, entry));
+  #sparing(isLate: (entry: Entry) => boolean, removal: Edit): Edit {
+    const late = this.#space.host.entries(removal.path).filter(isLate);
     if (late.length === 0) return removal;
     return {
       ...removal,
@@ -321,11 +322,12 @@ export class Purge {
   #erase(row: RowName, seen: Seen, isFlagged: boolean): RowName {
     const map = mapOf(row);
     const flag = map + PURGED_SUFFIX;
-    const { documents, files } = belongingsOf(row);
-    const spare = (removal: Edit): Edit => this.#sparingLate(seen.events, removal);
-    const belongings = [...this.#removalsUnder(documents), ...this.#removalsUnder(files).map(spare)];
+    const files = belongingsOf(row).files.flatMap((prefix) => removalsUnder(this.#space.host, prefix));
+    const isLate = (entry: Entry): boolean => this.#isLate(seen.events, entry);
+    const spare = (removal: Edit): Edit => this.#sparing(isLate, removal);
+    const belongings = [...this.#removalsOfDocuments(seen.events, row), ...files.map(spare)];
     // Without `~edited`, nobody would hand back or remove the values that are left.
-    const isEdited = this.#space.host.entries(map + EDITED_SUFFIX).some((entry) => this.#isLate(seen.events, entry));
+    const isEdited = this.#space.host.entries(map + EDITED_SUFFIX).some(isLate);
     const fields = removalsUnder(this.#space.host, map)
       .filter(({ path }) => path !== flag && path !== map + ID_SUFFIX)
       .map((removal) => (isEdited ? spare(removal) : removal));
@@ -337,8 +339,15 @@ export class Purge {
     return row;
   }
 
-  #removalsUnder(prefixes: readonly Path[]): Edit[] {
-    return prefixes.flatMap((prefix) => removalsUnder(this.#space.host, prefix));
+  /** A leaf's late chunk stays, and that leaf restores the rest (document-rescue.ts). A member's late chunks are mostly such copies. */
+  #removalsOfDocuments(events: Clock, row: RowName): Edit[] {
+    const { host, replica } = this.#space;
+    const isLateEdit = (entry: Entry): boolean =>
+      this.#isLate(events, entry) &&
+      replica.identity.nodes().get(replica.identity.nodeOf(entry.actor) ?? '')?.entry.role !== 'member';
+    return belongingsOf(row)
+      .documents.flatMap((prefix) => removalsUnder(host, prefix))
+      .map((removal) => (documentOf(removal.path) === null ? removal : this.#sparing(isLateEdit, removal)));
   }
 
   /** It bypasses the host, so that no undo history of the member's program records it. */

@@ -31,6 +31,9 @@ export const RUNS_MAX = 2_000;
 /** An id that starts with this is not listed, by any release. */
 export const UNLISTED = '~';
 
+/** A record with this reason has no change of its own. It stands for the stored document (src/app/collections/orphan-documents.ts). */
+export const ORPHAN_DOCUMENT_REASON = 'What the document belongs to was deleted, or was never saved.';
+
 export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
 
 export interface RefusalState {
