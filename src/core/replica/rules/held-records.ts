@@ -160,11 +160,22 @@ export class HeldRecords {
   #missingEvents(): Clock {
     const own = new Clock();
     this.#link.peer.ahead.forEach((actor, from, to) => {
-      // Until the leaf's node record has arrived, its actors are unknown.
-      const node = this.#core.identity.nodeOf(actor);
-      if (node === null || node === this.#link.info?.node) own.add(actor, from, to);
+      if (this.#mayBeOwn(actor)) own.add(actor, from, to);
     });
     return own.minus(this.#dots ?? NOTHING);
+  }
+
+  /** Until the leaf's node record has arrived, its actors are unknown. */
+  #mayBeOwn(actor: Dot['actor']): boolean {
+    const node = this.#core.identity.nodeOf(actor);
+    return node === null || node === this.#link.info?.node;
+  }
+
+  /** Such records wait for none of the leaf's events. And the leaf uploads none until they are acknowledged. */
+  get #isAllForwarded(): boolean {
+    return (
+      this.#held.length > 0 && this.#held.every(({ event }) => event !== undefined && !this.#mayBeOwn(event.actor))
+    );
   }
 
   get #isFull(): boolean {
@@ -187,7 +198,7 @@ export class HeldRecords {
   sweep({ monoMs }: Now): void {
     const quietMs = monoMs - Math.max(this.#heldMs, this.#link.lastPartMs);
     if (this.#link.state === 'closed') this.#parts.holding.delete(this);
-    else if (quietMs >= HOLD_SILENCES * this.#core.pace.silenceMs) {
+    else if (this.#isAllForwarded || quietMs >= HOLD_SILENCES * this.#core.pace.silenceMs) {
       this.#release(() => false);
       this.#flush();
     }
