@@ -6,7 +6,7 @@
  * In a follower tab, the leader decides each attempt (src/browser/orders.ts), so its answer can start another one.
  */
 import type { Dot } from '../../../../crdts/dot.ts';
-import { type HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import type { ReserveOptions, StockKeeper } from '../../../../crdts/host.ts';
 import { type Path, typed } from '../../../../crdts/path.ts';
 import { Ledger, type LedgerSource } from '../../../../crdts/stock-ledger.ts';
@@ -143,7 +143,8 @@ async function retry(
     try {
       // Other takes have used each share that arrived.
       const isSoldOut = wasFetched && shortage.code === 'SoldOut' && operationId === undefined;
-      if (isSoldOut || (leftMs <= 0 && outcome !== first)) throw shortage;
+      if (isSoldOut) throw shortage;
+      if (leftMs <= 0 && outcome !== first) throw asTimedOut(shortage);
       if (wasFetched) await nextTurn();
       const options = { sinceMs, timeoutMs: Math.max(1, leftMs), signal, operationId, isReserving: false };
       const all = Array.from(needs, ([each, needed]) => ({ map: each, amount: needed }));
@@ -155,6 +156,10 @@ async function retry(
     if (outcome instanceof Write) stocks.done(id);
   }
 }
+
+/** `ShareTooSmall` is for a take that cannot wait. */
+const asTimedOut = (shortage: HearsayError): HearsayError =>
+  shortage.code === 'ShareTooSmall' ? new HearsayError('ShareUnreachable', shortage.message, shortage.facts) : shortage;
 
 function attempted(attempt: () => Write): Write | HearsayError {
   try {

@@ -109,8 +109,7 @@ export class Keeper {
   /** The stocks in which this replica has a share that it could return, at once or when it has caught up. */
   held(): Path[] {
     const shares = this.#shares;
-    const all = shares.index.isUsed ? shares.index.page('', Number.MAX_SAFE_INTEGER) : [];
-    return all.filter((map) => {
+    return this.#listed().filter((map) => {
       try {
         return (shares.mayWrite(map) || shares.index.isFenced(map)) && shares.ledgerOf(map).isHeldBy(this.holder);
       } catch (error) {
@@ -118,6 +117,11 @@ export class Keeper {
         throw error;
       }
     });
+  }
+
+  #listed(): Path[] {
+    const { index } = this.#shares;
+    return index.isUsed ? index.page('', Number.MAX_SAFE_INTEGER) : [];
   }
 
   /** Returns the edits that give this replica's share to a connected member, or no edits if none is connected. */
@@ -128,11 +132,16 @@ export class Keeper {
     return receiver === undefined ? [] : ledger.handOver(this.holder, receiver);
   }
 
-  /** Returns the shares of the stocks that a leaf is about to evict. Returns true if it has written anything. */
+  /** Returns the shares of the stocks that a leaf is about to evict. Returns true if the eviction must wait. */
   returnUnless(isKept: (map: Path) => boolean): boolean {
+    const { index } = this.#shares;
+    // A share that is on its way, or that a reserve asks for again, would arrive after the eviction.
+    for (const map of this.#listed()) if (!isKept(map)) index.reserve(map, { amount: 0, isStanding: false });
+    if (!this.wants.awaited.every(isKept)) return true;
     const returns = this.held().flatMap((map) => (isKept(map) ? [] : [this.handOver(map)]));
     for (const edits of returns) this.#shares.write(edits, 'given');
-    return returns.some((edits) => edits.length > 0);
+    // A member of an earlier release never takes a share. Any other one soon does.
+    return returns.some((edits) => edits.length > 0 || this.#shares.memberLinks.length > 0);
   }
 
   /** Whether a member that closes now could give shares to another one. */
@@ -150,7 +159,11 @@ export class Keeper {
 
   /** Call if the time for the hand-over has run out. */
   abandonStop(): void {
-    this.#core.log('warn', 'stopping before all shares of stocks are handed over; others cannot sell the rest', {});
+    this.#core.log(
+      'warn',
+      'the hand-over of stocks has timed out; other members cannot sell the shares that stay here',
+      {},
+    );
   }
 
   peerStops(link: Link): void {

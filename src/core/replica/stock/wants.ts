@@ -92,6 +92,8 @@ export class Wants {
   readonly #byStock = new Map<Path, Want[]>();
   readonly #own = new Map<string, readonly Want[]>();
   readonly #asks = new Map<number, Ask>();
+  /** The latest ask for each standing reserve. */
+  readonly #refills = new Map<Path, Ask>();
   readonly #relayedCounts = new WeakMap<Link, number>();
   #relayedCount = 0;
   #lastRequest = 0;
@@ -110,6 +112,13 @@ export class Wants {
 
   has(map: Path): boolean {
     return this.#byStock.has(map);
+  }
+
+  /** The stocks of which a share may be on its way here. */
+  get awaited(): Path[] {
+    const isOpen = ([map, ask]: [Path, Ask]): boolean =>
+      ask.link.state !== 'closed' && !isComplete(ask, this.#shares.ledgerOf(map));
+    return [...this.#byStock.keys(), ...[...this.#refills].filter(isOpen).map(([map]) => map)];
   }
 
   nextMs(): number {
@@ -146,13 +155,22 @@ export class Wants {
    * Asks the richest linked member for what a standing reserve lacks. Nothing waits for the answer, and a take is not held up.
    * A gift brings the next review, which asks for the rest.
    */
-  refill(map: Path, lacking: number, { wallMs }: Now): void {
+  refill(map: Path, lacking: number, { wallMs, monoMs }: Now): void {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
     const amount = Math.min(lacking, clamped(ledger.amount - ledger.shareOf(shares.holder)));
     const [link] = shares.runningLinks.sort((a, b) => Number(ledger.shareOf(nodeOf(b)) - ledger.shareOf(nodeOf(a))));
     if (link === undefined || amount === 0) return;
-    this.#send(link, { map, sinceMs: wallMs, origin: shares.holder, isReserving: true }, HOPS_MAX, amount);
+    const request = this.#send(
+      link,
+      { map, sinceMs: wallMs, origin: shares.holder, isReserving: true },
+      HOPS_MAX,
+      amount,
+    );
+    const ask = { link, hops: HOPS_MAX, request, sentMs: monoMs };
+    this.#asks.delete(this.#refills.get(map)?.request ?? 0);
+    this.#asks.set(request, ask);
+    this.#refills.set(map, ask);
   }
 
   end(id: string): void {
