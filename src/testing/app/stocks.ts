@@ -67,15 +67,18 @@ export function checkStocks(holder: string, copy: Store | Space): void {
 const openBalanceOf = (generations: readonly Generation[]): number =>
   generations.reduce((sum, { isOpen, balance }) => sum + (isOpen ? balance : 0), 0);
 
-/** Law 9: whether the batch spends from a stock on which an `add` or `allowShortfall` of its device has failed. */
-export function fallsWithAddition({ author, number, writes }: Batch, { batches }: Ledger): boolean {
+/** Law 9: whether the batch spends from a stock on which an `add` or `allowShortfall` of its device has failed unnoticed. */
+export function fallsWithAddition({ author, number, writes, clock }: Batch, { batches }: Ledger): boolean {
   const stocksOf = (all: Batch['writes'], isOfKind: (line: Line) => boolean): Path[] =>
     all.flatMap(({ path }) => {
       const record = stockRecordAt(path);
       return record?.line && isOfKind(record.line) ? [record.map] : [];
     });
   const spent = stocksOf(writes, ({ sign }) => sign === '-' || sign === '>');
-  const failed = batches.filter((other) => other.author === author && other.number < number && !other.isAccepted);
+  const wasKnown = ({ correction }: Batch): boolean => correction !== undefined && clock.contains(correction);
+  const failed = batches.filter(
+    (other) => other.author === author && other.number < number && !other.isAccepted && !wasKnown(other),
+  );
   const added = stocksOf(
     failed.flatMap(({ intended }) => intended),
     (line) => line.sign === '+' || isAllowance(line),

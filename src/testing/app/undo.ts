@@ -309,7 +309,9 @@ export class UndoCheck {
     };
     // Lists keep records of moves, and a delete of a deleted row removes only leftovers. Neither comes back exactly.
     const isPlain = (write: Write): boolean =>
-      write.fields.length <= 1 && !(isEditedFlag(write) && write.after === NOTHING && !batch.writes.some(isRowId));
+      write.fields.length <= 1 &&
+      stockRecordAt(write.path) === null &&
+      !(isEditedFlag(write) && write.after === NOTHING && !batch.writes.some(isRowId));
     const isInDoubt = (other: Batch): boolean => other.isErased && other.intended.some(({ key }) => keys.has(key));
     if (step.isOpen || step.origin?.batch.isRefused || [...this.#own].some(isInDoubt)) return undefined;
     if (changes.some((write) => this.#isInUse(write))) return undefined;

@@ -84,9 +84,8 @@ class Generator {
       leaves: Array.from({ length: random.between(...leaves) }, () =>
         does.regrant !== undefined || random.chance(0.4) ? null : [random.pick(prefixes)],
       ),
-      // A member can vouch for a leaf only with regard to the members that it has heard of. With stocks, members
-      // that have not met run into an open fault (stocks.test.ts).
-      links: (does.regrant ?? does.stock) === undefined ? random.pick(['mesh', 'mesh', 'line', 'none']) : 'mesh',
+      // A member can vouch for a leaf only with regard to the members that it has heard of.
+      links: does.regrant === undefined ? random.pick(['mesh', 'mesh', 'line', 'none']) : 'mesh',
       latencyMs,
       jitterMs: random.pick([0, latencyMs, 3 * latencyMs]),
       spreadMs: random.pick([0, 0, 5 * latencyMs, 30]),

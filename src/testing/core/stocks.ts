@@ -4,7 +4,7 @@
  *
  * - A strict stock is never oversold, unless a disk was rolled back or cloned.
  * - A take that has already happened succeeds at once, on every node that knows that the stock allows it.
- * - A member that reports its shares as handed over has kept at most what it has reserved.
+ * - A member that reports its shares as handed over has kept no more than its largest reservation.
  *
  * A take may be refused during a fault although enough is left. That is counted, and is no failure.
  */
@@ -12,6 +12,7 @@ import { type HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { Host } from '../../../crdts/host.ts';
 import { type Path, typed } from '../../../crdts/path.ts';
 import { StockHandle } from '../../../crdts/stock.ts';
+import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import type { Keeper } from '../../core/replica/stock/keeper.ts';
@@ -19,7 +20,7 @@ import { failure } from '../kit/failure.ts';
 import type { Disasters } from './disasters.ts';
 import { hasDurable } from './disk-clocks.ts';
 import type { Oracle } from './oracle.ts';
-import { prefixOf } from './operations.ts';
+import { isHeld, keyOfPlace, prefixOf } from './operations.ts';
 import type { Processes } from './processes.ts';
 import type { StockCall } from './schedule.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -43,6 +44,7 @@ export interface StocksParts {
 interface Wait {
   readonly node: SimulatedNode;
   readonly call: StockCall;
+  readonly since: Now;
 }
 
 const mapOf = (at: string): Path => typed(prefixOf(at), 'map');
@@ -162,13 +164,19 @@ export class Stocks {
 
   #wait(node: SimulatedNode, call: StockCall): void {
     const id = String(++this.#waitCount);
+    const wait = { node, call, since: this.#processes.now(node) };
+    this.#waits.set(id, wait);
+    this.#fetch(id, wait);
+    this.advance();
+  }
+
+  #fetch(id: string, { node, call, since }: Wait): void {
     const now = this.#processes.now(node);
-    const options = { sinceMs: now.wallMs, timeoutMs: TAKE_MS, isReserving: call.how !== 'take' };
-    this.#waits.set(id, { node, call });
+    const timeoutMs = Math.max(1, since.monoMs + TAKE_MS - now.monoMs);
+    const options = { sinceMs: since.wallMs, timeoutMs, isReserving: call.how !== 'take' };
     this.#withKeeper(node, ({ wants }) =>
       wants.begin(id, [{ map: mapOf(call.at), amount: call.amount }], options, now),
     );
-    this.advance();
   }
 
   /** Call after each occurrence. It finishes the calls and hand-overs that are due. */
@@ -177,18 +185,21 @@ export class Stocks {
     for (const [node, sinceMs] of this.#closing) if (!this.#processes.isPaused(node)) this.#pollClosing(node, sinceMs);
   }
 
-  #poll(id: string, { node, call }: Wait): void {
+  #poll(id: string, wait: Wait): void {
+    const { node, call } = wait;
     const outcome = keeperOf(node).wants.outcomeOf(id, this.#processes.now(node));
     if (outcome === false) return;
     const { how, at, amount } = call;
     this.#parts.tell?.(
       `   ${node.name} has waited for ${amount} of ${at}: ${outcome === true ? 'done' : outcome.code}`,
     );
+    // As in a store, the call fails if the leaf has dropped the prefix meanwhile.
+    if (!isHeld(node.interests, keyOfPlace(at))) return this.#endWait(id, node);
     if (how !== 'take') {
       if (outcome === true || how === 'stand') this.#reserve(node, call);
     } else if (outcome !== true) this.#refused(call, outcome);
-    // As in a store, the take waits on if the share has gone again.
-    else if (!this.#take(node, call)) return;
+    // As in a store, the take asks again if another has used its share.
+    else if (!this.#take(node, call)) return this.#fetch(id, wait);
     else this.#count('takes that fetched a share');
     this.#endWait(id, node);
   }

@@ -56,3 +56,16 @@ test('a take in a plain batch, which cannot wait for a share, fails the test', a
   });
   await expect(run).rejects.toMatchObject({ facts: { violation: 'Threw' }, cause: { code: 'ShareTooSmall' } });
 });
+
+test('the undo of a take from a stock outside any row is no violation', { timeout: 120_000 }, async () => {
+  const { counts } = await testApp({
+    ...shop,
+    hasUndo: true,
+    runs: 6,
+    setup: ({ store }) => store.stock('cup').add(LEFT),
+    actions: {
+      order: ({ space }) => space.withStock(() => [space.stock('cup').take(2), space.register('last').set(2)]),
+    },
+  });
+  if (isDefaultSeed) expect(counts['undos of open steps']).toBeGreaterThan(0);
+});
