@@ -144,14 +144,6 @@ class Generator {
     };
   }
 
-  /**
-   * Leaves without a whole history send their takes by pushes. A member may then refuse a valid take, after the leaf's own
-   * addition or after an unreadable record. These faults are open, and stocks.test.ts has a schedule for each.
-   */
-  get #mayPushTakes(): boolean {
-    return this.#profile.does.stock !== undefined && this.#setup.historyBytes !== HISTORY_BYTES_MAX;
-  }
-
   #node(): number {
     if (this.#visitorCount === 0) return this.#random.int(this.#nodeCount);
     // A uniform choice would nearly always hit an idle leaf.
@@ -242,7 +234,7 @@ class Generator {
       }
       case 'stock': {
         const how = random.weighted({ add: 5, take: 10, sell: 4, reserve: 2, stand: 1, release: 1 });
-        const node = how === 'add' && this.#mayPushTakes ? this.#member() : this.#node();
+        const node = this.#node();
         return { do: name, node, how, at: this.#place(node), amount: random.between(1, how === 'add' ? 8 : 4) };
       }
       case 'hand-over':
@@ -268,9 +260,8 @@ class Generator {
       case 'hold':
       case 'release':
       case 'session':
-        return { do: name, ...this.#pair() };
       case 'refuse':
-        return this.#mayPushTakes ? this.#step('lose') : { do: name, ...this.#pair() };
+        return { do: name, ...this.#pair() };
       case 'forge': {
         const leaf = this.#setup.members + random.int(Math.max(1, this.#setup.leaves.length));
         return { do: name, from: leaf, to: this.#member() };

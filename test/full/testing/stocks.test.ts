@@ -69,27 +69,40 @@ describe('the count of takes that are refused while enough is left', () => {
   });
 });
 
+describe('a member accepts the takes of a leaf without a history', () => {
+  const sell = (amount: number): Step => ({ do: 'stock', node: LEAF, how: 'sell', at: 'ax', amount });
+  const release: Step = { do: 'stock', node: LEAF, how: 'release', at: 'ax', amount: 0 };
+  const lenient: Step[] = [{ do: 'stock', node: A, how: 'allow', at: 'ax', amount: 0 }, take(LEAF, 1), wait(1_000)];
+  const unreadable: Step = { do: 'refuse', from: LEAF, to: A };
+
+  test('from its own addition, if it has added again', () => {
+    expect(run([add(LEAF, 3), take(LEAF, 2), add(LEAF, 5)]).failure).toBeNull();
+  });
+
+  test('that have happened, if one record is unreadable', () => {
+    expect(run([...lenient, sell(1), unreadable]).failure).toBeNull();
+  });
+
+  test.each([
+    ['a take without the mark', [sell(1), add(LEAF, 3), take(LEAF, 2), add(LEAF, 1)]],
+    ['a gift', [add(LEAF, 3), release, sell(2), add(LEAF, 1)]],
+  ])('that have happened, beside %s', (_, steps) => {
+    const offline: Step[] = [
+      ...lenient,
+      { do: 'partition', nodes: [LEAF] },
+      { do: 'break', a: LEAF, b: A, arrives: 'none' },
+      { do: 'break', a: LEAF, b: B, arrives: 'none' },
+    ];
+    expect(run([...offline, ...steps]).failure).toBeNull();
+    expect(run([...lenient, ...steps, unreadable]).failure).toBeNull();
+  });
+});
+
 // When one of these is fixed, expect no failure here, and remove its limit from the random schedules.
 describe('open faults', () => {
   test('a gift that crosses the eviction of its stock stays out of reach on the leaf', () => {
     const { failure } = run([add(A, 8), wait(1_000), take(LEAF, 2), { do: 'prefixes', node: LEAF, prefixes: ['b'] }]);
     expect(failure?.code).toBe('StockUnavailable');
-  });
-
-  test('a member refuses a take from the own addition of a leaf without a history, if the leaf has added again', () => {
-    // The uninvited write is the member's correction.
-    expect(run([add(LEAF, 3), take(LEAF, 2), add(LEAF, 5)]).failure?.code).toBe('UninvitedWrite');
-  });
-
-  test('a member refuses a take that has happened, if the leaf has no history and one record is unreadable', () => {
-    const { failure } = run([
-      { do: 'stock', node: A, how: 'allow', at: 'ax', amount: 0 },
-      take(LEAF, 1),
-      wait(1_000),
-      { do: 'stock', node: LEAF, how: 'sell', at: 'ax', amount: 1 },
-      { do: 'refuse', from: LEAF, to: A },
-    ]);
-    expect(failure?.code).toBe('UninvitedWrite');
   });
 
   test('a leaf cannot upload while its member holds a forwarded line of a member that it had not met', () => {

@@ -9,7 +9,8 @@
  * ⚑ refusal-once: a leaf pushes a write to all of its members, and would add up their reissues of a counter. So they take
  * turns to refuse a reset. An upload goes to one member.
  *
- * If the rules cannot judge a batch, the batches after it are postponed too (waiting-batches.ts).
+ * If the rules cannot judge a batch, the batches after it are postponed too (waiting-batches.ts). A take from a
+ * stock may depend on a later batch (take-covers.ts).
  */
 import { Clock, clockOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
@@ -24,6 +25,7 @@ import { sendPostponed } from '../../sync/upload/receive.ts';
 import { endsChain } from './forwarded.ts';
 import type { Arrival, Judge, JudgeParts, Verdict } from './judge.ts';
 import { READS_MAX } from './reader.ts';
+import { TakeCovers, type VerdictOn } from './take-covers.ts';
 import { WaitingBatches } from './waiting-batches.ts';
 
 /** Bytes held for one leaf, and for all together. Each leaf may always use `HELD_BYTES_MIN`. */
@@ -98,6 +100,9 @@ export class HeldRecords {
   /** The leaf's unsent events when a refusal was first left to another member. */
   #turn: { readonly events: Clock; readonly sinceMs: number } | null = null;
   readonly #waiting = new WaitingBatches();
+  readonly #covers: TakeCovers;
+  /** Whether `#dots` may have events that were postponed while others stayed held. */
+  #hasPostponedDots = false;
 
   constructor(parts: HeldRecordsParts, judge: Judge) {
     this.#parts = parts;
@@ -105,6 +110,7 @@ export class HeldRecords {
     this.#link = parts.link;
     this.#evaluator = parts.evaluator;
     this.#judge = judge;
+    this.#covers = new TakeCovers(parts, judge);
   }
 
   countAt(path: Path): number {
@@ -200,6 +206,7 @@ export class HeldRecords {
     if (this.#link.state === 'closed') this.#parts.holding.delete(this);
     else if (this.#isAllForwarded || quietMs >= HOLD_SILENCES * this.#core.pace.silenceMs) {
       this.#release(() => false);
+      this.#covers.roundEnded(false);
       this.#flush();
     }
   }
@@ -207,18 +214,23 @@ export class HeldRecords {
   mayComplete(target: Clock, acked: number, hasFailed: boolean): boolean {
     // A failed round may have lost the awaited batch before it got here.
     if (!hasFailed) this.#waiting.roundEnded(acked);
-    if (this.#held.length === 0) return acked >= this.#link.refused;
-    // A batch that was written during the round may have arrived in part.
-    const isOpen = !this.#missingEvents().minus(target).isEmpty;
-    const isLate = ({ event }: Held): boolean => event !== undefined && !target.has(event.actor, event.n);
-    this.#release((batch) => isOpen && batch.some(isLate));
-    for (const arrival of this.#held.splice(0)) this.#done(arrival, true);
-    this.#dots = null;
+    if (this.#held.length > 0) this.#endRound(target, !hasFailed && acked >= this.#link.refused);
+    this.#covers.roundEnded(!hasFailed && acked >= this.#link.refused);
     return acked >= this.#link.refused;
   }
 
-  /** Judges the held batches in the order of writing, except those that `isKept` selects. */
-  #release(isKept: (batch: readonly Held[]) => boolean): void {
+  /** With `isWhole`, the leaf has overwritten the events of `target` that have not arrived. */
+  #endRound(target: Clock, isWhole: boolean): void {
+    // A batch that was written during the round may have arrived in part.
+    const isOpen = !this.#missingEvents().minus(target).isEmpty;
+    const isLate = ({ event }: Held): boolean => event !== undefined && !target.has(event.actor, event.n);
+    this.#release((batch) => isOpen && batch.some(isLate), isWhole && !isOpen);
+    for (const arrival of this.#held.splice(0)) this.#done(arrival, true);
+    this.#dots = null;
+  }
+
+  /** Judges the held batches in the order of writing, except those that `isKept` selects. With `isWhole`, no more is to come. */
+  #release(isKept: (batch: readonly Held[]) => boolean, isWhole = this.#missingEvents().isEmpty): void {
     const batches = new Map<string, Held[]>();
     for (const arrival of withBatchTimes(this.#held).toSorted((a, b) => (a.event?.time ?? 0) - (b.event?.time ?? 0))) {
       const { event, record } = arrival;
@@ -229,6 +241,9 @@ export class HeldRecords {
     const uncheckedCount = this.#judge.uncheckedCount;
     let isWaiting = false;
     let postponed: Entry | undefined;
+    const judged = [...batches.values()].filter((batch) => !isKept(batch) && !isUndone(batch));
+    const isPartial = !isWhole || this.#hasPostponedDots || judged.length < batches.size;
+    const verdictOn = this.#covers.among(judged, () => isPartial || postponed !== undefined);
     this.#held = [];
     for (const batch of batches.values()) {
       if (isKept(batch)) this.#held = this.#held.concat(batch);
@@ -236,7 +251,10 @@ export class HeldRecords {
         const events = batch.flatMap(({ event }) => event ?? []);
         isWaiting = this.#waiting.postpones(events, this.#core.engine.clock, isWaiting) || isWaiting;
         const isPostponed =
-          isWaiting || this.#judge.uncheckedCount > uncheckedCount || isUndone(batch) || !this.#decide(batch);
+          isWaiting ||
+          this.#judge.uncheckedCount > uncheckedCount ||
+          isUndone(batch) ||
+          !this.#decide(batch, verdictOn);
         if (!isWaiting && this.#judge.uncheckedCount > uncheckedCount)
           this.#waiting.beginWith(events, lastMessageOf(batch));
         if (isPostponed) postponed ??= events[0];
@@ -245,6 +263,7 @@ export class HeldRecords {
     }
     if (postponed !== undefined) sendPostponed(this.#core, this.#link, clockOf([postponed]), this.#judge.takeAwaited());
     if (this.#held.length === 0) this.#dots = null;
+    this.#hasPostponedDots = this.#dots !== null && (this.#hasPostponedDots || postponed !== undefined);
     // The receiver acknowledges the newest message itself.
     this.#flush(1);
   }
@@ -275,8 +294,8 @@ export class HeldRecords {
   }
 
   /** Joins or reverts one batch. Returns false if it is postponed. */
-  #decide(batch: readonly Held[]): boolean {
-    const verdict = this.#judge.mayAskRules() ? this.#verdictOn(batch) : null;
+  #decide(batch: readonly Held[], verdictOn: VerdictOn): boolean {
+    const verdict = this.#judge.mayAskRules() ? this.#unlessPostponed(verdictOn(batch)) : null;
     if (verdict === null || (verdict.refusal !== null && !this.#coverSkipped(verdict.batch))) return false;
     this.#judge.carryOut(verdict);
     return true;
@@ -284,7 +303,10 @@ export class HeldRecords {
 
   /** Returns null if the batch is postponed. */
   #verdictOn(batch: readonly Arrival[], reason?: string): Verdict | null {
-    const verdict = this.#judge.verdictOn(batch, reason);
+    return this.#unlessPostponed(this.#judge.verdictOn(batch, reason));
+  }
+
+  #unlessPostponed(verdict: Verdict | null): Verdict | null {
     if (verdict === null) return null;
     const isEarly = verdict.refusal !== null && verdict.changed.some(endsChain) && !this.#hasTurn();
     if (!(this.#judge.isPostponed(verdict, this.#link.peer.ahead) || isEarly)) return verdict;

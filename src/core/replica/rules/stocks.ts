@@ -12,6 +12,7 @@ import {
   isAllowance,
   isHappened,
   type Line,
+  linePath,
   placeOfStock,
   stockPrefix,
   stockRecordAt,
@@ -52,7 +53,8 @@ export function checkLedgers(core: Core, leaf: string, changes: readonly Change[
         map,
       );
     const before = ledgerWith(({ path }) => engine.read(path).entries);
-    const refusal = checkOwnLines(own, { whole: core.ledgerOf(map), before, after: ledgerWith(({ after }) => after) });
+    const ledgers = { whole: core.ledgerOf(map), before, after: ledgerWith(({ after }) => after) };
+    const refusal = checkOwnLines(own, ledgers, (spent) => happenedAhead(core, map, spent, own));
     if (refusal !== null) return refusal;
   }
   return null;
@@ -67,6 +69,7 @@ interface LineChange {
 function checkOwnLines(
   own: readonly LineChange[],
   { whole, before, after }: Readonly<Record<'whole' | 'before' | 'after', Ledger>>,
+  aheadOf: (spent: LineChange) => bigint,
 ): Refusal | null {
   // A holder has one line of each of these kinds in a generation.
   const growthsOf = (isOfKind: (line: Line) => boolean): Map<number, bigint> =>
@@ -89,9 +92,41 @@ function checkOwnLines(
     if (sign === '-' && happened >= taken && happened > 0n) continue;
     const [stored, replaced, proposed] = [whole, before, after].map((each) => each.balanceOf(writer, generation));
     const excused = happened < taken ? happened : taken;
-    if (stored! - replaced! + proposed! + excused < 0n) return refusalOf(change.path, BEYOND_SHARE);
+    const balance = stored! - replaced! + proposed! + excused;
+    if (balance < 0n && balance + aheadOf({ change, line }) < 0n) return refusalOf(change.path, BEYOND_SHARE);
   }
   return null;
+}
+
+/**
+ * Records that are no whole batches can overtake each other. The line `A>A` may be stored before the line `A-` of its
+ * take, or before an earlier gift. Returns its stored amount then, and otherwise 0. A strict stock has no such line.
+ *
+ * Known limit: the line does not tell how much of it is ahead, so all of it counts.
+ */
+function happenedAhead({ engine }: Core, map: Path, { change, line }: LineChange, own: readonly LineChange[]): bigint {
+  const path = linePath(map, { ...line, sign: '>', other: line.writer });
+  const stored = engine.read(path).entries;
+  const proposed = own.find((each) => each.change.path === path)?.change.after ?? stored;
+  const isAhead = latestOf(stored) > latestOf(change.before) && latestOf(proposed) >= latestOf(change.after);
+  return isAhead ? readStored(path, () => counterValue(stored)) : 0n;
+}
+
+const latestOf = (entries: readonly Entry[]): number => entries.reduce((most, { time }) => Math.max(most, time), 0);
+
+/** Returns the map of the refused stock, if more of its records could make the batch valid. */
+export function stockLackingCover(refusal: Refusal | null | undefined): Path | null {
+  if (!refusal || ![BEYOND_SHARE, STRICT, NOT_NEW].includes(refusal.reason)) return null;
+  return stockRecordAt(refusal.path)?.map ?? null;
+}
+
+/** Returns the map of the record's stock, if the record opens it, allows a shortfall, or lets this leaf spend more. */
+export function stockCoveredBy(path: Path, leaf: string): Path | null {
+  const record = stockRecordAt(path);
+  if (record === null) return null;
+  const { map, line } = record;
+  if (line === null || isAllowance(line)) return map;
+  return line.sign !== '-' && (line.other || line.writer) === leaf ? map : null;
 }
 
 const refusalOf = (path: Path, reason: string): Refusal => ({ path, key: nameAt(path, 0), reason });

@@ -439,6 +439,76 @@ describe.each([
     }
   });
 
+  const offline = (write: (leaf: WireNode, shop: Shop) => void): WireNode => {
+    const shop = new Shop(1);
+    const leaf = shop.leaf(shop.at(0), options);
+    shop.isolate(leaf);
+    write(leaf, shop);
+    shop.link(leaf, shop.at(0));
+    shop.run(12_000);
+    return shop.at(0);
+  };
+  const ledgerOf = (node: WireNode, key: string) => node.replica.stocks.ledgerOf(typed(keyPrefix(key), 'map'));
+
+  test('accepts two batches that each add to the stock that the other takes from', () => {
+    const member = offline((leaf, shop) => {
+      const { node } = leaf.replica;
+      const move = (from: string, to: string) =>
+        leaf.replica.write([...ledgerOf(leaf, from).take(node, 2), ...ledgerOf(leaf, to).add(node, 2)], shop.now());
+      stockOf(leaf, 'cellar').add(3);
+      move('cellar', 'shelf');
+      move('shelf', 'cellar');
+    });
+    expect([stockOf(member, 'cellar').get(), member.count('rules: refused')]).toEqual([3, 0]);
+  });
+
+  test('accepts a sale from a new stock that allows a shortfall, if the leaf has added since', () => {
+    const member = offline((leaf) => {
+      stockOf(leaf).allowShortfall();
+      stockOf(leaf).take(2, { hasHappened: true });
+      stockOf(leaf).add(5);
+    });
+    expect([stockOf(member).get(), member.count('rules: refused')]).toEqual([3, 0]);
+  });
+
+  test('refuses a take beyond all additions, and keeps the additions', () => {
+    const member = offline((leaf, shop) => {
+      stockOf(leaf).add(3);
+      leaf.replica.write([addToCounter(line(leaf.replica.node, '-'), 9)], shop.now());
+      stockOf(leaf).add(5);
+    });
+    expect([stockOf(member).get(), member.count('rules: refused')]).toEqual([8, 1]);
+  });
+
+  test('refuses a take without the mark and without a share, also after one that had happened', () => {
+    const member = offline((leaf, shop) => {
+      stockOf(shop.at(0)).allowShortfall();
+      shop.link(leaf, shop.at(0));
+      shop.run(1_000);
+      stockOf(leaf).take(5, { hasHappened: true });
+      stockOf(leaf).add(5);
+      shop.run(1_000);
+      leaf.replica.write([addToCounter(line(leaf.replica.node, '-'), 1)], shop.now());
+    });
+    expect([ledgerOf(member, 'teapot').taken, member.count('rules: refused')]).toEqual([5n, 1]);
+  });
+
+  test('refuses two batches beyond the share that each add to the stock of the other', () => {
+    const member = offline((leaf, shop) => {
+      const { node } = leaf.replica;
+      const taken = (key: string) =>
+        linePath(typed(keyPrefix(key), 'map'), { generation: 1, writer: node, sign: '-', other: '' });
+      const move = (from: string, to: string) =>
+        leaf.replica.write([addToCounter(taken(from), 9), ...ledgerOf(leaf, to).add(node, 2)], shop.now());
+      stockOf(leaf, 'cellar').add(3);
+      move('cellar', 'shelf');
+      move('shelf', 'cellar');
+      shop.link(leaf, shop.at(0));
+      shop.run(60_000);
+    });
+    expect([ledgerOf(member, 'cellar').taken, member.count('rules: refused')]).toEqual([0n, 2]);
+  });
+
   test('accepts a take whose gift came from a member that is cut off', () => {
     const shop = new Shop(2).stocked(8);
     const leaf = shop.leaf(shop.at(0), options);
