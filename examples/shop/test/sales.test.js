@@ -22,7 +22,7 @@ function booksOf(store, product) {
   return { sold, gone: LOADED[product] - left.get() + left.shortfall };
 }
 
-test('the stock agrees with the orders, and no ticket is sold twice', () => {
+await test('the stock agrees with the orders, and no ticket is sold twice', () => {
   testConvergence({
     setup(store) {
       for (const [id, left] of Object.entries(LOADED)) collection(store, PRODUCTS).insert({ id, price: 1, left });

@@ -98,14 +98,21 @@ describe('a member accepts the takes of a leaf without a history', () => {
   });
 });
 
-// When one of these is fixed, expect no failure here, and remove its limit from the random schedules.
-describe('open faults', () => {
-  test('a gift that crosses the eviction of its stock stays out of reach on the leaf', () => {
-    const { failure } = run([add(A, 8), wait(1_000), take(LEAF, 2), { do: 'prefixes', node: LEAF, prefixes: ['b'] }]);
-    expect(failure?.code).toBe('StockUnavailable');
-  });
+describe('a leaf that drops the prefix of a stock strands no share', () => {
+  const drop: Step = { do: 'prefixes', node: LEAF, prefixes: ['b'] };
+  const stand: Step = { do: 'stock', node: LEAF, how: 'stand', at: 'ax', amount: 3 };
 
-  test('a leaf cannot upload while its member holds a forwarded line of a member that it had not met', () => {
+  test.each([
+    ['while a gift is on its way', [add(A, 8), wait(1_000), take(LEAF, 2), drop]],
+    ['with a standing reserve', [add(A, 8), wait(1_000), stand, wait(30), drop]],
+    ['before it knows a member', [add(LEAF, 5), drop, wait(0)]],
+  ])('%s', (_, steps) => {
+    expect(run(steps, { historyBytes: 2 ** 20 }).failure).toBeNull();
+  });
+});
+
+describe('forwarded lines', () => {
+  test('do not keep a leaf from uploading, although its member had not met their writer', () => {
     const steps: Step[] = [
       { do: 'connect', a: LEAF, b: A },
       { do: 'connect', a: LEAF, b: B },
@@ -116,6 +123,6 @@ describe('open faults', () => {
       wait(5),
       add(LEAF, 1),
     ];
-    expect(run(steps, { links: 'none', redialMs: null, historyBytes: 2 ** 20 }).failure?.code).toBe('NotSettled');
+    expect(run(steps, { links: 'none', redialMs: null, historyBytes: 2 ** 20 }).failure).toBeNull();
   });
 });

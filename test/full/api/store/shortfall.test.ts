@@ -96,7 +96,7 @@ test('a stock that has two open generations has one amount and one shortfall', a
 
 test('any member can take all that a shortfall in another open generation leaves', async () => {
   const members = await openCluster(3);
-  const [first] = members;
+  const first = members[0] as Store;
   for (const [i, taker] of members.entries()) {
     const key = `teapot${i}`;
     const all = first.with({ w: 'all' });

@@ -254,7 +254,7 @@ describe('in the background', () => {
     const gifts = [...replica.subject(shop.now()).engine.records('0', '1')].filter(([path]) => path.includes('>'));
     const [cup, teapot] = gifts.map(([, { entries }]) => Math.max(...entries.map(({ n }) => n)));
     expect([stockOf(stopper, 'cup').share, shop.shares]).toEqual([0, [0, 20]]);
-    expect(teapot).toBeLessThan(cup);
+    expect(teapot).toBeLessThan(cup as number);
   });
 
   test('a member that closes gives nothing to one that is silent', () => {

@@ -37,10 +37,11 @@ async function openShop() {
   const shop = {
     node,
     port,
-    linkOf: (part = '') => `http://localhost:${port}/#${part}invite=${shop.node.createInvitation().code}`,
-    openTill: async (link = shop.linkOf()) => Till.open(await (await browser.newContext()).newPage(), link),
+    linkOf: (part = ''): string => `http://localhost:${port}/#${part}invite=${shop.node.createInvitation().code}`,
+    openTill: async (link?: string): Promise<Till> =>
+      Till.open(await (await browser.newContext()).newPage(), link ?? shop.linkOf()),
     openAlone: () => openStore({ dir, key, alone: true }),
-    restart: async () => void (shop.node = await startNode(port)),
+    restart: async (): Promise<void> => void (shop.node = await startNode(port)),
   };
   return shop;
 }
