@@ -44,11 +44,10 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
 
 /** Deletes one row with its documents and files. It must run inside a batch. */
 export function eraseRow(host: WritingHost, table: Table, id: string, dependsOn: readonly Dot[]): void {
-  const { name, documents } = table.definition;
-  // The files of a row that is gone already are handed back, and stay until they are dismissed (orphan-files.ts).
-  const declared = table.exists(id) ? table.definition : { name, documents, files: [] };
+  // The documents and files of a row that is gone already are handed back, and stay until they are dismissed (orphans.ts).
+  const belongings = table.exists(id) ? belongingsOf(table.definition, id) : [];
   void deleteMap(host, table.pathOf(id), table.hub.source.isLeaf, dependsOn);
-  for (const prefix of belongingsOf(declared, id)) void host.removeUnder(prefix);
+  for (const prefix of belongings) void host.removeUnder(prefix);
 }
 
 /** Returns the events of this leaf's unjudged moves out of a row, and out of the rows that cascade from it. */

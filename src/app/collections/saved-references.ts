@@ -4,6 +4,8 @@
  * the delete has left the row behind, as an older version of the app does. So orphan-rows.ts does not hand it back.
  *
  * The events are a clock, which is stored as one unlisted refusal per collection. Without it, all orphans are handed back.
+ *
+ * orphan-documents.ts has such a clock too, for the chunks that refer to a row by their key.
  */
 import { Reader, Writer } from '../../../crdts/bytes.ts';
 import { Clock } from '../../../crdts/clock.ts';
@@ -19,16 +21,18 @@ export class SavedReferences {
   readonly #key: string;
   readonly #id: string;
 
-  constructor(refusals: Refusals, collection: string) {
+  constructor(refusals: Refusals, collection: string, kind: 'saved' | 'chunks' = 'saved') {
     this.#refusals = refusals;
     this.#key = `${collection}/`;
-    this.#id = `${UNLISTED}saved-${hashOf(collection, 1)}-${hashOf(collection, 2)}`;
+    this.#id = `${UNLISTED}${kind}-${hashOf(collection, 1)}-${hashOf(collection, 2)}`;
   }
 
-  /** Adds what is stored, which another tab may have extended. */
-  load(): void {
+  /** Adds what is stored, which another tab may have extended. Returns false if nothing is. */
+  load(): boolean {
     const note = this.#refusals.unlistedWith(this.#id);
-    if (note?.key === this.#key) this.events.addAll(Clock.read(new Reader(note.value)));
+    if (note?.key !== this.#key) return false;
+    this.events.addAll(Clock.read(new Reader(note.value)));
+    return true;
   }
 
   add(events: Clock): void {

@@ -88,8 +88,8 @@ export function writeCascade(host: RowHost, { deleted, cleared }: Cascade): void
   host.write(cleared.map(({ key, storedName }) => removeRecord(mapOf(key) + suffixOf(storedName, 'register'))));
   for (const [key, row] of deleted) {
     const { documents, files } = belongingsOf(row);
-    // In a row that is gone already, files and edits stay until their devices have got them back.
-    for (const prefix of exists(host, key) ? [...files, ...documents] : documents) removeUnder(host, prefix);
+    // In a row that is gone already, documents, files and edits stay until their devices have got them back.
+    for (const prefix of exists(host, key) ? [...files, ...documents] : []) removeUnder(host, prefix);
     if (unclaimedIn(host, mapOf(key)).length > 0) host.write([writeTombstone(mapOf(key) + ID_SUFFIX)]);
     else removeUnder(host, mapOf(key));
   }

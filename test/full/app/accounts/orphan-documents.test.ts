@@ -5,12 +5,19 @@ import { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import { keyPrefix, typed } from '../../../../crdts/path.ts';
 import { ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { writeCascade } from '../../../../src/api/http/data/row-cascade.ts';
+import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, defineRules, defineSchema, ref } from '../../../../src/app/collections/index.ts';
+import { ownEventsOf } from '../../../../src/app/collections/orphan-rows.ts';
+import { SavedReferences } from '../../../../src/app/collections/saved-references.ts';
+import { outlineOf } from '../../../../src/app/collections/schema-description/outline.ts';
 import { HearsayProvider, refusedDocument } from '../../../../src/app/documents/yjs.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
+import { NODES } from '../../../../src/core/cluster/node-record.ts';
+import { Catalog } from '../../../../src/core/schema/catalog.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { openLeaf, openProxied } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
@@ -139,6 +146,82 @@ test.each(['edit', 'delete'])('with rules, the editor gets one item if the %s ar
     if (listedOn(editor).length > 0) void dismissOn(editor);
     return isEmpty(member) && listedOn(editor).length === 0;
   });
+});
+
+test.each(['in the app', 'over HTTP'])('a repeated delete %s leaves a document that is handed back', async (how) => {
+  const { member, proxy, bob, openUser, remove } = await setUp();
+  const ann = await openUser('ann');
+  proxy.cut();
+  await type(ann, ' and cake');
+  await remove();
+  proxy.mend();
+  await until(() => listedOn(ann).length > 0 && handedBack(ann) === 'Tea and cake' && bob.has(BODY));
+  if (how === 'in the app') await collection(bob, tasks).delete('a');
+  else {
+    const catalog = new Catalog([{ description: outlineOf(tasks) }]);
+    const deleted = new Map([['tasks/a', { collection: catalog.collection('tasks')!, id: 'a' }]]);
+    await member.batch(() => writeCascade(hostOf(member), { deleted, cleared: [] }));
+  }
+  expect([bob.has(BODY), member.has(BODY)]).toEqual([true, true]);
+});
+
+/** Returns the keys of the listed documents, once the device has looked at all earlier ones. */
+async function listedKeysOn(store: Store): Promise<string[]> {
+  const probe = 'tasks/probe/body';
+  const keys = () => listedOn(store).flatMap(({ documents }) => documents.map(({ key }) => key));
+  await collection(store, tasks).insert({ id: 'probe' });
+  await collection(store, tasks).delete('probe');
+  await type(store, 'Late', probe);
+  await until(() => keys().includes(probe));
+  return keys().filter((key) => key !== probe);
+}
+
+test('a saved document that a delete of the key leaves is not listed, but a concurrent edit is', async () => {
+  const { member, proxy, openUser } = await setUp();
+  const ann = await openUser('ann');
+  for (const id of ['saved', 'edited', 'new']) await collection(ann, tasks).insert({ id });
+  await Promise.all(['saved', 'edited'].map((id) => type(ann, 'Tea', `tasks/${id}/body`)));
+  const { context } = hostOf(ann);
+  const saved = new SavedReferences(refusalsOf(context), 'tasks', 'chunks');
+  const written = ownEventsOf(context!.observed!);
+  await until(() => saved.load() && saved.events.contains(written));
+  proxy.cut();
+  for (const id of ['edited', 'new']) await type(ann, 'Milk', `tasks/${id}/body`);
+  for (const id of ['saved', 'edited', 'new']) await member.delete(`tasks/${id}`);
+  proxy.mend();
+  await until(() => !ann.has('tasks/new'));
+  expect((await listedKeysOn(ann)).sort()).toEqual(['tasks/edited/body', 'tasks/new/body']);
+});
+
+test('a document that was left before the device first used the collection is not listed', async () => {
+  const { member, proxy } = await setUp();
+  const ann = await openLeaf(proxy.url, { token: tokenOf('ann') });
+  await type(ann, ' and cake');
+  await until(() => ann.status().device?.isSaved === true);
+  await member.delete('tasks/a');
+  await until(() => !ann.has('tasks/a'));
+  const realNow = Date.now;
+  vi.spyOn(Date, 'now').mockImplementation(() => realNow() + DAY_MS);
+  expect(await listedKeysOn(ann)).toEqual([]);
+});
+
+test("dismissing removes a member's chunks, although its node record arrived after them", async () => {
+  const { member, proxy, openUser, remove } = await setUp();
+  const ann = await openUser('ann');
+  const { engine } = hostOf(ann).context!.observed!;
+  proxy.cut();
+  await type(ann, ' and cake');
+  await remove();
+  await type(member, 'Milk');
+  const records = engine.records.bind(engine);
+  const spy = vi.spyOn(engine, 'records');
+  spy.mockImplementation((start, end, ...rest) => records(start, start === NODES ? start : end, ...rest));
+  proxy.mend();
+  await until(() => listedOn(ann).length > 0 && handedBack(ann)?.includes('Milk') === true);
+  spy.mockRestore();
+  await ann.synced();
+  await dismissOn(ann);
+  await until(() => isEmpty(member));
 });
 
 test('the item disappears if the row returns', async () => {

@@ -144,7 +144,8 @@ describe.each([
   test('a comment that was saved is not listed when an older version deletes its task, also after a restart', async () => {
     const { ann, bob, openAnn } = await setUp(validate, 'bob');
     await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
-    await until(() => refusalsOf(hostOf(ann).context).unlisted.length > 0 && shownOn(bob) === 1);
+    const isSaved = (): boolean => refusalsOf(hostOf(ann).context).unlisted.some(({ id }) => id.includes('saved-'));
+    await until(() => isSaved() && shownOn(bob) === 1);
     await ann.close();
     await verdictOn(collection(bob, defineCollection('tasks', { author: '' })).delete('a'));
     const again = await openAnn();
