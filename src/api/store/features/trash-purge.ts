@@ -139,6 +139,8 @@ export class Purge {
     if (isDue) {
       await this.#hearHolders();
       if (this.#isPurged(map)) await this.#readClocks();
+      // A further flag may have arrived during that read, and its clock may be behind it.
+      if (this.#notes.clocks.seenBy(this.#flagsOf(map))?.isLost) await this.#readClocks();
       // A holder may have had a restore.
       dueMs = this.#dueMsOf(map);
     }
@@ -208,6 +210,10 @@ export class Purge {
     return isOn(this.#space.host.entries(map + PURGED_SUFFIX), 0);
   }
 
+  #flagsOf(map: Path): Entry[] {
+    return ofKind(this.#space.host.entries(map + PURGED_SUFFIX), 'live');
+  }
+
   #hasId(row: RowName): boolean {
     return registerAt(this.#space.host, keyOf(row), ID) !== undefined;
   }
@@ -238,11 +244,15 @@ export class Purge {
     if (!this.#hasId(root)) this.#forget(map);
   }
 
-  /** A purge without a clock begins now. */
+  /** A purge without a clock begins now. If no holder has its clock any more, waiting is of no use, and any child may be late work. */
   #seenBy(map: Path): Seen {
     const { clocks } = this.#notes;
-    const flags = ofKind(this.#space.host.entries(map + PURGED_SUFFIX), 'live');
+    const flags = this.#flagsOf(map);
     const stored = clocks.seenBy(flags);
+    if (stored?.isLost) {
+      const message = 'the clock of a purge is missing or corrupt, so its children stay; delete the rows in "problems"';
+      this.#space.config.logger.warn({ key: nameAt(map, 0) }, message);
+    }
     if (stored !== undefined) return stored;
     this.#space.node.keepAll(() => {
       this.#seenInSlice ??= clocks.store(this.#space.replica.engine.clock.clone());
@@ -378,6 +388,8 @@ export class Purge {
   /** A flag may arrive before its clock, which `refresh` does not read. */
   async #readClocks(): Promise<void> {
     await this.#space.node.quorum.pull(PURGE_CLOCKS, { copies: 'all', timeoutMs: READ_TIMEOUT_MS });
+    // Its purges are over, so another holder may have removed that clock meanwhile.
+    this.#seenInSlice = undefined;
   }
 
   async #removeUnusedClocks(): Promise<void> {

@@ -85,8 +85,10 @@ class Trash implements TrashFeature {
   }
 
   #wake(): void {
-    if (!this.#isClosed && this.#space.replica.trashNotes!.page('', 1).length > 0)
-      this.#schedule(this.#purge?.pauseMs ?? 0);
+    if (this.#isClosed) return;
+    const notes = this.#space.replica.trashNotes!;
+    // The member may have stopped between the end of a purge and the removal of its clock.
+    if (notes.page('', 1).length > 0 || notes.clocks.hasRecords) this.#schedule(this.#purge?.pauseMs ?? 0);
   }
 
   /** An earlier time stays. During a run, it applies after that run. */

@@ -11,11 +11,16 @@
  * A member that gets a flag from another member stores nothing, because later work may have overtaken the flag. A leaf may deliver
  * one flag to several members. The purge has then seen only what all their clocks contain.
  *
- * A clock takes about 12 bytes per actor, until the last of its flags is gone.
+ * A leaf may repeat a purge that is over, and work may have arrived in between. So a leaf's flag gets the member's clock only if that
+ * leaf has just removed the row's `id` here. Otherwise it gets the leaf's own events, and those that only the leaf has. The leaf's
+ * whole clock would not do, because it may download the late work before it uploads the flag. Such a *repeat's clock* is ignored
+ * while the row has any other, or it would cut short a purge that is still waiting.
+ *
+ * A clock takes about 12 bytes per actor, until the last of its flags is gone. A leaf pays for that (sync/rewrite-budget.ts).
  */
 import { concat, Reader } from '../../../../crdts/bytes.ts';
 import { Clock } from '../../../../crdts/clock.ts';
-import { unlessMalformed } from '../../../../crdts/corruption.ts';
+import { isCorruptionError, unlessMalformed } from '../../../../crdts/corruption.ts';
 import { type Dot, formatDot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
@@ -34,17 +39,31 @@ export const PURGE_CLOCKS: PathRange = { start: FLAGS, end: endOfPrefix(CLOCKS) 
 /** A value has at most 1 MiB, and its encoding may double these bytes. */
 const PIECE_BYTES = 256 * 1024;
 
+/** Ends the name of a repeat's clock. */
+const REPEAT = '~';
+
 /** What a purge has seen, and the names under which that is stored. */
 export interface Seen {
   readonly events: Clock;
   readonly names: readonly string[];
+  /** True if a clock is missing or malformed. `events` is then empty. */
+  readonly isLost?: boolean;
+}
+
+interface Flag extends Dot {
+  /** The path of the row's map. */
+  readonly map: Path;
 }
 
 export class PurgeClocks {
   readonly #engine: Engine;
   readonly #writing: Writing;
   /** The flags that the current write or message has added. */
-  #added: Dot[] = [];
+  #added: Flag[] = [];
+  /** The rows whose `id` it has removed. */
+  #erased: Path[] = [];
+  /** The last row that each leaf has erased. Its flag may be in the next message. */
+  readonly #lastErased = new WeakMap<Link, Path>();
   /** Set during `within`. */
   #inherited: Seen | undefined;
 
@@ -54,24 +73,45 @@ export class PurgeClocks {
   }
 
   /** Call during each change that adds live dots to a `~purged`. */
-  added(flags: readonly Dot[]): void {
-    this.#added.push(...flags);
+  added(map: Path, flags: readonly Dot[]): void {
+    for (const { actor, n } of flags) this.#added.push({ map, actor, n });
+  }
+
+  /** Call during each change that removes the last live dot of an `id`. */
+  erased(map: Path): void {
+    this.#erased.push(map);
   }
 
   /** Call after each local write. */
   written(): void {
+    if (this.#erased.length > 0) this.#erased = [];
     if (this.#added.length > 0) this.assign(this.#added.splice(0), this.#inherited ?? this.store(this.#engine.clock));
   }
 
   /** Call after records from a link are joined. */
   joined(link: Link): void {
-    if (this.#added.length === 0) return;
-    const flags = this.#added.splice(0);
+    if (this.#added.length + this.#erased.length === 0) return;
+    const [flags, maps] = [this.#added.splice(0), this.#erased.splice(0)];
     if (link.info?.role === 'member') return;
+    const erased = new Set([this.#lastErased.get(link), ...maps]);
+    if (maps.length > 0) this.#lastErased.set(link, maps.at(-1)!);
+    const first = flags.filter(({ map }) => erased.has(map));
+    const repeated = flags.filter(({ map }) => !erased.has(map));
+    const { clock } = this.#engine;
+    if (first.length > 0) this.#assignForLeaf(link, first, clock.clone());
+    if (repeated.length > 0) this.#assignForLeaf(link, repeated, link.rights?.ownOf(clock) ?? new Clock(), REPEAT);
+    // A flag ends the leaf's purge of its row, so a further one repeats it.
+    if (first.some(({ map }) => map === this.#lastErased.get(link))) this.#lastErased.delete(link);
+  }
+
+  #assignForLeaf({ peer, rewrites }: Link, flags: readonly Dot[], events: Clock, suffix = ''): void {
     // The leaf has seen the rest of its upload too.
-    const events = this.#engine.clock.clone();
-    if (!link.peer.ahead.isLarge) events.addAll(link.peer.ahead);
-    this.assign(flags, this.store(events));
+    if (!peer.ahead.isLarge) events.addAll(peer.ahead);
+    // An empty clock would have no piece, and so count as missing.
+    for (const { actor, n } of flags) events.add(actor, n);
+    const bytes = encodeClock(events);
+    rewrites?.chargeForPurge(bytes.length);
+    this.assign(flags, { events, names: [this.#storeBytes(bytes, suffix)] });
   }
 
   /** Runs `write`. The flags that it sets belong to a purge that has seen `seen`. */
@@ -86,13 +126,17 @@ export class PurgeClocks {
 
   /** Stores a clock. Unless a flag gets it, it is unused. */
   store(events: Clock): Seen {
-    const bytes = encodeClock(events);
-    const name = this.#nextName();
+    return { events, names: [this.#storeBytes(encodeClock(events))] };
+  }
+
+  /** Returns the clock's name. */
+  #storeBytes(bytes: Uint8Array, suffix = ''): string {
+    const name = this.#nextName() + suffix;
     const edits: Edit[] = [];
     for (let at = 0; at < bytes.length; at += PIECE_BYTES)
       edits.push(setRegister(`${CLOCKS}${name} ${keyOfNumber(at)}`, bytes.subarray(at, at + PIECE_BYTES), 0));
     this.#writing.applyWhole(edits);
-    return { events, names: [name] };
+    return name;
   }
 
   assign(flags: readonly Dot[], { names }: Seen): void {
@@ -104,13 +148,30 @@ export class PurgeClocks {
 
   /**
    * Returns what the purge with these flags has seen. It is undefined if a member of an earlier release has accepted them.
-   * A clock that is missing counts as empty. Throws `RecordDamaged`.
+   * Throws `RecordDamaged`.
    */
   seenBy(flags: readonly Dot[]): Seen | undefined {
     const entries = flags.flatMap(({ actor, n }) => this.#engine.read(FLAGS + keyOfDot(actor, n)).entries);
-    const names = [...new Set(namesIn(entries))];
+    const all = [...new Set(namesIn(entries))];
+    const first = all.filter((name) => !name.endsWith(REPEAT));
+    const names = first.length > 0 ? first : all;
     if (names.length === 0) return undefined;
-    return { events: names.map((name) => this.#clockNamed(name)).reduce((a, b) => a.intersect(b)), names };
+    const clocks = names.flatMap((name) => this.#clockNamed(name) ?? []);
+    if (clocks.length < names.length) return { events: new Clock(), names, isLost: true };
+    return { events: clocks.reduce((a, b) => a.intersect(b)), names };
+  }
+
+  /** True if any record is stored here, whether or not a flag needs it. */
+  get hasRecords(): boolean {
+    try {
+      for (const prefix of [FLAGS, CLOCKS])
+        for (const [, { entries }] of this.#engine.records(prefix, endOfPrefix(prefix)))
+          if (ofKind(entries, 'live').length > 0) return true;
+      return false;
+    } catch (error) {
+      if (isCorruptionError(error)) return true;
+      throw error;
+    }
   }
 
   /** Returns the records that no flag here needs. A flag may yet arrive, so read from all holders before removing them. */
@@ -138,10 +199,11 @@ export class PurgeClocks {
     return formatDot(actor!, clock.max(actor!) + 1);
   }
 
-  #clockNamed(name: string): Clock {
-    const pieces = this.#recordsUnder(`${CLOCKS}${name} `).map(([, [entry]]) => decodeValue(entry!.body));
+  /** Returns null if it is missing or malformed. */
+  #clockNamed(name: string): Clock | null {
+    const pieces = this.#recordsUnder(`${CLOCKS}${name} `).map(([, [entry]]) => valueOf(entry!));
     const bytes = concat(pieces.filter((piece) => piece instanceof Uint8Array));
-    return unlessMalformed(() => Clock.read(new Reader(bytes))) ?? new Clock();
+    return unlessMalformed(() => Clock.read(new Reader(bytes)));
   }
 
   /** Returns the records that have live dots, with those dots. */
@@ -152,7 +214,10 @@ export class PurgeClocks {
   }
 }
 
+const valueOf = ({ body }: Entry): unknown => unlessMalformed(() => decodeValue(body));
+
+/** A malformed value gives the name '', which no clock has. Without a name, the purge would take all children. */
 const namesIn = (entries: readonly Entry[]): string[] =>
   ofKind(entries, 'live')
-    .flatMap(({ body }): unknown => decodeValue(body))
-    .filter((name) => typeof name === 'string');
+    .flatMap(valueOf)
+    .map((name) => (typeof name === 'string' ? name : ''));

@@ -13,7 +13,7 @@
 import { Writer } from '../../../../crdts/bytes.ts';
 import { endOfName, type Path, SYSTEM } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
-import { PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
 import type { Key, OrderedStore } from '../../../../crdts/store.ts';
 import { endOfKeys } from '../../../../crdts/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
@@ -46,6 +46,8 @@ export function noteRestoredMark(store: OrderedStore, path: Path): void {
   if (map !== undefined) store.put(TRASH_NOTES + map, NO_BYTES);
 }
 
+const isLive = ({ kind }: Entry): boolean => kind === 'live';
+
 export class TrashNotes {
   /** Counts the marks that have arrived in this run. */
   markCount = 0;
@@ -61,11 +63,13 @@ export class TrashNotes {
 
   /** Call for every change to a record. */
   changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
+    if (path.endsWith(ID_SUFFIX) && before.some(isLive) && !after.some(isLive))
+      return this.clocks.erased(path.slice(0, -ID_SUFFIX.length));
     const map = markedRowAt(path);
     if (map === undefined) return;
     const added = ofKind(except(after, before), 'live');
     if (added.length === 0) return;
-    if (path.endsWith(PURGED_SUFFIX)) this.clocks.added(added);
+    if (path.endsWith(PURGED_SUFFIX)) this.clocks.added(map, added);
     this.put(map, this.#now().wallMs);
     this.markCount++;
   }

@@ -5,6 +5,8 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Clock } from '../../../../crdts/clock.ts';
 import type { Actor } from '../../../../crdts/dot.ts';
+import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { overwrite, removeRecord } from '../../../../crdts/types/register.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import {
   childCount,
@@ -23,6 +25,7 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import { PURGE_CLOCKS, PurgeClocks } from '../../../../src/core/replica/data/purge-clocks.ts';
+import { RewriteBudget } from '../../../../src/core/sync/rewrite-budget.ts';
 import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
@@ -427,6 +430,23 @@ describe('work that arrives under a purged row stays for its device', () => {
     await expectHandedBack(dir, member);
   });
 
+  test('also if a device that was offline repeats the purge', async () => {
+    const { member, proxy } = await openProxied({ key });
+    await fill(member);
+    const dir = await workOffline(proxy);
+    const bob = await openLeaf(proxy.url, { token: tokenOf('bob') });
+    const { projects } = tablesOf(bob);
+    await verdictOn(projects.delete('p'));
+    proxy.cut();
+    const verdict = verdictOn(projects.purge('p'));
+    tablesOf(member, define(0));
+    await until(() => isPurged(member));
+    await upload(dir, member);
+    proxy.mend();
+    expect(await verdict).toBe('accepted');
+    await expectHandedBack(dir, member);
+  });
+
   /** Purges the project on a member that does not know the schema, so that its children stay for now. */
   async function beginPurge(member: Store): Promise<void> {
     await member.batch(() => [member.delete('projects/p'), member.map('projects/p').field('~purged').flag().enable()]);
@@ -465,6 +485,72 @@ describe('work that arrives under a purged row stays for its device', () => {
     tablesOf(member);
     await until(() => !hasFlags(member));
     expect([...member.keys('tasks/')]).toEqual(['tasks/late', 'tasks/other']);
+  });
+
+  test('a repeated purge does not cut short one that waits', async () => {
+    const { member, proxy, ann } = await setUp(undefined);
+    const { projects } = tablesOf(ann);
+    await verdictOn(projects.delete('p'));
+    proxy.cut();
+    const verdict = verdictOn(projects.purge('p'));
+    await beginPurge(member);
+    proxy.mend();
+    await verdict;
+    tablesOf(member);
+    await until(() => !hasFlags(member));
+    expect([...member.keys()]).toEqual(REST);
+  });
+
+  test('a device pays for the clocks of its purges, and waits while its budget is spent', async () => {
+    const { member, ann } = await setUp(undefined);
+    const gaps = new Clock();
+    for (let n = 1; n < 10_000; n += 2) gaps.add('somebody' as Actor, n);
+    hostOf(member).context!.observed!.engine.complete(gaps);
+    const charge = vi.spyOn(RewriteBudget.prototype, 'chargeForPurge');
+    await verdictOn(ann.map('outside').field('~purged').flag().enable());
+    await verdictOn(tablesOf(ann).projects.delete('p'));
+    await verdictOn(tablesOf(ann).projects.purge('p'));
+    expect(charge.mock.calls.map(([bytes]) => bytes > 10_000)).toEqual([false, true]);
+
+    let nowMs = 0;
+    const budget = new RewriteBudget(new Map(), 'ann', () => nowMs);
+    const allowed = () =>
+      [ID_SUFFIX, PURGED_SUFFIX].map((path) => budget.allows([{ path, entries: [], causalContext: null }]));
+    budget.chargeForPurge(4_000_000);
+    expect(allowed()).toEqual([true, false]);
+    nowMs += 2_000;
+    expect(allowed()).toEqual([true, true]);
+  });
+
+  test.each([
+    ['a clock is missing', 'vpk', removeRecord],
+    ['a clock is malformed', 'vpk', (path: string) => overwrite(path, Uint8Array.of(255), 0)],
+    ["a flag's record is malformed", 'vpf', (path: string) => overwrite(path, Uint8Array.of(255), 0)],
+  ])('if %s, the purge ends with a warning, and leaves the children', async (_, kind, damage) => {
+    const warn = vi.fn();
+    const member = await openMember({ logger: { debug() {}, info() {}, warn, error() {} } });
+    await fill(member);
+    await beginPurge(member);
+    const paths = liveRecordsIn(member, PURGE_CLOCKS).map(([path]) => path);
+    await hostOf(member).write(paths.filter((path) => path.includes(kind)).map(damage));
+    tablesOf(member);
+    await until(() => !hasFlags(member) && liveRecordsIn(member, PURGE_CLOCKS).length === 0);
+    expect(warn).toHaveBeenCalledWith({ key: 'projects/p' }, expect.stringContaining('clock of a purge'));
+    expect(member.has('tasks/t0')).toBe(true);
+  });
+
+  test('a member that stops just after a purge removes its clock at the next start', async () => {
+    const dir = temporaryDir();
+    const first = await openMember({ dir });
+    await fill(first);
+    vi.spyOn(PurgeClocks.prototype, 'unused').mockReturnValue([]);
+    await beginPurge(first);
+    tablesOf(first);
+    await until(() => isPurged(first));
+    await first.close();
+    vi.restoreAllMocks();
+    const member = await openMember({ dir });
+    await until(() => liveRecordsIn(member, PURGE_CLOCKS).length === 0);
   });
 
   test('a reference that a refusal has brought back is not such work', async () => {
