@@ -130,7 +130,7 @@ export class ProposedRow {
   get happened(): string[] {
     const stocks = this.columns.filter(({ type }) => type === 'stock');
     const marked = stocks.filter(({ storedName }) =>
-      hasHappenedIn(this.#reader, this.#map + suffixOf(storedName, 'stock')),
+      hasHappenedIn(this.#reader, this.#map + suffixOf(storedName, 'stock'), this.changes),
     );
     return marked.map(({ name }) => name);
   }

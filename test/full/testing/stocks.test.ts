@@ -24,8 +24,8 @@ test.each([
     expect(failures.map(formatFailure).join('\n')).toBe('');
     if (!isDefaultSeed) return;
     expect(reached.filter((name) => !counts.has(name))).toEqual([]);
-    // About 5 % are. Many more would mean that shares no longer move in time.
     expect(counts.get('stock: hand-overs given up') ?? 0).toBeLessThan(counts.get('stock: hand-overs finished') ?? 0);
+    // About 5 % are. Many more would mean that shares no longer move in time.
     expect(counts.get(REFUSED)).toBeLessThan(0.1 * (counts.get('stock: takes') ?? 0));
   },
 );

@@ -64,7 +64,7 @@ export interface HoldingParts {
   readonly isRemoving: () => boolean;
   /** Whether records of that path may be sent. */
   readonly maySend: (path: Path) => boolean;
-  /** Gives the shares of unwanted stocks to a member. Returns true if it has written anything. */
+  /** Gives the shares of unwanted stocks to a member. Returns true if the eviction must wait. */
   readonly returnShares: () => boolean;
   readonly touched: () => void;
 }

@@ -203,10 +203,11 @@ export class HeldRecords {
 
   sweep({ monoMs }: Now): void {
     const quietMs = monoMs - Math.max(this.#heldMs, this.#link.lastPartMs);
+    const isSilent = quietMs >= HOLD_SILENCES * this.#core.pace.silenceMs;
     if (this.#link.state === 'closed') this.#parts.holding.delete(this);
-    else if (this.#isAllForwarded || quietMs >= HOLD_SILENCES * this.#core.pace.silenceMs) {
+    else if (isSilent || this.#isAllForwarded) {
       this.#release(() => false);
-      this.#covers.roundEnded(false);
+      if (isSilent) this.#covers.roundEnded(false);
       this.#flush();
     }
   }
@@ -227,6 +228,7 @@ export class HeldRecords {
     this.#release((batch) => isOpen && batch.some(isLate), isWhole && !isOpen);
     for (const arrival of this.#held.splice(0)) this.#done(arrival, true);
     this.#dots = null;
+    this.#hasPostponedDots = false;
   }
 
   /** Judges the held batches in the order of writing, except those that `isKept` selects. With `isWhole`, no more is to come. */

@@ -53,12 +53,16 @@ export function checkLedgers(core: Core, leaf: string, changes: readonly Change[
         map,
       );
     const before = ledgerWith(({ path }) => engine.read(path).entries);
+    const storedAt: Read = (path) => engine.read(path).entries;
+    const proposedAt: Read = (path) => own.find(({ change }) => change.path === path)?.change.after ?? storedAt(path);
     const ledgers = { whole: core.ledgerOf(map), before, after: ledgerWith(({ after }) => after) };
-    const refusal = checkOwnLines(own, ledgers, (spent) => happenedAhead(core, map, spent, own));
+    const refusal = checkOwnLines(own, ledgers, (spent) => happenedAhead(map, spent, storedAt, proposedAt));
     if (refusal !== null) return refusal;
   }
   return null;
 }
+
+type Read = (path: Path) => readonly Entry[];
 
 interface LineChange {
   readonly change: Change;
@@ -104,11 +108,10 @@ function checkOwnLines(
  *
  * Known limit: the line does not tell how much of it is ahead, so all of it counts.
  */
-function happenedAhead({ engine }: Core, map: Path, { change, line }: LineChange, own: readonly LineChange[]): bigint {
+function happenedAhead(map: Path, { change, line }: LineChange, storedAt: Read, proposedAt: Read): bigint {
   const path = linePath(map, { ...line, sign: '>', other: line.writer });
-  const stored = engine.read(path).entries;
-  const proposed = own.find((each) => each.change.path === path)?.change.after ?? stored;
-  const isAhead = latestOf(stored) > latestOf(change.before) && latestOf(proposed) >= latestOf(change.after);
+  const stored = storedAt(path);
+  const isAhead = latestOf(stored) > latestOf(change.before) && latestOf(proposedAt(path)) >= latestOf(change.after);
   return isAhead ? readStored(path, () => counterValue(stored)) : 0n;
 }
 
@@ -166,7 +169,11 @@ function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatc
     const [before, after] = [totalsIn(reader, stored, map), totalsIn(reader.after, stored, map)];
     const [oldValue, newValue] = [before, after].map(({ exists, amount }) => (exists ? Number(amount) : undefined));
     const marks = {
-      ...(after.happened > before.happened && { hasHappened: true as const }),
+      ...(hasHappenedIn(
+        reader,
+        map,
+        ofStock.map(({ change }) => change),
+      ) && { hasHappened: true as const }),
       ...(after.allowsShortfall && { allowsShortfall: true as const }),
     };
     const sumOf = (sign: Line['sign']): number =>
@@ -181,10 +188,18 @@ function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatc
   }
 }
 
-/** Whether the reader's batch has a take from the stock at `map` that had already happened. */
-export function hasHappenedIn(reader: SpaceReader, map: Path): boolean {
+/** Whether the reader's batch, of which `changes` are a part, has a take from this stock that had already happened. */
+export function hasHappenedIn(reader: SpaceReader, map: Path, changes: readonly Change[]): boolean {
   const stored = reader.ledgerOf(map);
-  return totalsIn(reader.after, stored, map).happened > stored.happened;
+  if (totalsIn(reader.after, stored, map).happened > stored.happened) return true;
+  const [storedAt, proposedAt]: [Read, Read] = [
+    (path) => reader.records.entries(path),
+    (path) => reader.after.records.entries(path),
+  ];
+  return changes.some((change) => {
+    const { map: own, line } = stockRecordAt(change.path) ?? {};
+    return own === map && line?.sign === '-' && happenedAhead(map, { change, line }, storedAt, proposedAt) > 0n;
+  });
 }
 
 /** Reads only the records that the reader may show differently than the `stored` ledger. */

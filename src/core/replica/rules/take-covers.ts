@@ -51,12 +51,15 @@ export class TakeCovers {
       position = batches.indexOf(batch, position);
       const alone = this.#judge.verdictOn(batch);
       if (stockLackingCover(alone?.refusal) === null) return alone;
+      if (budget <= 0) return this.#postpones() ? null : alone;
       covers ??= coversIn(batches, this.#parts.link.info?.node ?? '');
       const together = new Set([position]);
       // A covering batch may take from another stock, and need a cover itself.
       for (let verdict = alone; ; ) {
         const map = stockLackingCover(verdict?.refusal);
-        const added = [...((map && covers.get(map)) || [])].filter((at) => at > position && !together.has(at));
+        const candidates = [...((map && covers.get(map)) || [])];
+        const added = candidates.filter((at) => at > position && !together.has(at));
+        budget -= candidates.length - added.length;
         for (const at of added) together.add(at);
         if (added.length === 0 || budget <= 0) break;
         const all = [...together].sort((a, b) => a - b).flatMap((at) => batches[at] ?? []);

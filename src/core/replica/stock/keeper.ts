@@ -138,7 +138,8 @@ export class Keeper {
     // A share that is on its way, or that a reserve asks for again, would arrive after the eviction.
     for (const map of this.#listed()) if (!isKept(map)) index.reserve(map, { amount: 0, isStanding: false });
     if (!this.wants.awaited.every(isKept)) return true;
-    const returns = this.held().flatMap((map) => (isKept(map) ? [] : [this.handOver(map)]));
+    // A fence may last as long as a member is away, so such a share is left to a reclaim.
+    const returns = this.held().flatMap((map) => (isKept(map) || this.isFenced(map) ? [] : [this.handOver(map)]));
     for (const edits of returns) this.#shares.write(edits, 'given');
     // A member of an earlier release never takes a share. Any other one soon does.
     return returns.some((edits) => edits.length > 0 || this.#shares.memberLinks.length > 0);

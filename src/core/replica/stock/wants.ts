@@ -14,6 +14,7 @@
  * of the last items could swap their shares for ever.
  */
 import { fromByteString, refuseUnless, toByteString } from '../../../../crdts/bytes.ts';
+import { isCorruptionError } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Path } from '../../../../crdts/path.ts';
 import type { Ledger } from '../../../../crdts/stock-ledger.ts';
@@ -116,9 +117,22 @@ export class Wants {
 
   /** The stocks of which a share may be on its way here. */
   get awaited(): Path[] {
-    const isOpen = ([map, ask]: [Path, Ask]): boolean =>
-      ask.link.state !== 'closed' && !isComplete(ask, this.#shares.ledgerOf(map));
-    return [...this.#byStock.keys(), ...[...this.#refills].filter(isOpen).map(([map]) => map)];
+    for (const [map, ask] of this.#refills) if (!this.#isOpen(ask, map)) this.#forgetRefill(map);
+    return [...this.#byStock.keys(), ...this.#refills.keys()];
+  }
+
+  #isOpen(ask: Ask, map: Path): boolean {
+    try {
+      return ask.link.state !== 'closed' && !isComplete(ask, this.#shares.ledgerOf(map));
+    } catch (error) {
+      if (isCorruptionError(error)) return false;
+      throw error;
+    }
+  }
+
+  #forgetRefill(map: Path): void {
+    this.#asks.delete(this.#refills.get(map)?.request ?? 0);
+    this.#refills.delete(map);
   }
 
   nextMs(): number {
@@ -168,7 +182,7 @@ export class Wants {
       amount,
     );
     const ask = { link, hops: HOPS_MAX, request, sentMs: monoMs };
-    this.#asks.delete(this.#refills.get(map)?.request ?? 0);
+    this.#forgetRefill(map);
     this.#asks.set(request, ask);
     this.#refills.set(map, ask);
   }

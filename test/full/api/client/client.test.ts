@@ -582,6 +582,7 @@ describe('the routes', () => {
     'POST /v1/invitations': (c) => c.request('POST', '/v1/invitations', { body: {} }),
     'POST /v1/sign-in': (c) => c.request('POST', '/v1/sign-in', { body: { token: 'a.b.c' } }),
     'POST /v1/invitations/redeem': (c) => c.request('POST', '/v1/invitations/redeem', { body: { code: 'hi1_a' } }),
+    'POST /v1/invitations/revoke': (c) => c.request('POST', '/v1/invitations/revoke', { body: { code: 'hi1_a' } }),
     'GET /v1/explain/{key}': (c) => c.explain('a'),
     'GET /v1/pending': (c) => c.pending(),
     'GET /v1/clock': (c) => c.clock(),

@@ -168,6 +168,17 @@ test('rules see the mark, also beside row rules, and a refusal takes the sale ba
   expect(collection(member, products).stock('cup', 'left').shortfall).toBe(1);
 });
 
+test('a device cannot pass a rule by sending the mark before its take', async () => {
+  const validate = ({ type, hasHappened, taken }: ProposedWrite) =>
+    type !== 'stock' || !hasHappened || Number(taken) < 5;
+  const { member, till } = await shop({ validate });
+  const { holder } = till.stock('teapot');
+  const line = (name: string) => till.map('teapot').field(`~stock:1:${name}`).counter();
+  await judged(till, () => line(`${holder}>${holder}`).add(100));
+  await expect(judged(till, () => line(`${holder}-`).add(100))).rejects.toMatchObject({ code: 'WriteRefused' });
+  expect(member.stock('teapot').get()).toBe(5);
+});
+
 test('over HTTP, only an admin allows a shortfall, and a reader sees only the orders that it may read', async () => {
   const key = generateKey();
   const { member } = await shop({ key }, { token: issueToken(key, { user: 'till', write: [''] }) });
