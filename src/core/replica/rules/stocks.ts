@@ -198,7 +198,10 @@ export function hasHappenedIn(reader: SpaceReader, map: Path, changes: readonly 
   ];
   return changes.some((change) => {
     const { map: own, line } = stockRecordAt(change.path) ?? {};
-    return own === map && line?.sign === '-' && happenedAhead(map, { change, line }, storedAt, proposedAt) > 0n;
+    if (own !== map || line?.sign !== '-') return false;
+    // After a clock was set back, an old mark seems to be ahead. A take within the share needs none.
+    const isBeyondShare = stored.balanceOf(line.writer, line.generation) < growthOf(change);
+    return isBeyondShare && happenedAhead(map, { change, line }, storedAt, proposedAt) > 0n;
   });
 }
 

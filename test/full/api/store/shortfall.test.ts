@@ -170,12 +170,13 @@ test('rules see the mark, also beside row rules, and a refusal takes the sale ba
 
 test('a device cannot pass a rule by sending the mark before its take', async () => {
   const validate = ({ type, hasHappened, taken }: ProposedWrite) =>
-    type !== 'stock' || !hasHappened || Number(taken) < 5;
+    type !== 'stock' || !hasHappened || Number(taken) < 5 || 'Too many.';
   const { member, till } = await shop({ validate });
   const { holder } = till.stock('teapot');
   const line = (name: string) => till.map('teapot').field(`~stock:1:${name}`).counter();
   await judged(till, () => line(`${holder}>${holder}`).add(100));
-  await expect(judged(till, () => line(`${holder}-`).add(100))).rejects.toMatchObject({ code: 'WriteRefused' });
+  const take = judged(till, () => [line(`${holder}>${holder}`).add(0), line(`${holder}-`).add(100)]);
+  await expect(take).rejects.toThrow('Too many');
   expect(member.stock('teapot').get()).toBe(5);
 });
 
