@@ -246,10 +246,11 @@ export class RemoteRelations {
     return operations();
   }
 
-  /** The files of a row that is gone already are left to the leaf that hands them back. */
+  /** The documents and files of a row that is gone already are left to the leaf that hands them back. */
   async *#belongingsOf({ name, documents, files }: Definition, id: string, exists: boolean): AsyncGenerator<string> {
+    if (!exists) return;
     for (const document of documents) yield `${name}/${id}/${document}`;
-    for (const folder of exists ? files : []) yield* this.#rows.keys(`${name}/${id}/${folder}/`, this.#options);
+    for (const folder of files) yield* this.#rows.keys(`${name}/${id}/${folder}/`, this.#options);
   }
 }
 
