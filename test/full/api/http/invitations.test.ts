@@ -142,6 +142,14 @@ describe('a node that serves an app', () => {
     expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([200, 403]));
   });
 
+  test('revokes an unused invitation for an admin only', async () => {
+    const { code } = store.createInvitation();
+    expect((await post('/v1/invitations/revoke', { code }, ELSEWHERE)).json.code).toBe('TokenRequired');
+    expect(await post('/v1/invitations/revoke', { code })).toMatchObject({ status: 200, json: { isRevoked: true } });
+    expect((await post('/v1/invitations/revoke', { code })).json.code).toBe('InvitationRefused');
+    expect((await redeem({ code })).json.code).toBe('InvitationRefused');
+  });
+
   test('refuses a malformed request without using up the invitation', async () => {
     const { code } = store.createInvitation();
     expect((await redeem({})).json.code).toBe('InvalidRequest');

@@ -281,6 +281,7 @@ const CHECKED_ELSEWHERE = new Set<string>([
   // test/full/api/http/invitations.test.ts
   'POST /v1/invitations',
   'POST /v1/invitations/redeem',
+  'POST /v1/invitations/revoke',
   // test/full/e2e/cli/collection-files.test.ts
   'POST /v1/collection/import',
   // test/full/runtime/leaves/oidc.test.ts

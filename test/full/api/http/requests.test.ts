@@ -427,6 +427,7 @@ const NEVER_ANSWERED = new Set([
   'POST /v1/leave',
   'DELETE /v1/tokens/{id}',
   'POST /v1/invitations/redeem',
+  'POST /v1/invitations/revoke',
   'POST /v1/sign-in',
   'POST /v1/call',
   'POST /v1/compare',
