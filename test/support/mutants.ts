@@ -1071,7 +1071,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'the rest of a batch that another member has refused waits',
     failure: 'RefusedSeen',
     ruled: 439,
-    patches: [patch('src/core/replica/rules/held-records.ts', 'isUndone(batch) || ', '')],
+    patches: [patch('src/core/replica/rules/held-records.ts', '= this.#undoneElsewhere();', '= () => false;')],
   },
   {
     rule: 'refusal-once',
