@@ -26,7 +26,8 @@ export async function change(
   options: ChangeOptions,
 ): Promise<void> {
   const hint = op === 'take' || options.field !== undefined ? undefined : await fieldHintFor(key, options);
-  if (hint !== undefined)
+  // Scripts of earlier releases may add a stock beside a key's fields, so `add` only warns.
+  if (hint !== undefined && op !== 'add')
     throw new Failure(EXIT.failed, 'TypeMismatch', `${shellQuote(key)} is not a stock. Nothing was changed.`, { hint });
   // A take never creates a stock.
   const warnOfOtherTypes = op !== 'take' ? checkOtherTypes(key, 'stock', options) : undefined;
@@ -36,7 +37,9 @@ export async function change(
     hasHappened: options.happened,
   }).catch((error) => withFieldHint(error, key, options));
   await (options.json ? printJson(answer) : print(valueText(answer.value)));
-  await warnOfOtherTypes?.();
+  if (hint === undefined) await warnOfOtherTypes?.();
+  else if (!options.json)
+    note(`This created a second stock. ${hint}`, 'To remove the new one, use "hearsay del" with --type stock.');
 }
 
 /** If there is no stock at the place that was named, returns the key's stock fields as a hint. */
