@@ -50,7 +50,7 @@ export interface RowRequest {
 
 export interface RowInsert<F extends Fields> extends RowRequest {
   readonly after: Row<F>;
-  /** The stocks of the row from which the batch takes with `hasHappened`. Absent if there are none. */
+  /** Names the stock fields that have a take with `hasHappened` in this batch. Undefined if there is none. */
   readonly happened?: readonly (keyof F & string)[];
 }
 

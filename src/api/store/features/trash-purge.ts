@@ -14,9 +14,8 @@
  * Before each slice, the member reads from all other holders. It therefore knows of each restore, and of each move out
  * of the row, that a member has accepted. The holders take turns by rank. Two may still purge one row, and remove the same records.
  *
- * A purge removes only the events that it has seen: those that the member had at which its first flag entered the cluster
- * (purge-clocks.ts). A child, an edit, a file or a change of a document that arrives later stays, like one that arrives after the last step. Its device
- * hands it back.
+ * The member that first accepts a purge stores its clock (purge-clocks.ts). The purge removes only the events in that clock. A device's
+ * later rows, edits, files and document changes stay, and that device hands them back.
  */
 import { documentOf } from '../../../../crdts/chunk-path.ts';
 import type { Clock } from '../../../../crdts/clock.ts';

@@ -168,12 +168,10 @@ function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatc
     const stored = reader.ledgerOf(map);
     const [before, after] = [totalsIn(reader, stored, map), totalsIn(reader.after, stored, map)];
     const [oldValue, newValue] = [before, after].map(({ exists, amount }) => (exists ? Number(amount) : undefined));
+    const ownChanges = ofStock.map(({ change }) => change);
+    const hasHappened = after.happened > stored.happened || isMarkedAhead(reader, stored, map, ownChanges);
     const marks = {
-      ...(hasHappenedIn(
-        reader,
-        map,
-        ofStock.map(({ change }) => change),
-      ) && { hasHappened: true as const }),
+      ...(hasHappened && { hasHappened: true as const }),
       ...(after.allowsShortfall && { allowsShortfall: true as const }),
     };
     const sumOf = (sign: Line['sign']): number =>
@@ -191,7 +189,11 @@ function* stockWrites({ changes, reader, token, space, restoreOf }: ProposedBatc
 /** Whether the reader's batch, of which `changes` are a part, has a take from this stock that had already happened. */
 export function hasHappenedIn(reader: SpaceReader, map: Path, changes: readonly Change[]): boolean {
   const stored = reader.ledgerOf(map);
-  if (totalsIn(reader.after, stored, map).happened > stored.happened) return true;
+  return totalsIn(reader.after, stored, map).happened > stored.happened || isMarkedAhead(reader, stored, map, changes);
+}
+
+/** Whether a take among `changes` relies on a mark that is already stored. See `happenedAhead`. */
+function isMarkedAhead(reader: SpaceReader, stored: Ledger, map: Path, changes: readonly Change[]): boolean {
   const [storedAt, proposedAt]: [Read, Read] = [
     (path) => reader.records.entries(path),
     (path) => reader.after.records.entries(path),

@@ -16,7 +16,7 @@
 import { Clock, dotsOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import { batchTimeAt } from '../../../../crdts/origin.ts';
-import { type Path } from '../../../../crdts/path.ts';
+import type { Path } from '../../../../crdts/path.ts';
 import { type Entry, entryOf, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
 import { isEntered, type Timestamp } from '../../../../crdts/timestamp.ts';
 import type { Core } from '../core.ts';
