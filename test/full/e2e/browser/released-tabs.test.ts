@@ -276,6 +276,9 @@ describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
       const hung = await tabs.visit('older');
       await incrementIn(hung);
       await layoutIn(hung);
+      // It learns that it is hidden only when it wakes, at about the time of its write. It would then copy that write for the
+      // leader (rescue.ts), and reject it too. Only the older release could avoid that known fault.
+      await hung.evaluate(() => void (Storage.prototype.setItem = () => {}));
       const endHang = await tabs.hang(hung);
       const other = await tabs.visit('current');
       await incrementIn(other);
