@@ -310,10 +310,12 @@ export class Ledger {
 }
 
 /** An edit that removes a row's value also removes it where another device's undo has restored it meanwhile. */
-function removesRestored({ batch, entry, key, path, seen }: Write, restored: Write): boolean {
+function removesRestored({ batch, entry, key, path, seen, isJudged }: Write, restored: Write): boolean {
   if (entry.kind !== 'ghost' || isCounter(path) || batch.author === restored.batch.author) return false;
+  // The batch that is being judged has no number yet.
+  const verdictNumber = batch.verdictNumber ?? (isJudged ? Infinity : 0);
   return (
-    (restored.batch.verdictNumber ?? Infinity) < (batch.verdictNumber ?? 0) &&
+    (restored.batch.verdictNumber ?? Infinity) < verdictNumber &&
     batch.writes.some((write) => write.key === key && isEditedFlag(write) && write.after !== NOTHING) &&
     [...seen].some((original) => restoredTime(original.entry.time) === restored.entry.time)
   );

@@ -31,3 +31,8 @@ test('a story with scripts plays the same way twice, also where members forward 
     );
   expect(await play()).toEqual(await play());
 });
+
+test("the rules see that a late removal takes a tag that another device's undo has restored", async () => {
+  const story = { seed: 1_743_399_002, runs: 1, replay: [25, 26, 27, 28, 37, 38] };
+  expect((await testBoard({ hasScripts: true }, story)).counts['batches accepted']).toBe(4);
+});
