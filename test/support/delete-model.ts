@@ -7,7 +7,8 @@
  *
  * The law: a saved row disappears only if somebody has deleted it, or a parent that it still belongs to, and has not taken that
  * back. A row also belongs to the parent into which the deleting user has moved it, even if that move is refused. A delete falls
- * with its author's refused move out of that parent, and an undo of a delete that stands is never refused.
+ * with its author's refused move out of that parent, and an undo of a delete that stands is never refused. A purge is final,
+ * so a move that reaches the member after it is refused or handed back.
  */
 export type User = 0 | 1;
 
@@ -145,7 +146,9 @@ export function violationsOf({ steps, refused, shown, listed }: Outcome): string
   /** Of concurrent moves, either may win. */
   const targetOf = ({ parent, reverts }: Step): string | undefined => parent ?? reverts?.view.rows.get('task')![0];
   const isMove = ({ op, reverts }: Step): boolean => (reverts?.op ?? op) === 'move';
-  const lastMoves = [0, 1].flatMap((user) => accepted.findLast((step) => step.user === user && isMove(step)) ?? []);
+  const isHandedBack = standing.some(({ user, op }) => user === 0 && op === 'purge') && listed[1].has('task');
+  const movers = isHandedBack ? [0] : [0, 1];
+  const lastMoves = movers.flatMap((user) => accepted.findLast((step) => step.user === user && isMove(step)) ?? []);
   const projects = lastMoves.length === 0 ? ['old'] : lastMoves.map((step) => targetOf(step)!);
   const takes = ({ row: deleted, view }: Step, row: string): boolean =>
     deleted === row || (row === 'task' && deleted !== 'old' && view.rows.get(row)?.[0] === deleted);
@@ -166,9 +169,10 @@ export function violationsOf({ steps, refused, shown, listed }: Outcome): string
   }
   for (const user of [0, 1] as const) {
     const own = steps.filter((step) => step.user === user);
-    const hasLost = own.some(
-      (step) => refused.has(step) || (['insert', 'move', 'restore'].includes(step.op) && !shown.has(step.row)),
-    );
+    const meetsPurge = standing.some((step) => step.user !== user && step.op === 'purge');
+    const isWork = ({ op, reverts }: Step): boolean =>
+      ['insert', 'move', 'restore'].includes(op) || (meetsPurge && reverts?.op === 'delete');
+    const hasLost = own.some((step) => refused.has(step) || (isWork(step) && !shown.has(step.row)));
     if (!hasLost && listed[user].size > 0) found.push(`${'AB'[user]} lists ${[...listed[user]].join()} without cause`);
   }
   return found;

@@ -195,3 +195,13 @@ test('without a trash or rules, a stale delete takes a row that was moved out', 
   const found = await playAll([{ turns: [['move to new'], ['delete old']] }], false, false);
   expect(found).toContain('A: move to new. B: delete old. task is lost');
 });
+
+test.each([true, false])('a move or an undo that meets a purge is listed (rules: %s)', async (hasRules) => {
+  const purge = ['delete old', 'purge old'] as const;
+  const group: Story[] = [
+    { turns: [purge, ['move to new']] },
+    { turns: [purge, ['delete task', 'undo']] },
+    { turns: [['delete old', 'undo'], purge] },
+  ];
+  expect(await playAll(group, true, hasRules)).toEqual([]);
+});
