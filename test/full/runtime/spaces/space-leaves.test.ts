@@ -116,7 +116,10 @@ test('a member creates at most spacesMax spaces for a user, also after a restart
   await first.close();
   const member = await openMember(options);
   await (await openLeaf(member, 'ann/1', { token })).synced();
-  expect(await refusalOf(await openLeaf(member, 'ann/3', { token }))).toBe('TooManySpaces');
+  const refused = await openLeaf(member, 'ann/3', { token });
+  expect(await refusalOf(refused)).toBe('TooManySpaces');
+  // Its next attempt would take the free place.
+  await refused.close();
   await member.spaces.delete('ann/2');
   await (await openLeaf(member, 'ann/4', { token })).synced();
 });
