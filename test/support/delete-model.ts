@@ -8,7 +8,7 @@
  * The law: a saved row disappears only if somebody has deleted it, or a parent that it still belongs to, and has not taken that
  * back. A row also belongs to the parent into which the deleting user has moved it, even if that move is refused. A delete falls
  * with its author's refused move out of that parent, and an undo of a delete that stands is never refused. A purge is final,
- * so a move that reaches the member after it is refused or handed back.
+ * so a move that reaches the member after it finds its row erased, and is refused or handed back.
  */
 export type User = 0 | 1;
 
