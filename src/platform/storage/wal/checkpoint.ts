@@ -17,8 +17,11 @@ import type { Tree } from './tree.ts';
 
 /** Entries passed to LMDB at a time. A slice takes about 0.25 ms. */
 export const SLICE_ENTRIES = 125;
-/** The maximum number of slices in flight. Waiting slices share LMDB's next transaction. */
-const SLICES_AHEAD = 512;
+/**
+ * The maximum number of slices in flight. Waiting slices share LMDB's next transaction, which needs a free page for each one that it
+ * changes. So large transactions make the file grow. They need fewer fsyncs, which helps a slow disk to keep up.
+ */
+const SLICES_AHEAD = { usual: 32, behind: 512 } as const;
 
 /** The entries of two passes. Fewer fill the pages less. With more, the passes rarely share a transaction and its pages. */
 const WINDOW_ENTRIES = 1_000;
@@ -51,7 +54,8 @@ class Turns {
 
 /**
  * Writes `layers` (newest last) to LMDB. The position `done` is stored with the last slice, and `begun` with the others.
- * `turnMs` is called repeatedly for the current time budget per turn of the event loop. Rejects if an LMDB write fails.
+ * `turnMs` is called repeatedly for the current time budget per turn of the event loop.
+ * `isBehind` tells whether writers would soon have to wait. Rejects if an LMDB write fails.
  */
 export async function moveInto(
   tree: Tree,
@@ -60,6 +64,7 @@ export async function moveInto(
   done: CheckpointPosition | null,
   sliceEntries = SLICE_ENTRIES,
   turnMs: () => number = () => CHECKPOINT_STEP_MS,
+  isBehind: () => boolean = () => true,
 ): Promise<void> {
   const turns = new Turns(turnMs);
   const writes: Promise<void>[] = [];
@@ -70,7 +75,7 @@ export async function moveInto(
     // A rejection is reported by the awaits below.
     written.catch(() => {});
     writes.push(written);
-    await writes[writes.length - SLICES_AHEAD];
+    await writes[writes.length - SLICES_AHEAD[isBehind() ? 'behind' : 'usual']];
     if (turns.isOver) await turns.next();
   }
   await Promise.all(writes);

@@ -507,8 +507,9 @@ export class LoggedStorage implements Storage {
     const { sliceEntries, turnMs } = this.#pace;
     // New commits accumulate in memory meanwhile. The more there are, the more of each turn the checkpoint takes.
     const ofTurn = (): number => turnMs * (1 + CHECKPOINT_SPEEDUP * this.#loggedShare);
+    const isBehind = (): boolean => this.#loggedShare >= 1;
     const begun = log.note(this.#has, last);
-    await this.#whenRoom(() => moveInto(this.#tree, this.#moving, begun, done, sliceEntries, ofTurn));
+    await this.#whenRoom(() => moveInto(this.#tree, this.#moving, begun, done, sliceEntries, ofTurn, isBehind));
     this.#has = last;
   }
 
