@@ -123,14 +123,19 @@ const stockLines = (status: Status, wanted: 'bad' | 'warning'): string[] =>
 /** An older count is shown with its age. */
 const FRESH_MS = 5_000;
 
+/** A smaller saving is not shown. */
+const RECLAIMABLE_BYTES_MIN = 1_000_000;
+
 function sizeFacts(usage: Usage | undefined): (readonly [string, string])[] {
   if (usage === undefined || usage.keys === null) return [];
-  const { keys, countedMs, diskBytes } = usage;
+  const { keys, countedMs, diskBytes, reclaimableBytes } = usage;
   const count = `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}`;
   const ageMs = Date.now() - (countedMs ?? 0);
   const age = ageMs < FRESH_MS ? '' : ` (counted ${secondsText(ageMs / 1_000)} ago)`;
   const text = countedMs === null ? `at least ${count} (not all counted yet)` : count + age;
-  return [['size', diskBytes === null ? text : `${text}, ${bytesText(diskBytes)} on disk`]];
+  const freed = reclaimableBytes ?? 0;
+  const saving = freed < RECLAIMABLE_BYTES_MIN ? '' : ` ("hearsay compact" would free about ${bytesText(freed)})`;
+  return [['size', diskBytes === null ? text : `${text}, ${bytesText(diskBytes)} on disk${saving}`]];
 }
 
 const readinessText = ({ isReady }: Status): string =>

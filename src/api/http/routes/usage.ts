@@ -4,6 +4,7 @@
  */
 import { writableOf } from '../../../core/cluster/grants.ts';
 import { holdsAll } from '../../../core/cluster/prefixes.ts';
+import { reclaimableBytes } from '../../../platform/storage/lmdb/reclaimable.ts';
 import { diskUse } from '../../../platform/telemetry/disk-use.ts';
 import type { ApiStore } from '../../types/api-store.ts';
 import type { SpaceUsage } from '../../types/responses.ts';
@@ -16,6 +17,10 @@ const USAGE = object(
     keys: { ...orNull(COUNT), description: 'The number of keys. A lower bound while `countedMs` is null.' },
     countedMs: { ...orNull(COUNT), description: 'When the keys were counted. Null during the first count.' },
     diskBytes: { ...orNull(COUNT), description: 'The size of the data directory. Null for a store in memory.' },
+    'reclaimableBytes?': {
+      ...orNull(COUNT),
+      description: 'An estimate of what `hearsay compact` would free. Null if unknown. Absent up to 0.3.0.',
+    },
   },
   { title: 'Usage', description: 'All fields are null for a token that may read only some prefixes.' },
 );
@@ -69,10 +74,13 @@ const counters = new WeakMap<ApiStore, KeyCounter>();
 
 async function usage({ store, caller }: Call): Promise<Answer> {
   // The totals would reveal writes outside the token's prefixes.
-  if (caller.prefixes !== null) return { json: { keys: null, countedMs: null, diskBytes: null } };
+  if (caller.prefixes !== null)
+    return { json: { keys: null, countedMs: null, diskBytes: null, reclaimableBytes: null } };
   const counter = counters.get(store) ?? new KeyCounter((options) => store.inspect().list(options));
   counters.set(store, counter);
   const dir = (store.status() as { storage?: { dir: string | null } }).storage?.dir ?? null;
   const [count, disk] = await Promise.all([counter.get(), dir === null ? null : diskUse(dir)]);
-  return { json: { ...count, diskBytes: disk?.bytes ?? null } };
+  return {
+    json: { ...count, diskBytes: disk?.bytes ?? null, reclaimableBytes: dir === null ? null : reclaimableBytes(dir) },
+  };
 }

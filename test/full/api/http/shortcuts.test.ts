@@ -139,8 +139,18 @@ describe('usage', () => {
     await store.delete('gone');
     await expect
       .poll(() => read('usage'))
-      .toEqual({ keys: 2, countedMs: expect.any(Number), diskBytes: expect.toSatisfy((bytes: number) => bytes > 0) });
-    expect(await read('usage', await withPrefix('a'))).toEqual({ keys: null, countedMs: null, diskBytes: null });
+      .toEqual({
+        keys: 2,
+        countedMs: expect.any(Number),
+        diskBytes: expect.toSatisfy((bytes: number) => bytes > 0),
+        reclaimableBytes: expect.any(Number),
+      });
+    expect(await read('usage', await withPrefix('a'))).toEqual({
+      keys: null,
+      countedMs: null,
+      diskBytes: null,
+      reclaimableBytes: null,
+    });
   });
 
   test('shares one count among requests, and reuses a slow one for 20 times its duration', async () => {
