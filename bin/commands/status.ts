@@ -124,7 +124,7 @@ const stockLines = (status: Status, wanted: 'bad' | 'warning'): string[] =>
 const FRESH_MS = 5_000;
 
 /** A smaller saving is not shown. */
-const RECLAIMABLE_BYTES_MIN = 1_000_000;
+const RECLAIMABLE_BYTES_MIN = 10_000_000;
 
 function sizeFacts(usage: Usage | undefined): (readonly [string, string])[] {
   if (usage === undefined || usage.keys === null) return [];
@@ -132,7 +132,7 @@ function sizeFacts(usage: Usage | undefined): (readonly [string, string])[] {
   const count = `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}`;
   const ageMs = Date.now() - (countedMs ?? 0);
   const age = ageMs < FRESH_MS ? '' : ` (counted ${secondsText(ageMs / 1_000)} ago)`;
-  const text = countedMs === null ? `at least ${count} (not all counted yet)` : count + age;
+  const text = countedMs === null ? `at least ${count} (the count is incomplete)` : count + age;
   const freed = reclaimableBytes ?? 0;
   const saving = freed < RECLAIMABLE_BYTES_MIN ? '' : ` ("hearsay compact" would free about ${bytesText(freed)})`;
   return [['size', diskBytes === null ? text : `${text}, ${bytesText(diskBytes)} on disk${saving}`]];

@@ -292,6 +292,6 @@ export interface Usage {
   readonly countedMs: number | null;
   /** The size of the data directory. Null for a store in memory. */
   readonly diskBytes: number | null;
-  /** An estimate of what `hearsay compact` would free. Null if unknown. Absent up to 0.3.0. */
+  /** An estimate of what `hearsay compact` would free. Null if unknown. Earlier releases omit it. */
   readonly reclaimableBytes?: number | null;
 }

@@ -19,7 +19,7 @@ const USAGE = object(
     diskBytes: { ...orNull(COUNT), description: 'The size of the data directory. Null for a store in memory.' },
     'reclaimableBytes?': {
       ...orNull(COUNT),
-      description: 'An estimate of what `hearsay compact` would free. Null if unknown. Absent up to 0.3.0.',
+      description: 'An estimate of what `hearsay compact` would free. Null if unknown. Earlier releases omit it.',
     },
   },
   { title: 'Usage', description: 'All fields are null for a token that may read only some prefixes.' },
@@ -79,8 +79,10 @@ async function usage({ store, caller }: Call): Promise<Answer> {
   const counter = counters.get(store) ?? new KeyCounter((options) => store.inspect().list(options));
   counters.set(store, counter);
   const dir = (store.status() as { storage?: { dir: string | null } }).storage?.dir ?? null;
-  const [count, disk] = await Promise.all([counter.get(), dir === null ? null : diskUse(dir)]);
-  return {
-    json: { ...count, diskBytes: disk?.bytes ?? null, reclaimableBytes: dir === null ? null : reclaimableBytes(dir) },
-  };
+  const [count, disk, reclaimable] = await Promise.all([
+    counter.get(),
+    dir === null ? null : diskUse(dir),
+    dir === null ? null : reclaimableBytes(dir),
+  ]);
+  return { json: { ...count, diskBytes: disk?.bytes ?? null, reclaimableBytes: reclaimable } };
 }

@@ -9,7 +9,7 @@
  * begun is therefore stored with every slice: on a full disk, any of them may be the first that fits. The position that says it
  * is complete is stored only once all entries are on disk.
  */
-import { soon } from '../../system/timers.ts';
+import { Turns } from '../../system/turns.ts';
 import type { CheckpointPosition } from './log-frames.ts';
 import { type Entry, overlaid } from './overlay.ts';
 import type { Pending } from './pending.ts';
@@ -30,27 +30,6 @@ const SMALL_ENTRY_BYTES_MAX = 300;
 
 /** Time used per turn of the event loop. Other work may have to wait for more than one such step. */
 export const CHECKPOINT_STEP_MS = 1.5;
-
-const nextTurn = (): Promise<void> => new Promise((resolve) => soon(resolve));
-
-/** Decides when to yield to the event loop. */
-class Turns {
-  readonly #turnMs: () => number;
-  #beganMs = performance.now();
-
-  constructor(turnMs: () => number) {
-    this.#turnMs = turnMs;
-  }
-
-  get isOver(): boolean {
-    return performance.now() - this.#beganMs >= this.#turnMs();
-  }
-
-  async next(): Promise<void> {
-    await nextTurn();
-    this.#beganMs = performance.now();
-  }
-}
 
 /**
  * Writes `layers` (newest last) to LMDB. The position `done` is stored with the last slice, and `begun` with the others.

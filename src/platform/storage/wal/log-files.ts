@@ -32,7 +32,7 @@ export interface LogFiles {
   remove(): Promise<void>;
 }
 
-const NAMES = ['log.0', 'log.1'] as const;
+export const LOG_NAMES = ['log.0', 'log.1'] as const;
 
 /**
  * Larger writes use the thread pool. A write of this size takes a few milliseconds, a tenth of the time needed to
@@ -68,12 +68,12 @@ export class LogFilesOfDirectory implements LogFiles {
       const handle = await open(path, constants.O_RDWR | constants.O_CREAT, 0o664);
       this.#files.push({ handle, bytes: (await handle.stat()).size });
     }
-    await giveToOwner(this.#dir, NAMES);
+    await giveToOwner(this.#dir, LOG_NAMES);
     await syncStoreDirectory(this.#dir);
   }
 
   get #paths(): string[] {
-    return NAMES.map((name) => join(this.#dir, name));
+    return LOG_NAMES.map((name) => join(this.#dir, name));
   }
 
   write(turn: Turn, parts: readonly Uint8Array[], at: number): Promise<void> | undefined {

@@ -1,5 +1,5 @@
 /** The estimate of what `compact` would free. */
-import { writeFileSync } from 'node:fs';
+import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { compact } from '../../../../src/index.ts';
@@ -23,15 +23,28 @@ test.each([
   const reopened = await openLmdb({ dir });
   for (let n = 0; n < count; n++) if (n % 3 > 0) reopened.delete(keyOf(n));
   await reopened.close();
-  const estimate = reclaimableBytes(dir)!;
+  const estimate = (await reclaimableBytes(dir))!;
   const { bytesBefore, bytesAfter } = await compact({ dir });
   expect(Math.abs(estimate - (bytesBefore - bytesAfter))).toBeLessThan(bytesBefore / 10);
-  expect(reclaimableBytes(dir)).toBeLessThan(bytesAfter / 10 + 65_536);
+  expect(await reclaimableBytes(dir)).toBeLessThan(bytesAfter / 10 + 65_536);
 });
 
-test('is unknown without a data file, or with another file', () => {
+test('includes the write-ahead log of an open store', async () => {
   const dir = temporaryDir();
-  expect(reclaimableBytes(dir)).toBeNull();
+  const store = await openStore({ dir });
+  // The first commits bypass the log.
+  for (let round = 0; round < 30; round++)
+    await store.batch(() => Array.from({ length: 500 }, (_, n) => store.register(`${n}`).set(round)));
+  const logBytes = readdirSync(dir)
+    .filter((name) => name.startsWith('log.'))
+    .reduce((sum, name) => sum + statSync(join(dir, name)).size, 0);
+  expect(logBytes).toBeGreaterThan(100_000);
+  await expect.poll(() => reclaimableBytes(dir)).toBeGreaterThanOrEqual(logBytes);
+});
+
+test('is unknown without a data file, or with another file', async () => {
+  const dir = temporaryDir();
+  expect(await reclaimableBytes(dir)).toBeNull();
   writeFileSync(join(dir, 'data.mdb'), 'x'.repeat(10_000));
-  expect(reclaimableBytes(dir)).toBeNull();
+  expect(await reclaimableBytes(dir)).toBeNull();
 });
