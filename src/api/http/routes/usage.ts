@@ -32,7 +32,7 @@ export const USAGE_ROUTES: readonly Route[] = [
     /**
      * `keys` is the number of keys, `countedMs` when they were counted, and `diskBytes` the size of the data directory
      * (null in memory). The node counts on request, in short slices. If that takes over 25 ms, it reuses the result for
-     * 20 times as long as the count took. A request waits at most 0.5 s, then gets the previous count. During the first
+     * 20 times as long as the count took. A request waits 0.5 s for a count, then gets the previous one. During the first
      * count, `countedMs` is null and `keys` is a lower bound. `keys` covers one space, and `diskBytes` all spaces on
      * the node.
      */
