@@ -702,8 +702,9 @@ export class Node extends ReplicaView {
         // All data is durable. A disk without room for the exact time must not fail the call.
         await this.#commitContact().catch(() => {});
       }
-      // The last try of a stalled commit may have failed before this call.
-      if (this.#hasFailedClosing && this.ownRoom !== undefined) throw this.#failure;
+      // A commit may have failed between `stopWriting` and this call. The owner of a named space reports its failure.
+      const isOwnFailure = this.#replica.spaceName === undefined && this.#failure?.code === 'StorageFailed';
+      if (this.#hasFailedClosing && (this.ownRoom !== undefined || isOwnFailure)) throw this.#failure;
     } finally {
       if (this.#state !== 'failed') this.#state = 'closed';
       this.#commits.rejectReaders(storeClosed());

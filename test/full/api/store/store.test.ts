@@ -614,18 +614,22 @@ describe('a failure of the storage', () => {
     await again.register('a').set(3);
   });
 
-  test('during close rejects the close, and everything is still released', async () => {
-    const dir = temporaryDir();
-    const storage = new FaultStorage(await openLmdb({ dir }));
-    const store = await openStore({ storage });
-    storage.hold();
-    const write = store.register('a').set(1).then(String, codeOf);
-    const closed = store.close();
-    storage.fail();
-    await expect(closed).rejects.toMatchObject({ code: 'StorageFailed' });
-    expect(await write).toBe('StorageFailed');
-    await openStore({ dir });
-  });
+  test.each(['open', 'being committed'])(
+    'during close rejects it if a batch is %s, and releases everything',
+    async (batch) => {
+      const dir = temporaryDir();
+      const storage = new FaultStorage(await openLmdb({ dir }));
+      const store = await openStore({ storage });
+      storage.hold();
+      const write = store.register('a').set(1).then(String, codeOf);
+      if (batch !== 'open') while (storage.underWayCount === 0) await nextTurn();
+      const closed = store.close();
+      storage.fail();
+      await expect(closed).rejects.toMatchObject({ code: 'StorageFailed' });
+      expect(await write).toBe('StorageFailed');
+      await openStore({ dir });
+    },
+  );
 });
 
 describe('closing', () => {
