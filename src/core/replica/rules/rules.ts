@@ -169,7 +169,7 @@ export class Rules {
     this.restores?.changed(path, before, after);
     if (path[0] !== SYSTEM) {
       this.#usage.changed(path, before.entries, after.entries);
-      this.happenedTakes.changed(path, before.entries, after.entries);
+      if (path.endsWith('\0c')) this.happenedTakes.changed(path, before.entries, after.entries);
     } else if (isNote(path)) this.#hasNotes = true;
     else if (path.startsWith(NOTICES)) this.#notices.changed(path, after);
   }
