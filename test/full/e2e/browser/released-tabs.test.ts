@@ -235,6 +235,9 @@ for (const version of ['0.1.0b', '0.1.0c', '0.2.0'] as const)
       const [first, old] = [await tabs.visit('current'), await tabs.visit('older')];
       expect(await incrementIn(old)).toBeUndefined();
       await setState(old, 'frozen');
+      // The command returns before the tab has left the lock's queue. If it got the lock just then, the next leader would take it
+      // for a hung one, and postpone the conversion (older-tabs.ts).
+      await eventually(async () => expect((await first.evaluate(() => navigator.locks.query())).pending).toEqual([]));
       // The next leader has never heard of the frozen tab, so it sends no frames.
       await first.evaluate(() => store.close());
       const leader = await tabs.visit('current');
