@@ -34,10 +34,10 @@ export const readTotals = (reader: Reader): Totals & { begin: number } => ({
 });
 
 /** Returns the chain of a live dot, with its totals as of that dot. */
-export const chainOf = (entry: Pick<Entry, 'actor' | 'body'>): Chain => ({
-  actor: entry.actor,
-  ...readTotals(new Reader(entry.body)),
-});
+export function chainOf({ actor, body }: Pick<Entry, 'actor' | 'body'>): Chain {
+  const { begin, plus, minus } = readTotals(new Reader(body));
+  return { actor, begin, plus, minus };
+}
 
 /** Returns the chains that a reset tombstone lists, with the totals that the reset saw. Throws `Malformed`. */
 export function readMark(body: Uint8Array): Chain[] {

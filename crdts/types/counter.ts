@@ -101,9 +101,7 @@ export function addToCounter(path: Path, amount: number): Edit {
     path,
     isOwnOnly: true,
     decide(seen, { actor, n }) {
-      const [newest] = ofKind(seen, 'live')
-        .filter((entry) => entry.actor === actor)
-        .sort((a, b) => b.n - a.n);
+      const newest = newestOf(seen, actor);
       // An undo's chain keeps the amount that its link describes.
       const own = newest && rankOf(newest.time) === RESTORED ? undefined : newest;
       const fresh: Chain = { actor, begin: n, plus: 0, minus: 0 };
@@ -117,8 +115,16 @@ export function addToCounter(path: Path, amount: number): Edit {
   };
 }
 
+function newestOf(entries: readonly Entry[], actor: Actor): Entry | undefined {
+  let newest: Entry | undefined;
+  for (const entry of entries)
+    if (entry.kind === 'live' && entry.actor === actor && entry.n > (newest?.n ?? 0)) newest = entry;
+  return newest;
+}
+
 const grown = (chain: Chain, amount: number): Chain => ({
-  ...chain,
+  actor: chain.actor,
+  begin: chain.begin,
   plus: chain.plus + Math.max(0, amount),
   minus: chain.minus + Math.max(0, -amount),
 });

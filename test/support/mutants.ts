@@ -479,13 +479,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'own-chain',
     without: 'a chain is extended only by the actor that began it',
     failure: 'CounterNotExact',
-    patches: [
-      patch(
-        'crdts/types/counter.ts',
-        '.filter((entry) => entry.actor === actor)',
-        '.filter((entry) => entry.actor !== null)',
-      ),
-    ],
+    patches: [patch('crdts/types/counter.ts', 'entry.actor === actor && entry.n >', 'actor !== null && entry.n >')],
   },
   {
     rule: 'seen-mark',

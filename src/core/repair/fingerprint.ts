@@ -10,7 +10,7 @@
  * Records with a time to live are excluded, because replicas remove expired records at different times. Whether a
  * record has a time to live depends only on its live dots, so a record may enter or leave the sum whenever it changes.
  */
-import { fromByteString, Writer } from '../../../crdts/bytes.ts';
+import { fromByteString, isSameBytes, Writer } from '../../../crdts/bytes.ts';
 import { EMPTY_RECORD, type Entry, expiryOf, type StoredRecord, without } from '../../../crdts/record.ts';
 
 export const FINGERPRINT_BYTES = 16;
@@ -20,6 +20,9 @@ export const PATH_BUCKETS = 256;
 
 export const bucketOf = (path: string, hash: (bytes: Uint8Array) => Uint8Array): number =>
   hash(fromByteString(path))[0] as number;
+
+/** A counter's payload fits. A large value must not stay in memory for the sake of its hash. */
+const REMEMBERED_BYTES_MAX = 32;
 
 const writer = new Writer();
 
@@ -31,6 +34,10 @@ const counted = ({ entries }: StoredRecord): readonly Entry[] =>
 export class Fingerprint {
   readonly #lanes = new Int32Array(4);
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
+  /** The dot that was hashed last. Each addition to a busy counter replaces that dot, and so needs one hash instead of two. */
+  #lastEntry: Entry | undefined;
+  #lastPath = '';
+  readonly #lastHash = new Int32Array(4);
 
   constructor(hash: (bytes: Uint8Array) => Uint8Array, saved?: Uint8Array) {
     this.#hash = hash;
@@ -68,8 +75,21 @@ export class Fingerprint {
     for (const entry of counted(row)) this.#sum(path, entry, 1);
   }
 
-  #sum(path: string, { actor, n, time, kind, body }: Entry, sign: 1 | -1): void {
-    if (kind !== 'live') return;
+  #sum(path: string, entry: Entry, sign: 1 | -1): void {
+    if (entry.kind !== 'live') return;
+    if (!this.#isLastHashed(path, entry)) this.#hashDot(path, entry);
+    for (let i = 0; i < 4; i++)
+      this.#lanes[i] = (this.#lanes[i] as number) + Math.imul(sign, this.#lastHash[i] as number);
+  }
+
+  #isLastHashed(path: string, { actor, n, time, body }: Entry): boolean {
+    const last = this.#lastEntry;
+    if (last === undefined || last.n !== n || last.time !== time) return false;
+    return last.actor === actor && this.#lastPath === path && isSameBytes(last.body, body);
+  }
+
+  #hashDot(path: string, entry: Entry): void {
+    const { actor, n, time, body } = entry;
     writer.reset().byteString(actor);
     writer.varint(n);
     writer.varint(time);
@@ -77,13 +97,14 @@ export class Fingerprint {
     writer.bytes(body);
     const digest = this.#hash(writer.view());
     for (let i = 0; i < 4; i++) {
-      const word =
+      this.#lastHash[i] =
         ((digest[4 * i] as number) << 24) |
         ((digest[4 * i + 1] as number) << 16) |
         ((digest[4 * i + 2] as number) << 8) |
         (digest[4 * i + 3] as number);
-      this.#lanes[i] = (this.#lanes[i] as number) + Math.imul(sign, word);
     }
+    this.#lastPath = path;
+    this.#lastEntry = body.length <= REMEMBERED_BYTES_MAX ? entry : undefined;
   }
 
   bytes(): Uint8Array {

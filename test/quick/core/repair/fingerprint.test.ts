@@ -1,0 +1,33 @@
+import { expect, test, vi } from 'vitest';
+import type { Actor } from '../../../../crdts/dot.ts';
+import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../../crdts/record.ts';
+import { Fingerprint } from '../../../../src/core/repair/fingerprint.ts';
+import { sha256 } from '../../../../src/platform/system/hash.ts';
+
+const recordOf = (fields: Partial<Entry>): StoredRecord => ({
+  entries: [{ actor: 'aaaaaaaa' as Actor, n: 1, time: 1, kind: 'live', expires: 0, body: Uint8Array.of(1), ...fields }],
+  causalContext: null,
+});
+
+test('successive writes to one record take one hash each, and leave the fingerprint of the last', () => {
+  const hash = vi.fn(sha256);
+  const running = new Fingerprint(hash);
+  for (let n = 1; n <= 10; n++) running.change('p', n === 1 ? EMPTY_RECORD : recordOf({ n: n - 1 }), recordOf({ n }));
+  const recomputed = new Fingerprint(sha256);
+  recomputed.addRow('p', recordOf({ n: 10 }));
+  expect(running.bytes()).toEqual(recomputed.bytes());
+  expect(hash).toHaveBeenCalledTimes(10);
+});
+
+test.each([
+  ['path', 'q', {}],
+  ['actor', 'p', { actor: 'bbbbbbbb' as Actor }],
+  ['number', 'p', { n: 2 }],
+  ['time', 'p', { time: 2 }],
+  ['payload', 'p', { body: Uint8Array.of(2) }],
+])('a dot that is read back with a corrupt %s does not cancel the one that was written', (_, path, fields) => {
+  const fingerprint = new Fingerprint(sha256);
+  fingerprint.addRow('p', recordOf({}));
+  fingerprint.change(path, recordOf(fields), EMPTY_RECORD);
+  expect(fingerprint.isZero).toBe(false);
+});
