@@ -132,7 +132,8 @@ function sizeFacts(usage: Usage | undefined): (readonly [string, string])[] {
   const count = `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}`;
   const ageMs = Date.now() - (countedMs ?? 0);
   const age = ageMs < FRESH_MS ? '' : ` (counted ${secondsText(ageMs / 1_000)} ago)`;
-  const text = countedMs === null ? `at least ${count} (the count is incomplete)` : count + age;
+  const unfinished = keys === 0 ? 'keys not counted yet' : `at least ${count} (the count is incomplete)`;
+  const text = countedMs === null ? unfinished : count + age;
   const freed = reclaimableBytes ?? 0;
   const saving = freed < RECLAIMABLE_BYTES_MIN ? '' : ` ("hearsay compact" would free about ${bytesText(freed)})`;
   return [['size', diskBytes === null ? text : `${text}, ${bytesText(diskBytes)} on disk${saving}`]];
