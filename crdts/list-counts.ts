@@ -17,7 +17,7 @@
  */
 import { toByteString } from './bytes.ts';
 import { AT, ITEM, TO } from './list-fields.ts';
-import { endOfName, fieldPrefix, nameAt, type Path, typed } from './path.ts';
+import { endOfName, fieldPrefix, nameAt, type Path, TYPE_BYTES, typed } from './path.ts';
 import { isPosition } from './positions.ts';
 import type { Entry } from './record.ts';
 import { firstIndex } from './search.ts';
@@ -235,6 +235,8 @@ const isPermanent = (entries: readonly Entry[] = []): boolean =>
 
 /** The cached counts of the lists in one store. All handles of a list share them. */
 export class Lists {
+  /** The Redis port raises it. */
+  capacity = LISTS_MAX;
   readonly #counts = new Map<Path, ListCounts>();
   /** The most recently used list, which is last in `#counts`. */
   #last: Path | undefined;
@@ -250,8 +252,7 @@ export class Lists {
     this.#last = path;
     this.#counts.delete(path);
     this.#counts.set(path, counts);
-    const [oldest] = this.#counts.keys();
-    if (this.#counts.size > LISTS_MAX) this.forget(oldest as Path);
+    if (this.#counts.size > this.capacity) this.#drop(...this.#counts.entries().next().value!);
     return counts;
   }
 
@@ -266,16 +267,19 @@ export class Lists {
   }
 
   #changed(path: Path, versions: readonly (readonly Entry[])[], isSeen: boolean): void {
-    for (const [list, counts] of this.#counts)
-      if (path.startsWith(list)) counts.changed(path.slice(list.length), versions, isSeen);
+    // Each of the maps around the record may be a list.
+    for (let at = endOfName(path, 0); at > 0 && path[at] === TYPE_BYTES.map; at = endOfName(path, at))
+      this.#counts.get(path.slice(0, at + 1))?.changed(path.slice(at + 1), versions, isSeen);
   }
 
   /** Drops the counts of the lists that overlap `prefix`, after a change that was not reported record by record. */
   forget(prefix: Path): void {
-    for (const [list, counts] of this.#counts) {
-      if (!list.startsWith(prefix) && !prefix.startsWith(list)) continue;
-      counts.version++;
-      this.#counts.delete(list);
-    }
+    for (const [list, counts] of this.#counts)
+      if (list.startsWith(prefix) || prefix.startsWith(list)) this.#drop(list, counts);
+  }
+
+  #drop(list: Path, counts: ListCounts): void {
+    counts.version++;
+    this.#counts.delete(list);
   }
 }
