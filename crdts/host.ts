@@ -3,6 +3,7 @@
  * handles share: testing whether a record is present, and removing it, each by the rule of its type.
  */
 import { readStored } from './corruption.ts';
+import { isDeadlinePath } from './deadline-path.ts';
 import { HearsayError } from './error.ts';
 import type { Lists } from './list-counts.ts';
 import { endOfPrefix, type Path, typeOf } from './path.ts';
@@ -111,11 +112,13 @@ export const readRecord = <Result>(
 
 /**
  * Returns true if the record is present by the rule of its type. A stock's ledger never is, so no listing shows it and
- * no delete removes it (stock-ledger.ts). Throws `RecordDamaged` if the path has no valid type.
+ * no delete removes it (stock-ledger.ts). A key's deadline is present only for deletes, which pass 0 as the time (deadline.ts).
+ * Throws `RecordDamaged` if the path has no valid type.
  */
 export function isPresent(path: Path, entries: readonly Entry[], nowMs: number): boolean {
   const type = readStored(path, () => typeOf(path));
   if (type === 'counter' && isLedgerPath(path)) return false;
+  if (type === 'flag' && nowMs !== 0 && isDeadlinePath(path)) return false;
   return type === 'register' || type === 'counter' ? hasLiveEntry(entries, nowMs) : isOn(entries, nowMs);
 }
 

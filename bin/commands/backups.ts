@@ -163,7 +163,10 @@ function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): str
       `To leave the new amount in ${counted(recounted.count, 'stock')} that you have created again; --add-amounts adds the old one:`,
       recounted,
     ),
-    ...section(`To leave ${counted(kept.count, 'existing key')} with parts missing; --parts brings those back:`, kept),
+    ...section(
+      `To leave ${counted(kept.count, 'existing key')} with parts missing; --parts brings those back, unless the key had a deadline:`,
+      kept,
+    ),
     ...section(`The backup lacks the contents of ${counted(withoutContents.count, 'file')}:`, withoutContents),
     ...(earlier.length > 0 ? ['Earlier deletes, which stay unless you choose their backup:'] : []),
     ...earlier.map(

@@ -91,7 +91,7 @@ function keyText(value: Value | undefined, column: string, line: number): string
   );
 }
 
-const ITEM_FIELDS = new Set(['key', 'fields', 'type', 'value', 'element', 'expiresMs']);
+const ITEM_FIELDS = new Set(['key', 'fields', 'type', 'value', 'element', 'expiresMs', 'keyExpiresMs']);
 
 /** Whether a value is meant as an item of hearsay's own format. Its type may be misspelt. */
 export const isExportItem = (value: unknown): boolean =>

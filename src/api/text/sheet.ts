@@ -2,6 +2,7 @@
  * Collects the items of an export into a CSV file with one row per key (cells.ts). The columns are known only after the
  * last item, so the rows are held in memory. The limits are those of import, so that every file can be imported again.
  */
+import type { DEADLINE_FIELD } from '../../../crdts/deadline-path.ts';
 import type { Json } from '../http/json.ts';
 import { cellOf, type Column, csvLine, headerOf, KEY_HEADER } from './cells.ts';
 
@@ -22,6 +23,8 @@ export interface SheetItem {
 
 /** The fields that hold a chunk of a document (crdts/chunk-path.ts) or an item of a list (crdts/list-fields.ts). */
 const INNER_FIELD = /^(?:~doc:|\|[A-Za-z]\S{8,}$)/;
+
+const DEADLINE: typeof DEADLINE_FIELD = '~key-ttl';
 
 export class Sheet {
   readonly #columns = new Map<string, number>([[KEY_HEADER, 0]]);
@@ -51,6 +54,8 @@ export class Sheet {
       return;
     }
     if (expiresMs !== undefined) this.expiringCount++;
+    // Without its time, the flag would say that the key never expires.
+    if (type === 'flag' && fields[0] === DEADLINE) return;
     if (key !== this.#key) {
       this.#endRow();
       [this.#key, this.#cells] = [key, [cellOf(key)]];

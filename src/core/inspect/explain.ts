@@ -9,6 +9,7 @@
  * Results are paged, because a set of a million elements has a million records. Each page is limited in records and in
  * bytes. Of a record with very many dots, only the first are listed.
  */
+import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { dotCountOf } from '../../../crdts/clock.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/dot.ts';
 import { endOfPrefix, type ParsedPath, type Path, parsePath, typed } from '../../../crdts/path.ts';
@@ -38,6 +39,9 @@ import { plainNumber, valueOf } from './reading.ts';
 import { stockStory } from './stock-story.ts';
 import { validatedRows } from './validated-rows.ts';
 import { duration, isAhead, nameOf, namedDot, type Subject, writerOf } from './subject.ts';
+
+const DEADLINE_RULE =
+  "This flag is the key's deadline. Once it has expired, the whole key has, and waits for a member to delete it.";
 
 /** The maximum number of replaced values per record. */
 const REPLACED_MAX = 100;
@@ -118,7 +122,7 @@ export function explainRecord(subject: Subject, path: Path, row: StoredRecord, b
     ...placeOf(path),
     isPresent: value !== undefined,
     ...(value !== undefined && { value }),
-    rule: RULES[type],
+    rule: isDeadlinePath(path) ? DEADLINE_RULE : RULES[type],
     ...(expires !== 0 && { expiresMs: expires }),
     dots: listed.map((explained) => explainDot(subject, type, explained, budget, chainsMax)),
     ...(listed.length < all.length && { dotCount: all.length }),

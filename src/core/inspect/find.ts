@@ -3,6 +3,7 @@
  * request scans a limited number of records and returns a cursor, even if it found nothing. `expiring` scans the expiry
  * index instead, soonest first. Each search is a generator that yields every few milliseconds.
  */
+import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { PATHS_END } from '../../../crdts/engine.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import {
@@ -174,7 +175,7 @@ function* findExpiring(subject: Subject, options: FindOptions): Generator<void, 
       scanned++;
       for (const [, row] of rowsOrGaps(engine, path, `${path}\0`)) {
         if (row === null) items.push({ ...corruptAt(path), expiresMs: expires });
-        else if (expiryOf(row.entries) === expires && isPresent(path, row.entries, nowMs))
+        else if (expiryOf(row.entries) === expires && (isDeadlinePath(path) || isPresent(path, row.entries, nowMs)))
           items.push({ ...placeOf(path), bytes: bytesOf(path, row), expiresMs: expires });
       }
     }

@@ -244,7 +244,8 @@ export class Components extends Inputs {
     // Otherwise expiry could also delete a winning *off*: an edit planned for a record is invalid once its removal
     // has run.
     isLeftAlone: (path) => this.removals.notes.isAbout(path),
-    retain: (path) => this.roleHooks.duplicates?.retain(path, this.now) === true,
+    retain: (path) =>
+      this.roleHooks.keyExpiry?.retain(path) === true || this.roleHooks.duplicates?.retain(path, this.now) === true,
     write: (edits) => this.write(edits),
   });
   readonly rescue = new DocumentRescue(this.core, {

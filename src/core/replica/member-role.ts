@@ -33,6 +33,7 @@ import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { BaseMaker, basesOfRound } from './members/base-maker.ts';
 import { Comparison } from './checks/comparison.ts';
 import { ExpiryTurns } from './data/expiry-turns.ts';
+import { KeyExpiry } from './data/key-expiry.ts';
 import { Founding } from './links/founding.ts';
 import { LeafQuorums } from './leaves/leaf-quorums.ts';
 import { checkIsMember, Leaves } from './leaves/leaves.ts';
@@ -59,6 +60,7 @@ export class MemberRole implements RoleHooks {
   readonly trashNotes: TrashNotes;
   readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
+  readonly keyExpiry: KeyExpiry;
   readonly wallClock: WallClock;
   readonly journal: Journal;
   readonly writerIds: WriterIds;
@@ -93,6 +95,12 @@ export class MemberRole implements RoleHooks {
     });
     this.trashNotes = new TrashNotes(core, now, writing);
     this.expiryTurns = new ExpiryTurns(core);
+    this.keyExpiry = new KeyExpiry({
+      core,
+      turns: this.expiryTurns,
+      replica: parts.replica,
+      areHoldersPresent: () => this.trashNotes.areHoldersPresent,
+    });
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#authors = new Authors(core.engine, core.identity, (edit) => writing.applyWhole([edit]));
@@ -274,6 +282,7 @@ export class MemberRole implements RoleHooks {
   sweep(now: Now): void {
     this.rules.sweep(now);
     this.duplicates.sweep(now);
+    this.keyExpiry.sweep(now);
     this.#baseMaker.advance(now);
   }
 

@@ -114,6 +114,7 @@ export class Progress {
     parts.expiry.sweep(now);
     parts.rescue.sweep();
     roleHooks.sweep(now);
+    if (roleHooks.keyExpiry?.isDeleting) this.#sweepMs = this.#sweepStartMs + core.pace.sweepMs / 20;
     parts.engine.prune();
     parts.space?.swept(now);
   }

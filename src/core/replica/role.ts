@@ -28,6 +28,7 @@ import type { Monitor, MonitorParts } from './members/monitor.ts';
 import type { Outcomes } from './outcomes/outcomes.ts';
 import type { Peer } from './links/peer.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
+import type { KeyExpiry, KeyExpiryParts } from './data/key-expiry.ts';
 import type { TrashNotes } from './data/trash-notes.ts';
 import type { Duplicates } from './retries/duplicates.ts';
 import type { Roster } from './members/roster.ts';
@@ -48,6 +49,7 @@ export interface RoleParts {
   readonly history: History | null;
   /** Components that are created after the role, so its constructor must not use them. */
   readonly replica: FoundingParts & {
+    readonly write: KeyExpiryParts['replica']['write'];
     readonly requests: Requests;
     readonly roster: Roster;
     readonly removals: { readonly isIdle: boolean };
@@ -82,6 +84,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly duplicates?: Duplicates;
   /** Members only. */
   readonly trashNotes?: TrashNotes;
+  /** Members only. */
+  readonly keyExpiry?: KeyExpiry;
   /** Null on a member. */
   readonly refusals: RefusalInbox | null;
   /** Absent on a member. */

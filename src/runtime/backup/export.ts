@@ -13,6 +13,8 @@
  * A store loads this file on first use.
  */
 import { documentsAt } from '../../../crdts/chunk-path.ts';
+import { copyFilter, deadlineOf, keyPrefixOf, type Read } from '../../../crdts/deadline.ts';
+import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { Engine, isCorruptionError, PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/handles.ts';
@@ -78,20 +80,24 @@ export async function* exportedItems(
   const stocks = new Stocks({
     scan: (start, end) => Array.from(engine.records(start, end), ([path, row]) => [path, removed.shown(path, row)]),
   });
+  // Most stores have nothing that expires, and save a read for each key.
+  const mayExpire = engine.expired(Number.MAX_SAFE_INTEGER - 1, 1).length > 0;
+  const read: Read = (path) => (mayExpire ? removed.seen(path, engine.storedRecord(path)?.entries ?? []) : []);
+  const isCopied = copyFilter(read, nowMs);
   for (const [path, { entries: stored }] of rows) {
-    for (const each of valuesIn(path, removed.seen(path, stored), nowMs)) {
+    for (const each of valuesIn(path, removed.seen(path, stored), isCopied)) {
       if (isStockFlag(path)) {
-        yield* stocks.itemsAt(path);
+        yield* stocks.itemsAt(path).map((item) => withDeadline(item, path, read, nowMs));
         continue;
       }
-      const item = itemAt(path, each, nowMs);
+      const item = withDeadline(itemAt(path, each, nowMs), path, read, nowMs);
       const isWhole =
         !isFileItem(item) || (files && contentsOf !== undefined && (yield* contentsOf(engine, item, signal)));
       yield isWhole ? item : { ...item, lacksContents: true };
       if (!files || contentsOf === undefined || item.type !== 'register' || each.length === 1) continue;
       for (const loser of rivals(each, nowMs)
         .slice(1)
-        .map((entry) => itemAt(path, [entry], nowMs)))
+        .map((entry) => withDeadline(itemAt(path, [entry], nowMs), path, read, nowMs)))
         if (isFileItem(loser) && !(yield* contentsOf(engine, loser, signal, true)))
           yield {
             ...loser,
@@ -124,11 +130,14 @@ export function* shownItems(
       .map(([path]) => [path, stocks.itemsAt(path)]),
   );
   if (stocks.corrupt.length > 0) throw incomplete(stocks.corrupt);
+  const byPath = new Map(records);
+  const read: Read = (path) => byPath.get(path) ?? [];
+  const isCopied = copyFilter(read, nowMs);
   for (const [path, entries] of records)
-    for (const each of valuesIn(path, entries, nowMs)) {
+    for (const each of valuesIn(path, entries, isCopied)) {
       signal?.throwIfAborted();
       for (const item of stockItems.get(path) ?? [itemAt(path, each, nowMs)])
-        yield isFileItem(item) ? { ...item, lacksContents: true } : item;
+        yield withDeadline(isFileItem(item) ? { ...item, lacksContents: true } : item, path, read, nowMs);
     }
 }
 
@@ -162,10 +171,17 @@ class Stocks {
 }
 
 /** Every chunk of a document is exported, even if several share one record. */
-const valuesIn = (path: Path, entries: readonly Entry[], nowMs: number): (readonly Entry[])[] =>
-  (documentsAt(path) === null ? [entries] : entries.map((entry) => [entry])).filter((each) =>
-    isPresent(path, each, nowMs),
-  );
+const valuesIn = (
+  path: Path,
+  entries: readonly Entry[],
+  isCopied: ReturnType<typeof copyFilter>,
+): (readonly Entry[])[] =>
+  (documentsAt(path) === null ? [entries] : entries.map((entry) => [entry])).filter((each) => isCopied(path, each));
+
+function withDeadline(item: ExportedItem, path: Path, read: Read, nowMs: number): ExportedItem {
+  const keyExpiresMs = deadlineOf(read, keyPrefixOf(path))?.atMs ?? 0;
+  return keyExpiresMs > nowMs && !isDeadlinePath(path) ? { ...item, keyExpiresMs } : item;
+}
 
 /** No prefix may contain another. */
 function* rowsUnder(

@@ -32,10 +32,10 @@ export async function* contentItems(
   signal: AbortSignal | undefined,
   isLoser = false,
 ): AsyncGenerator<ExportedItem, boolean> {
-  const { key, expiresMs } = item;
+  const { key, expiresMs, keyExpiresMs } = item;
   const description = descriptionIn(item.value) as FileDescription;
   const { file, hash, size } = description;
-  const expiry = expiresMs === undefined ? {} : { expiresMs };
+  const expiry = { ...(expiresMs !== undefined && { expiresMs }), ...(keyExpiresMs !== undefined && { keyExpiresMs }) };
   try {
     const contents = storedContents(readerOf(engine), key, description);
     if (contents === undefined) return false;
@@ -73,7 +73,8 @@ export async function importWithFiles(
 ): Promise<ImportResult> {
   if (!items.some((item) => isContents(item) || isFileItem(item))) return write(items);
   const nowMs = Date.now();
-  const isLive = ({ expiresMs = 0 }: ExportedItem): boolean => expiresMs === 0 || expiresMs > nowMs;
+  const isLive = ({ expiresMs = 0, keyExpiresMs = 0 }: ExportedItem): boolean =>
+    [expiresMs, keyExpiresMs].every((ms) => ms === 0 || ms > nowMs);
   const contents = items.filter((item) => isContents(item) && isLive(item));
   // The chunks are started in order, and share commits.
   let chunks: Promise<void>[] = [];

@@ -62,10 +62,12 @@ export interface Plan {
 
 type Read = (path: Path) => readonly Entry[];
 
+export const receiptPathOf = (path: Path, targetPath: Path): Path => `${MOVE_NOTES}r${digestOf([path, targetPath])}`;
+
 /** `read` reads the target. Returns null for a conflict. */
 export function planOf(record: SourceRecord, read: Read, options: ConflictOptions, nowMs: number): Plan | null {
   const { path, targetPath } = record;
-  const receiptPath = `${MOVE_NOTES}r${digestOf([path, targetPath])}`;
+  const receiptPath = receiptPathOf(path, targetPath);
   return typeOf(path) === 'counter'
     ? counterPlan(record, read, receiptPath, options)
     : valuePlan(record, read, receiptPath, options, nowMs);

@@ -13,8 +13,10 @@
 import { randomUUID } from 'node:crypto';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
+import { copyFilter, deadlineOf, keyPrefixOf } from '../../../crdts/deadline.ts';
+import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { HearsayError } from '../../../crdts/error.ts';
-import { isPresent } from '../../../crdts/handles.ts';
+import { isPresent } from '../../../crdts/host.ts';
 import { endOfName, endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { isStockFlag } from '../../../crdts/stock-records.ts';
@@ -28,7 +30,7 @@ import { type Contents, type RecordReader, storedContents } from '../files/store
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
-import { type ConflictOptions, dotsOf, type Plan, planOf, type SourceRecord } from './move-plan.ts';
+import { type ConflictOptions, dotsOf, type Plan, planOf, receiptPathOf, type SourceRecord } from './move-plan.ts';
 import { type StockHosts, StockMove, withAllShares } from './move-stocks.ts';
 
 /** One of the two spaces. file-transfer.ts has the contracts of the methods. */
@@ -129,6 +131,7 @@ function readStep(
   const records: SourceRecord[] = [];
   let [dotCount, bytes, fileBytes] = [0, 0, 0];
   let lastKey: Path = '';
+  const isCopied = copyFilter(readerOf(engine), nowMs);
   for (const [path, row] of engine.records(from, endOfPrefix(start))) {
     const load = Math.max(dotCount / STEP_DOTS, bytes / STEP_BYTES, fileBytes / STEP_FILE_BYTES);
     if (load >= (path.startsWith(lastKey) ? SPLIT_FACTOR : 1))
@@ -136,7 +139,7 @@ function readStep(
     lastKey = path.slice(0, endOfName(path, 0));
     const entries = removed.seen(path, row.entries);
     dotCount += Math.max(1, entries.length);
-    if (!isPresent(path, entries, nowMs)) continue;
+    if (!isCopied(path, entries)) continue;
     const item = parsePath(path);
     const [value, ...others] =
       item.type === 'register' && item.fields.length === 0 ? registerConflicts(entries, nowMs) : [];
@@ -163,20 +166,52 @@ class Step {
   readonly #records: readonly SourceRecord[];
   readonly #stocks: readonly StockMove[];
   readonly #options: MoveOptions;
+  /** The source's keys with a deadline, if the target has data of its own under that key. The deadline would end that too. */
+  readonly #contested: ReadonlySet<Path>;
   readonly #left = new Map<SourceRecord, LeftRecord['reason']>();
 
   constructor(source: Side, target: Side, records: readonly SourceRecord[], options: MoveOptions) {
     this.#source = source;
     this.#target = target;
-    this.#records = records.filter(({ path }) => !isStockFlag(path));
+    // A deadline that has just passed hides only what was written before it, so deadlines go last.
+    this.#records = records
+      .filter(({ path }) => !isStockFlag(path))
+      .toSorted((a, b) => Number(isDeadlinePath(a.path)) - Number(isDeadlinePath(b.path)));
     this.#stocks = records
       .filter(({ path }) => isStockFlag(path))
       .map((each) => new StockMove(each, options.hosts, options));
     this.#options = options;
+    const readSource = readerOf(engineOf(source));
+    const targetKeys = new Map(records.map(({ path, targetPath }) => [keyPrefixOf(path), keyPrefixOf(targetPath)]));
+    const expiring = [...targetKeys].filter(([key]) => (deadlineOf(readSource, key)?.atMs ?? 0) > Date.now());
+    this.#contested = new Set(expiring.filter((keys) => this.#hasOwnData(...keys)).map(([key]) => key));
   }
 
   #plan(record: SourceRecord, read = readerOf(engineOf(this.#target))): Plan | null {
+    const { prefer } = this.#options;
+    const isContested = this.#contested.has(keyPrefixOf(record.path));
+    if (this.#isUndecided(record)) return null;
+    if (isContested && prefer === 'target' && isDeadlinePath(record.path))
+      return { edits: [], isCopied: false, needsAllHolders: false };
     return planOf(record, read, this.#options, Date.now());
+  }
+
+  #isUndecided({ path }: SourceRecord): boolean {
+    return this.#options.prefer === undefined && this.#contested.has(keyPrefixOf(path));
+  }
+
+  /** Whether the target's key begins with data that no move has brought. */
+  #hasOwnData(sourceKey: Path, targetKey: Path): boolean {
+    const { records } = this.#target;
+    let movedCount = 0;
+    for (const [path, entries] of records.scan(targetKey, endOfPrefix(targetKey))) {
+      if (!isPresent(path, entries, Date.now())) continue;
+      if (records.entries(receiptPathOf(sourceKey + path.slice(targetKey.length), path)).length === 0) return true;
+      movedCount++;
+      // An earlier step has begun to move this key.
+      if (movedCount > STEP_DOTS) break;
+    }
+    return false;
   }
 
   /** Returns how many stocks it has closed in the source. Nothing is spent unless all of them could be gathered. */
@@ -187,7 +222,8 @@ class Step {
     const quorum = { copies: 'quorum', signal } as const;
     return alone(target, this.#options, async () => {
       await source.node.quorum.pull(range, quorum);
-      for (const stock of this.#stocks) if (stock.isConflict) this.#left.set(stock.record, 'conflict');
+      for (const stock of this.#stocks)
+        if (stock.isConflict || this.#isUndecided(stock.record)) this.#left.set(stock.record, 'conflict');
       const remaining = (): StockMove[] => this.#stocks.filter(({ record }) => !this.#left.has(record));
       await withAllShares(hosts, remaining(), signal, () => {
         const spends = remaining().map((stock) => ({ stock, edits: stock.spend() }));

@@ -17,6 +17,7 @@ export const IMPORT_ITEMS: Schema = list(
     'element?': VALUE,
     'value?': VALUE,
     'expiresMs?': NUMBER,
+    'keyExpiresMs?': NUMBER,
     'allowsShortfall?': BOOLEAN,
     'names?': list(TEXT, { minItems: 1, maxItems: ITEMS_MAX }),
     'values?': list(VALUE, { minItems: 1, maxItems: ITEMS_MAX }),

@@ -57,7 +57,7 @@ export class Expiry {
     const expired = paths.filter((path) => this.#isMine(path) && this.#isOver(path, now.wallMs));
     const edits = expired.filter((path) => !retain(path)).map(removeRecord);
     if (edits.length > 0) write(edits);
-    if (turns !== null) this.#core.count('expiry: records removed');
+    if (turns !== null && edits.length > 0) this.#core.count('expiry: records removed');
   }
 
   #next(dueMs: number): Path[] {

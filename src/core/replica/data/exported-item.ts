@@ -15,6 +15,8 @@ export interface ExportedItem {
   readonly value?: Value | undefined;
   /** When the item expires, in milliseconds since the Unix epoch. */
   readonly expiresMs?: number | undefined;
+  /** The deadline of the whole key. An import sets it, or skips the item if it has passed. */
+  readonly keyExpiresMs?: number | undefined;
   /** True for a stock that allows takes that have already happened. */
   readonly allowsShortfall?: boolean | undefined;
   /** True if the value describes a file, and the export does not have its contents. */

@@ -9,9 +9,18 @@
 import { toByteString } from '../../../../crdts/bytes.ts';
 import { documentsAt } from '../../../../crdts/chunk-path.ts';
 import { readStored } from '../../../../crdts/corruption.ts';
+import { deadlinePath, isDeadlinePath } from '../../../../crdts/deadline-path.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { type Host, isPresent } from '../../../../crdts/handles.ts';
-import { elementPath, type ParsedPath, type Path, TYPE_BYTES, typed } from '../../../../crdts/path.ts';
+import {
+  checkedPath,
+  elementPath,
+  keyPrefix,
+  type ParsedPath,
+  type Path,
+  TYPE_BYTES,
+  typed,
+} from '../../../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries } from '../../../../crdts/record.ts';
 import { StockHandle } from '../../../../crdts/stock.ts';
 import { Ledger } from '../../../../crdts/stock-ledger.ts';
@@ -45,12 +54,31 @@ export function importItems(host: Host<unknown>, items: readonly ExportedItem[],
   const skippedFiles: string[] = [];
   for (const item of items) {
     if (isContents(item)) continue;
+    if (hasKeyExpired(item, host.nowMs())) {
+      result.expired++;
+      continue;
+    }
     const outcome = item.type === 'stock' ? importStock(host, item) : importItem(host, item, hasContents);
     if (outcome === undefined) skippedFiles.push(item.key);
     else result[outcome]++;
+    if (outcome === 'written' || outcome === 'unchanged') importDeadline(host, item);
   }
   const { keptStocks, ...counts } = result;
   return { ...counts, ...(keptStocks > 0 && { keptStocks }), ...(skippedFiles.length > 0 && { skippedFiles }) };
+}
+
+function hasKeyExpired(item: ExportedItem, nowMs: number): boolean {
+  const { keyExpiresMs } = item;
+  if (keyExpiresMs === undefined) return false;
+  if (Number.isSafeInteger(keyExpiresMs) && keyExpiresMs > 0) return keyExpiresMs <= nowMs;
+  throw invalid(item, 'keyExpiresMs must be a Unix time in milliseconds');
+}
+
+/** The deadline has an item of its own too, but it may have passed by the time of that item's batch. */
+function importDeadline(host: Host<unknown>, { key, keyExpiresMs }: ExportedItem): void {
+  if (keyExpiresMs === undefined) return;
+  const flag = checkedPath(deadlinePath(keyPrefix(key)));
+  if (expiryOf(host.entries(flag)) !== keyExpiresMs) host.write([turnOn(flag, keyExpiresMs)]);
 }
 
 function importStock(host: Host<unknown>, item: ExportedItem): 'written' | 'unchanged' | 'keptStocks' {
@@ -81,7 +109,7 @@ function importItem(
   if (expiresMs !== 0 && expiresMs <= nowMs) return 'expired';
   const path = pathOf(item, type);
   const entries = host.entries(path);
-  const isSame = isPresent(path, entries, nowMs) && expiryOf(entries) === expiresMs;
+  const isSame = (isDeadlinePath(path) || isPresent(path, entries, nowMs)) && expiryOf(entries) === expiresMs;
   switch (type) {
     case 'register': {
       if (value === undefined) throw invalid(item, 'a register needs a value');

@@ -8,6 +8,7 @@
  */
 import { Clock, clockOf } from '../../../../crdts/clock.ts';
 import { readStored, unlessCorrupt } from '../../../../crdts/corruption.ts';
+import { isDeadlinePath } from '../../../../crdts/deadline-path.ts';
 import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
@@ -75,6 +76,8 @@ const DISCARD_ROUNDS_MAX = 2;
 /** The writer does not get the error, which may contain secrets. */
 const FAILED = 'A write rule failed. The log of the member has the error.';
 
+const NO_DEADLINES = 'Under write rules, only a member, an admin or a Redis client may give a key a deadline.';
+
 export interface RulesParts {
   readonly core: Core;
   readonly now: () => Now;
@@ -113,6 +116,7 @@ export class Rules {
   readonly #reported = new Set<Path>();
   /** The added dots of the changes that a rule has discarded. Each verdict has its own lists. */
   readonly #discarded = new WeakSet<Change['added']>();
+  readonly #allowedDeadlines = new WeakSet<Edit>();
   readonly #write: Write;
   #hasNotes: boolean | undefined;
   #isEvaluating = false;
@@ -218,6 +222,7 @@ export class Rules {
     try {
       const refusal =
         this.#checkUndos(changes) ??
+        this.#checkDeadlines(changes, token) ??
         (this.#rules.length === 0 ? null : this.#askUntilKept(changes, token, leaf, earlier, changes === whole)) ??
         (token?.quotaBytes === undefined ? null : this.#checkQuota(changes.concat(earlier), token, token.quotaBytes)) ??
         this.#barriers.check(changes);
@@ -350,6 +355,18 @@ export class Rules {
     return path === undefined ? null : { path, key: nameAt(path, 0), reason: SURPLUS };
   }
 
+  /** A deadline makes the members delete the key, so it would get around each rule that protects a part of that key. */
+  #checkDeadlines(changes: readonly Change[], token: Grant | null): Refusal | null {
+    if (this.#rules.length === 0 || token?.mode === 'admin') return null;
+    const path = changes.find((change) => isDeadlinePath(change.path) && ofKind(change.added, 'live').length > 0)?.path;
+    return path === undefined ? null : { path, key: nameAt(path, 0), reason: NO_DEADLINES };
+  }
+
+  /** Makes `check` skip this edit of a deadline. The caller has judged it as a delete of its key. */
+  allowDeadline(edit: Edit): void {
+    this.#allowedDeadlines.add(edit);
+  }
+
   /** A batch that does not grow is always allowed, so that a user can make room. */
   #checkQuota(changes: readonly Change[], token: Grant, quota: number): Refusal | null {
     let growth = 0;
@@ -367,8 +384,9 @@ export class Rules {
     const actor = engine.actor ?? ('\0'.repeat(8) as Actor);
     let n = engine.clock.max(actor);
     const changes = new Map<Path, Change>();
-    for (const { path, decide } of edits) {
-      if (path[0] === SYSTEM) continue;
+    for (const edit of edits) {
+      const { path, decide } = edit;
+      if (path[0] === SYSTEM || this.#allowedDeadlines.has(edit)) continue;
       const earlier = changes.get(path);
       const seen = earlier?.after ?? read(path);
       const decision = decide(seen, { actor, n: ++n });

@@ -82,6 +82,11 @@ export const SYNC: readonly Metric[] = [
     count('expiry: put off, clocks disagree'),
   ),
   counter(
+    'key_expiry_postponed',
+    'Times that the delete of expired keys was postponed because a member is away, or its wall clock disagrees.',
+    count('expiry: keys wait for a holder'),
+  ),
+  counter(
     'clones_seen',
     'Times that a running clone of this store was detected.',
     count('identity: a copy of this store is running'),

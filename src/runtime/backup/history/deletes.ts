@@ -5,6 +5,8 @@
  * the key was lost. Restoring every backup would take hours. So each chain is replayed once, in memory, with only the
  * dots under the prefix and without their values.
  */
+import { copyFilter } from '../../../../crdts/deadline.ts';
+import { isDeadlinePath } from '../../../../crdts/deadline-path.ts';
 import { Clock } from '../../../../crdts/clock.ts';
 import { documentOf, isMarker } from '../../../../crdts/chunk-path.ts';
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
@@ -20,7 +22,7 @@ import type { RecordReader } from '../../files/stored-contents.ts';
 import type { BackupHeader } from '../format.ts';
 import { SpaceSums } from '../space-sums.ts';
 import type { KeptBackup } from './contract.ts';
-import { idPathOf, keyOf, kindOf, survives } from './missing.ts';
+import { hasData, idPathOf, keyOf, kindOf, survives } from './missing.ts';
 import { type Chain, piecesIn, type Shelf } from './shelf.ts';
 
 export interface Search {
@@ -98,7 +100,8 @@ export async function expiredSince(
         for (const { path, entries } of piece.records) {
           if (!path.startsWith(start) || ofKind(entries, 'live').length === 0) continue;
           if (!isExpired(entries, nowMs)) expired.delete(path);
-          else if (isPresent(path, source.entries(path), nowMs)) expired.add(path);
+          else if (isDeadlinePath(path) ? hasData(source, keyOf(path)) : isPresent(path, source.entries(path), nowMs))
+            expired.add(path);
         }
       }
     } catch (error) {
@@ -215,10 +218,11 @@ const sumsOf = (header: BackupHeader | undefined): SpaceSums => new SpaceSums(sh
 /** Returns the keys that an undelete could bring back. */
 async function keysOf(records: State['records'], { withParts }: Search): Promise<Traced[]> {
   const byKey = new Map<Path, Row[]>();
+  const isCopied = copyFilter((path) => records.get(path) ?? [], Date.now());
   let count = 0;
   for (const row of records) {
     if (++count % TURN_RECORDS === 0) await nextTurn();
-    if (!isPresent(row[0], row[1], Date.now())) continue;
+    if (isDeadlinePath(row[0]) || !isCopied(...row)) continue;
     const key = keyOf(row[0]);
     if (byKey.get(key)?.push(row) === undefined) byKey.set(key, [row]);
   }

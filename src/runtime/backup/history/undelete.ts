@@ -7,8 +7,9 @@
  * A *note* remembers the backup that was last used for a prefix. Without it, repeating the command would find the
  * delete before the mistake, and undo that too. Marks and notes are system records, so other members see them.
  */
+import { copyFilter, deadlineOf } from '../../../../crdts/deadline.ts';
+import { deadlinePath } from '../../../../crdts/deadline-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { isPresent } from '../../../../crdts/host.ts';
 import { endOfPrefix, keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf } from '../../../../crdts/record.ts';
 import { restoreRival, restoreValue } from '../../../../crdts/restore.ts';
@@ -126,7 +127,7 @@ type Row = readonly [Path, readonly Entry[]];
 /** A key that is being restored. */
 interface Current {
   readonly key: Path;
-  readonly state: 'missing' | 'exists' | 'leftover';
+  readonly state: 'missing' | 'exists' | 'leftover' | 'expiring';
   isMarked: boolean;
 }
 
@@ -177,10 +178,12 @@ export class Undelete {
   #read(from: Path, end: Path): [Row[], Path | undefined] {
     const rows: Row[] = [];
     let [count, bytes] = [0, 0];
+    const { expired } = this.#parts;
+    const isCopied = copyFilter((path) => this.#source.entries(path), Date.now());
     for (const [path, entries] of this.#source.scan(from, end)) {
       if (count >= BATCH_RECORDS || bytes >= BATCH_BYTES) return [rows, path];
       count += Math.max(1, entries.length);
-      if (!isPresent(path, entries, Date.now()) || this.#parts.expired.has(path)) continue;
+      if (!isCopied(path, entries) || expired.has(path) || expired.has(deadlinePath(keyOf(path)))) continue;
       // A store may reuse the memory of what it has returned.
       rows.push([path, entries.map((entry) => ({ ...entry, body: Uint8Array.from(entry.body) }))]);
       for (const { body } of entries) bytes += path.length + body.length;
@@ -208,7 +211,7 @@ export class Undelete {
       const current = (this.#current ??= this.#judge(path, live));
       const own = current.state === 'leftover' ? [] : editsFor(path, entries, live, current.state === 'missing');
       if (own.length === 0) continue;
-      if (current.state === 'exists' && !withParts) this.#kept.add(key);
+      if (current.state === 'expiring' || (current.state === 'exists' && !withParts)) this.#kept.add(key);
       else if (!addsAmounts && isCountedAgain(path, live)) this.#recounted.add(key);
       else if (rivals(entries, 0).some((entry) => fileIn(path, entry) !== undefined)) {
         mark(current);
@@ -231,6 +234,9 @@ export class Undelete {
     if (isMarked(live, key, this.#parts.backup)) return { key, state: 'missing', isMarked: true };
     if (kindOf(key, (each) => this.#source.entries(each)) === 'leftover')
       return { key, state: 'leftover', isMarked: false };
+    // With its deadline, the old data would end what the key has now. Without it, the old data would stay for ever.
+    const deadlineMs = deadlineOf((each) => this.#source.entries(each), key)?.atMs ?? 0;
+    if (deadlineMs > Date.now() && hasData(live, key)) return { key, state: 'expiring', isMarked: false };
     return { key, state: wasDeleted(path, this.#source, live) ? 'missing' : 'exists', isMarked: false };
   }
 
