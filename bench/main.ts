@@ -37,6 +37,7 @@ import { opening } from './storage/opening.ts';
 import { pages } from './apps/pages.ts';
 import { reads } from './storage/reads.ts';
 import { redis } from './comparisons/redis.ts';
+import { redisPort } from './comparisons/redis-port.ts';
 import { rows } from './apps/rows.ts';
 import { relations } from './apps/relations.ts';
 import { reload } from './apps/reload.ts';
@@ -86,6 +87,7 @@ const GROUPS: readonly Group[] = [
   mesh,
   documents,
   redis,
+  redisPort,
   yjs,
   pages,
   reload,

@@ -57,7 +57,7 @@ export const jsonError = (code: string, message: string, hint?: string): string 
 /** Hints for the library and API errors that the user can fix, by error code. */
 export const HINTS: Readonly<Record<string, string>> = {
   PortInUse:
-    "Is a node already running? Choose another port with --port, or any free one with --port 0. Choose the console's with --console-port.",
+    "Is a node already running? Choose another port with --port, or any free one with --port 0. Choose the console's with --console-port, and the one for Redis clients with --redis.",
   PortForbidden: 'Ports below 1024 are reserved on most systems. Choose another one with --port.',
   AddressUnavailable: 'Pass an address of this machine to --host, such as 127.0.0.1.',
   StorageLocked: 'Each node needs its own directory. Choose another one with --dir.',

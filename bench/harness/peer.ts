@@ -51,6 +51,12 @@ export async function start({ serve, ...options }: PeerOptions): Promise<string>
   return opened.address as string;
 }
 
+/** Opens the store, and returns its port for Redis clients. */
+export async function startRedisPort(dir: string): Promise<number> {
+  opened = await open({ dir, listen: { port: 0, redis: { port: 0 } } });
+  return opened.redisPort as number;
+}
+
 /** Opens the store without a listener. */
 export async function startHidden(options: OpenOptions): Promise<void> {
   opened = await open(options);

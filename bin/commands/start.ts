@@ -52,6 +52,7 @@ export interface StartOptions extends OidcFlags {
   readonly mdnsName?: string;
   readonly console?: boolean;
   readonly consolePort?: number;
+  readonly redis?: number;
   readonly qr?: boolean;
   readonly connections?: number;
   readonly spacesLoaded?: number;
@@ -181,6 +182,8 @@ export function settingsOf(flags: StartOptions): Settings {
   }
   if (flags.consolePort === flags.port && flags.port !== 0)
     throw usageFailure('--console-port must differ from --port.');
+  if (flags.redis !== undefined && flags.role === 'leaf') throw usageFailure('--redis is for members.');
+  if (flags.redis === flags.port && flags.port !== 0) throw usageFailure('--redis must differ from --port.');
   if (flags.lanPort !== undefined && flags.lan !== true) throw usageFailure('--lan-port requires --lan.');
   if (flags.backups === undefined && (flags.backupEvery ?? flags.backupKeep ?? flags.backupSize) !== undefined)
     throw usageFailure('--backup-every, --backup-keep and --backup-size require --backups.', 'Pass it a directory.');
@@ -256,6 +259,7 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
             mdnsName: options.mdnsName,
             connectionsMax: options.connections,
             console: options.consolePort === undefined ? options.console : { port: options.consolePort },
+            redis: options.redis === undefined ? undefined : { port: options.redis },
           },
     join: join.map(peerUrl),
     addresses: address?.map((text) => appUrlOf(peerUrl(text)).slice(0, -1)),
@@ -332,6 +336,12 @@ function consoleUrl(store: Store, options: Settings): string | null {
   return port === undefined ? null : `${urlOf(host, port, options.tlsCert !== undefined)}/ui/`;
 }
 
+/** Returns the URL for Redis clients at the node's first address. */
+function redisUrl(store: Store, options: Settings): string {
+  const [host = options.host] = reachableHosts(options.host);
+  return urlOf(host, store.redisPort ?? 0, options.tlsCert !== undefined).replace(/^http/, 'redis');
+}
+
 /** Returns the app's URL, based on `--mdns-name`, the first `--address`, or else the node's first address. */
 function appUrl(store: Store, options: Settings): string {
   const { mdnsName, tlsCert } = options;
@@ -369,6 +379,7 @@ function introduction(store: Store, options: Settings, { key, isNewKey }: Creden
     isNewKey,
     pid: process.pid,
     console: consoleUrl(store, options),
+    ...(options.redis !== undefined && { redis: redisUrl(store, options) }),
     ...(options.serve !== undefined && { app: appUrl(store, options) }),
   };
 }
@@ -385,6 +396,7 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
     ['listening', urlsOf(store, options).join(', ')],
     ...(options.serve === undefined ? [] : [['app', invitation ?? appUrl(store, options)]]),
     ...(options.console === false ? [] : [['console', consoleUrl(store, options) ?? '']]),
+    ...(options.redis === undefined ? [] : [['redis', redisUrl(store, options)]]),
     ['try', `${ownCommand().client} set greeting hello${where}`],
   ];
   const rows = [

@@ -83,6 +83,11 @@ export function defineNode(program: Command): void {
       'serve the web console on this port; default: --port, or a free port with --serve',
       parseCount(0, 65_535),
     )
+    .option(
+      '--redis <port>',
+      'members only: also serve Redis clients on this port, such as 6379',
+      parseCount(0, 65_535),
+    )
     .option('--qr', 'with --serve: print the app invitation even if the output is not a terminal')
     .option(
       '--connections <number>',

@@ -86,7 +86,7 @@ const SANDBOX = [
 ];
 
 function capabilitiesOf({ flags, user }: Service): string[] {
-  const ports = ['port', 'console-port', 'lan-port'].flatMap((name) => flags[name] ?? []).map(Number);
+  const ports = ['port', 'console-port', 'lan-port', 'redis'].flatMap((name) => flags[name] ?? []).map(Number);
   return [
     ...(ports.some((port) => port > 0 && port < 1_024) ? ['CAP_NET_BIND_SERVICE'] : []),
     // After `sudo hearsay start`, the key belongs to the user who ran mkcert.

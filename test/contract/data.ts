@@ -1,7 +1,8 @@
 /** The contract of the data API. A client's reads are asynchronous and a store's are not, so each is awaited. */
 import { expect } from 'vitest';
+import { expiringKey } from '../../src/app/expiry/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { all, awaited, bothRead, type Feature, failureOf, type Scene } from './feature.ts';
+import { all, awaited, bothRead, type Feature, failureOf, NEEDS_REPLICA, type Scene } from './feature.ts';
 
 const keysOf = async ({ local, remote, p }: Scene, options = {}): Promise<string[]> =>
   local ? [...local.keys(p, options)] : (await all(remote.keys(p, options))).map(({ key }) => key);
@@ -31,6 +32,21 @@ export const DATA: readonly Feature[] = [
       await bothRead(scene, (space) => awaited(space.counter(p).get(), space.flag(p).get()), [3, true]);
       await Promise.all([here.counter(p).reset(), here.flag(p).disable()]);
       await bothRead(scene, (space) => awaited(space.counter(p).exact(), space.flag(p).get()), [0n, false]);
+    },
+  },
+  {
+    name: '[Expiring keys](../apps/EXPIRY.md)',
+    gaps: [NEEDS_REPLICA],
+    async check(scene) {
+      const { here, witness, p, place } = scene;
+      const key = expiringKey(here, p);
+      await key.counter().add(2);
+      await bothRead(scene, (space) => space.counter(p).get(), 2);
+      // These members have rules, so a leaf may set no deadline.
+      await (place.kind === 'member' ? key : expiringKey(witness, p)).expire(1);
+      await bothRead(scene, (space) => expiringKey(space, p).has(), false);
+      await key.counter().add(1);
+      await bothRead(scene, (space) => expiringKey(space, p).counter().get(), 1);
     },
   },
   {

@@ -73,6 +73,8 @@ export interface Served {
   readonly port: number;
   /** Undefined if the console is off. */
   readonly consolePort?: number | undefined;
+  /** Undefined if the Redis port is off. */
+  readonly redisPort?: number | undefined;
   /** Statistics of the requests served. */
   readonly meter: HttpMeter;
   readonly sync: {

@@ -1,7 +1,7 @@
 /**
  * The store's server. One port carries the HTTP API, its WebSockets, the files of a web app and peer connections.
  * It also carries the web console, unless there is an app. The console then has a second port, and so its own origin,
- * which keeps its token from the app's scripts.
+ * which keeps its token from the app's scripts. Redis clients have a port of their own too (redis/server.ts).
  *
  * Invariant: requests are answered from the moment `serve` resolves until `close` is called.
  */
@@ -16,6 +16,7 @@ import { followRenewals } from '../http/server/certificate-renewal.ts';
 import type { AppFiles } from '../http/static/app-files.ts';
 import type { ConsoleFiles } from '../http/static/console.ts';
 import type { Files } from '../http/static/files.ts';
+import type { ApiSpaces } from '../types/api-spaces.ts';
 import { runningNodeOf } from '../types/running-node.ts';
 import type { PortFacts } from '../types/warnings.ts';
 import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server/server.ts';
@@ -28,6 +29,7 @@ import type { Config, ListenConfig } from '../../runtime/options/options.ts';
 import { UserTokens } from '../../runtime/leaves/user-tokens.ts';
 import { appServersOf } from './app-reports.ts';
 import { PageAdmission } from './page-admission.ts';
+import type { RedisServer } from './redis/server.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 
@@ -67,6 +69,8 @@ export async function serve(
   let consoleFiles: Promise<ConsoleFiles> | undefined;
   const pages = new PageAdmission(config, cors, () => node.members());
   const [files, app] = dir === null ? [] : await filesIn(dir, keyring !== null, () => consolePort);
+  const authority: ApiOptions['authority'] =
+    keyring === null ? undefined : { keyring, isRevoked: (_, token) => isRevoked(engine, token) };
   const api: Api = createApi(store, {
     logger,
     meter,
@@ -77,7 +81,7 @@ export async function serve(
     files,
     appServers: () => appServersOf(node),
     loadConsole: () => (consoleFiles ??= loadConsole(keyring !== null)),
-    authority: keyring === null ? undefined : { keyring, isRevoked: (_, token) => isRevoked(engine, token) },
+    authority,
     userTokens: new UserTokens(node, keyring),
     oidc,
     leave,
@@ -104,29 +108,39 @@ export async function serve(
   const servers = [server];
   let stopRenewals: (() => void) | undefined;
   let stopApp: (() => Promise<void>) | undefined;
+  let redis: RedisServer | undefined;
+  let redisPort: number | undefined;
   let current = certificate;
   let renewalFailure: string | null = null;
   const facts = (): PortFacts => ({ connectionsMax: peersMax, tls: current && { ...current, renewalFailure } });
   const close = async (): Promise<void> => {
     stopRenewals?.();
     if (stopApp) await stopApp();
-    await Promise.all(servers.map((each) => closeHttpServer(each, api)));
+    await Promise.all([redis?.close(), ...servers.map((each) => closeHttpServer(each, api))]);
   };
   if (where.console === true) consolePort = listening.port;
-  if (typeof where.console === 'number') {
-    const own = consoleServer(withConsole, certificate);
-    try {
+  try {
+    if (typeof where.console === 'number') {
+      const own = consoleServer(withConsole, certificate);
       consolePort = (await listen(own, { host, port: where.console })).port;
-    } catch (error) {
-      sync.close();
-      await close();
-      throw error;
+      servers.push(own);
     }
-    servers.push(own);
+    if (where.redis !== null) {
+      const loaded = await import('./redis/server.ts');
+      const spaces = store.spaces as ApiSpaces;
+      const { w } = config.consistency;
+      redis = new loaded.RedisServer({ store, node, spaces, authority, hasRules, w, logger, certificate });
+      redisPort = await redis.listen({ host, port: where.redis });
+    }
+  } catch (error) {
+    sync.close();
+    await close();
+    throw error;
   }
   if (tls !== null && certificate !== undefined) {
     const use = (renewed: Certificate): void => {
       current = renewed;
+      redis?.renew(renewed);
       for (const each of servers) (each as TlsServer).setSecureContext({ cert: renewed.cert, key: renewed.key });
     };
     const report = (failure: string | null): void => void (renewalFailure = failure);
@@ -140,8 +154,8 @@ export async function serve(
     const summarise = (): ReturnType<AppFiles['summarise']> => app.summarise();
     stopApp = await startAppServer({ node, config, where, sharedUrl, summarise, certificate: () => current });
   }
-  logger.info({ ...listening, consolePort }, 'listening');
-  return { ...listening, consolePort, meter, sync, invitations, facts, close };
+  logger.info({ ...listening, consolePort, redisPort }, 'listening');
+  return { ...listening, consolePort, redisPort, meter, sync, invitations, facts, close };
 }
 
 /** Serves the console and the API, but no app and no peers. */

@@ -162,6 +162,11 @@ export class Store extends SpaceApi {
     return this.#backend.served?.consolePort;
   }
 
+  /** The port for Redis clients, or undefined without the option `listen.redis`. */
+  get redisPort(): number | undefined {
+    return this.#backend.served?.redisPort;
+  }
+
   /**
    * Stops listening, and gives the HTTP requests in progress two seconds to finish while the store still works. Call it
    * before `close`, which would end a server function between two of its steps. It cannot be undone. Idempotent.

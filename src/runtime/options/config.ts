@@ -91,6 +91,8 @@ function checkNetwork(
   );
   check('addresses', addresses, addresses === undefined || isAddresses(addresses), 'a list of 1–16 URLs');
   const listen = options.listen === undefined ? null : checkListen(options.listen, key !== undefined);
+  const redis = options.listen?.redis;
+  check('listen.redis', redis, redis === undefined || options.role !== 'leaf', 'omitted for a leaf');
   if (listen !== null && key === undefined && !isLoopback(listen.host))
     throw new HearsayError(
       'KeyRequired',
@@ -176,6 +178,7 @@ function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
     serve: serve ?? null,
     mdnsName: checkMdnsName(listen, host),
     console: checkConsole(listen),
+    redis: checkRedis(listen),
   };
 }
 
@@ -208,6 +211,14 @@ function checkConsole({ console: value = true, port, serve }: ListenOptions): bo
   check('listen.console', value, isPort, 'true, false or an object such as { port: 7727 }');
   check('listen.console.port', value.port, value.port === 0 || value.port !== port, 'different from listen.port');
   return value.port;
+}
+
+function checkRedis({ redis, port }: ListenOptions): number | null {
+  if (redis === undefined) return null;
+  const isPort = typeof redis === 'object' && redis !== null && isCount(redis.port, 0, 65_535);
+  check('listen.redis', redis, isPort, 'an object such as { port: 6379 }');
+  check('listen.redis.port', redis.port, redis.port === 0 || redis.port !== port, 'different from listen.port');
+  return redis.port;
 }
 
 function isDirectory(path: unknown): boolean {

@@ -249,6 +249,11 @@ export interface ListenOptions {
    * always has one, by default a free one, which `Store.consolePort` reports. Default: true.
    */
   readonly console?: boolean | { readonly port: number } | undefined;
+  /**
+   * Members only: also serves Redis clients, on this port of `host` and with the same `tls` (docs/backend/REDIS.md). 0 takes a
+   * free port, which `Store.redisPort` reports. Default: off.
+   */
+  readonly redis?: { readonly port: number } | undefined;
   /** Paths of a PEM certificate and its private key, reloaded when they change. The port then accepts only https and wss. */
   readonly tls?: { readonly cert: string; readonly key: string } | undefined;
 }
@@ -298,6 +303,8 @@ export interface ListenConfig {
   readonly mdnsName: string | null;
   /** True serves the console on `port`, and a number on that port instead. */
   readonly console: boolean | number;
+  /** The port for Redis clients. */
+  readonly redis: number | null;
 }
 
 const OPTION_NAMES: readonly string[] = [

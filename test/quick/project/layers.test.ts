@@ -63,6 +63,7 @@ const LAYERS = [
   'src/console/',
   'src/api/store/',
   'src/app/documents/',
+  'src/app/expiry/',
   'src/app/live/',
   'src/app/collections/',
   'src/app/accounts/',

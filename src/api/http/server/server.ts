@@ -5,6 +5,7 @@
  */
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
+import type { Server as TcpServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Api } from '../api.ts';
@@ -118,7 +119,7 @@ const CLIENT_ERRORS: Readonly<Record<string, string>> = {
  * Starts listening and resolves to the bound address. Port 0 picks a free port. Throws `PortInUse`, `PortForbidden` or
  * `AddressUnavailable`; the caller may then retry with another address.
  */
-export function listen(server: Server, { host, port }: Listening): Promise<Listening> {
+export function listen(server: TcpServer, { host, port }: Listening): Promise<Listening> {
   return new Promise((resolve, reject) => {
     const refuse = (error: NodeJS.ErrnoException): void => reject(listenError(error, host, port));
     server.once('error', refuse);

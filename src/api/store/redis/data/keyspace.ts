@@ -1,0 +1,91 @@
+/** A space as one client may use it. It checks the client's rights to each key, and writes a transaction's edits as one batch. */
+import { isDeadlinePath } from '../../../../../crdts/deadline-path.ts';
+import { HearsayError } from '../../../../../crdts/error.ts';
+import { keyPrefix, type Path } from '../../../../../crdts/path.ts';
+import type { Level } from '../../../../core/quorum/levels.ts';
+import type { Catalog } from '../../../../core/schema/catalog.ts';
+import type { Write } from '../../../../runtime/node/write.ts';
+import type { Caller } from '../../../http/route.ts';
+import { checkKey, checkMode } from '../../../http/server/callers.ts';
+import type { Demand } from '../../space/store-host.ts';
+import type { Bytes } from '../replies.ts';
+import { Key } from './key.ts';
+import { Transaction, type TransactionParts } from './transaction.ts';
+import { nameOf } from './values.ts';
+
+/** Asking the rules about a record costs about as much as reading so many. */
+const JUDGING_WORK = 7;
+
+export interface KeyspaceParts extends TransactionParts {
+  readonly caller: Caller;
+  /** The node's default. */
+  readonly w: Level | undefined;
+  readonly hasRules: boolean;
+  readonly catalog: () => Catalog;
+  /** Throws if the client must not write now. */
+  readonly beforeWrite: () => void;
+}
+
+export class Keyspace {
+  readonly parts: KeyspaceParts;
+  /** Undefined if the node's defaults apply, which is faster. */
+  readonly #demand: Demand | undefined;
+
+  constructor(parts: KeyspaceParts) {
+    const { caller, hasRules, w } = parts;
+    this.parts = parts;
+    this.#demand = caller.token === null && !hasRules ? undefined : { w, scope: { token: caller.token } };
+  }
+
+  /** Rules and quotas judge whole batches, so they rule out a delete in slices. */
+  get isJudged(): boolean {
+    return this.parts.replica.rules?.applyTo(this.parts.caller.token) === true;
+  }
+
+  begin(): Transaction {
+    return new Transaction(this.parts);
+  }
+
+  /** Throws `NotPermitted`, `PathTooLong`. */
+  key(transaction: Transaction, bytes: Bytes, isWrite: boolean): Key {
+    const { caller, hasRules, replica } = this.parts;
+    const name = nameOf(bytes);
+    if (isWrite) checkMode(caller, { needs: 'write' });
+    checkKey(caller, name, isWrite);
+    if (isWrite) this.#refuseRow(name);
+    if (!hasRules) return new Key(transaction, keyPrefix(name));
+    return new Key(transaction, keyPrefix(name), ({ cell }) => {
+      const removals = cell.removals();
+      transaction.spend(JUDGING_WORK * removals.length);
+      replica.rules?.check(removals, caller.token, (path) => transaction.entries(path));
+    });
+  }
+
+  /** Redis has only strings, and the app would hide a row whose fields have the wrong types. */
+  #refuseRow(name: string): void {
+    const collection = name.includes('/') ? this.parts.catalog().collectionAt(name) : undefined;
+    if (collection === undefined) return;
+    const text = `The key is a row of the collection ${collection.name}. Write it over HTTP, which follows the schema.`;
+    throw new HearsayError('NotPermitted', text);
+  }
+
+  /** Returns what the reply must wait for. A write without edits waits for the earlier writes that it has seen. Throws like any write. */
+  commit(transaction: Transaction): PromiseLike<unknown> {
+    const { host, replica, beforeWrite } = this.parts;
+    const { edits, largeRemoval } = transaction;
+    beforeWrite();
+    if (this.isJudged) for (const edit of edits) if (isDeadlinePath(edit.path)) replica.rules?.allowDeadline(edit);
+    return largeRemoval === undefined ? host.write(edits, this.#demand) : host.removeUnder(largeRemoval, this.#demand);
+  }
+
+  /** The node deletes an expired key in its own name, as its sweep would. */
+  removeExpired(key: Path): void {
+    this.parts.beforeWrite();
+    void this.parts.host.removeUnder(key, {});
+  }
+
+  /** Returns a write whose receipt covers all that this node has written. */
+  everything(): Write {
+    return this.parts.host.write([], {});
+  }
+}

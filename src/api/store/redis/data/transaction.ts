@@ -1,0 +1,217 @@
+/**
+ * One attempt at a command or a `MULTI`. It reads the space at one instant, and collects edits that later reads of it see. Nothing is
+ * written until the attempt has succeeded (keyspace.ts), so an error or a limit leaves nothing half applied.
+ *
+ * It also counts the work. Too much of it fails the command, unless a cache has kept the result: then it throws `Again`.
+ */
+import { keyPrefixOf } from '../../../../../crdts/deadline.ts';
+import { deadlinePath, isDeadlinePath } from '../../../../../crdts/deadline-path.ts';
+import { HearsayError } from '../../../../../crdts/error.ts';
+import type { Actor } from '../../../../../crdts/dot.ts';
+import type { Host } from '../../../../../crdts/host.ts';
+import type { Lists } from '../../../../../crdts/list-counts.ts';
+import { endOfPrefix, type Path } from '../../../../../crdts/path.ts';
+import { type Entry, hasLiveEntry } from '../../../../../crdts/record.ts';
+import type { Edit } from '../../../../../crdts/records.ts';
+import type { Replica } from '../../../../core/replica/replica.ts';
+import { Draft } from '../../space/draft.ts';
+import { positions } from '../../space/positions.ts';
+import type { WritingHost } from '../../space/store-host.ts';
+import { PAGE_WORK, WORK_MAX } from '../limits.ts';
+import { type Budget, type LiveRecords, workOf } from './live-records.ts';
+
+/** Ends an attempt that must be repeated in a later turn. */
+export class Again extends Error {
+  /** The prefix of a large key that has expired, and must be deleted first. */
+  readonly expiredKey: Path | undefined;
+
+  constructor(expiredKey?: Path) {
+    super();
+    this.expiredKey = expiredKey;
+  }
+}
+
+export const tooMuchWork = (): HearsayError =>
+  new HearsayError(
+    'AnswerTooLarge',
+    `The command reads more than ${WORK_MAX} records or KiB at once. Nothing was written. Use fewer keys, a shorter range or a SCAN command.`,
+  );
+
+export interface TransactionParts {
+  readonly host: WritingHost;
+  readonly replica: Replica;
+  readonly live: LiveRecords;
+}
+
+/** Stands for the actor until the node has one. */
+const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
+
+type Records = Iterable<readonly [Path, readonly Entry[]]>;
+
+export class Transaction implements Host<void>, Budget {
+  readonly positions = positions;
+  revision: object = {};
+  /** The prefix of a key that is deleted in slices, in place of any edits, because it is too large for a batch. */
+  largeRemoval: Path | undefined;
+  readonly #parts: TransactionParts;
+  readonly #nowMs = Date.now();
+  /** Undefined until the first write. */
+  #draft: Draft | undefined;
+  /** By the prefix of a key: a path before which the key has no value, apart from its deadline. */
+  readonly #starts = new Map<Path, Path>();
+  /** By the path of a deadline: its last edit, and the time that this sets. That is undefined for a removal. */
+  readonly #deadlines = new Map<Path, { readonly edit: Edit; readonly atMs: number | undefined }>();
+  /** A path without a record. Most keys have no deadline, and a write asks for it three times. */
+  #lastAbsent: Path | undefined;
+  #work = 0;
+  #keptWork = 0;
+  /** True inside `keeping`. */
+  #isKeeping = false;
+
+  constructor(parts: TransactionParts) {
+    this.#parts = parts;
+    parts.live.refresh();
+  }
+
+  get live(): LiveRecords {
+    return this.#parts.live;
+  }
+
+  nowMs(): number {
+    return this.#nowMs;
+  }
+
+  check(...values: Parameters<WritingHost['check']>): void {
+    this.#parts.host.check(...values);
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  entries(path: Path): readonly Entry[] {
+    if (path === this.#lastAbsent) return [];
+    const entries = (this.#draft ?? this.#parts.host).entries(path);
+    if (entries.length === 0) this.#lastAbsent = path;
+    this.spend(workOf(entries));
+    return entries;
+  }
+
+  scan(start: Path, end: Path, reverse = false): Records {
+    if (this.#draft === undefined) return this.#scanStored(start, end, reverse);
+    const isWholeKey = !reverse && start === keyPrefixOf(start) && end === endOfPrefix(start);
+    return this.#counted(isWholeKey ? this.#scanKey(this.#draft, start) : this.#draft.scan(start, end, reverse));
+  }
+
+  /** Skips what the transaction has removed at the start of the key, or each of many pops would read all earlier ones. */
+  *#scanKey(draft: Draft, key: Path): Records {
+    const flag = deadlinePath(key);
+    const start = this.#starts.get(key) ?? key;
+    if (flag < start) yield [flag, draft.entries(flag)];
+    let isLeading = true;
+    for (const record of draft.scan(start, endOfPrefix(key))) {
+      const [path, entries] = record;
+      if (isLeading) this.#starts.set(key, path);
+      isLeading &&= path === flag || !hasLiveEntry(entries, 0);
+      yield record;
+    }
+  }
+
+  /** Only lists scan backwards, and they have their own cache of empty ranges. */
+  #scanStored(start: Path, end: Path, reverse: boolean): Records {
+    const { host, live } = this.#parts;
+    return reverse ? this.#counted(host.scan(start, end, true)) : live.scan(host, start, end, this);
+  }
+
+  *#counted(records: Records): Records {
+    for (const record of records) {
+      this.spend(workOf(record[1]));
+      yield record;
+    }
+  }
+
+  get lists(): Lists | undefined {
+    return (this.#draft ?? this.#parts.host).lists;
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  /** A deadline's timestamp must not be older than what it is to hide (crdts/deadline.ts), so deadlines come last, each once. */
+  get edits(): readonly Edit[] {
+    const all = this.#draft?.edits ?? [];
+    if (this.#deadlines.size === 0) return all;
+    return [
+      ...all.filter(({ path }) => !isDeadlinePath(path)),
+      ...Array.from(this.#deadlines.values(), ({ edit }) => edit),
+    ];
+  }
+
+  /** Throws `BatchTooLarge`. */
+  write(edits: readonly Edit[]): void {
+    const { host, replica } = this.#parts;
+    const actor = replica.engine.actor ?? NOBODY;
+    this.#draft ??= new Draft({
+      entries: (path) => host.entries(path),
+      scan: (start, end, reverse) => this.#scanStored(start, end, reverse),
+      nextDot: () => ({ actor, n: replica.engine.clock.max(actor) + 1 }),
+      lists: () => host.lists,
+    });
+    for (const edit of edits) {
+      if (isDeadlinePath(edit.path)) this.#addDeadline(this.#draft, edit);
+      else this.#addValue(this.#draft, edit);
+    }
+    this.revision = {};
+    this.#lastAbsent = undefined;
+  }
+
+  #addValue(draft: Draft, edit: Edit): void {
+    const key = keyPrefixOf(edit.path);
+    if (edit.path < (this.#starts.get(key) ?? '')) this.#starts.set(key, edit.path);
+    draft.add([edit]);
+  }
+
+  /** Each addition to a key repeats its deadline. The repeats must not fill the batch. */
+  #addDeadline(draft: Draft, edit: Edit): void {
+    const atMs = edit.decide([], { actor: NOBODY, n: 1 })?.expires;
+    if (atMs !== undefined && this.#deadlines.get(edit.path)?.atMs === atMs) return;
+    this.#deadlines.set(edit.path, { edit, atMs });
+    draft.add([edit]);
+  }
+
+  /** Only a write to a large expired key calls this (crdts/deadline-host.ts). */
+  removeUnder(prefix: Path): never {
+    throw new Again(prefix);
+  }
+
+  /** Call before the edits are written or dropped. */
+  end(): void {
+    this.#draft?.end();
+  }
+
+  // ---------------------------------------------------------------- counting
+
+  /** The work so far. */
+  get work(): number {
+    return this.#work;
+  }
+
+  spend(work: number): void {
+    // A list keeps its counts only for whole ranges, and one range of large items may have more bytes than a page.
+    if (this.#isKeeping) return this.spendOnce(Math.min(work, 32));
+    this.#work += work;
+    if (this.#work > WORK_MAX) throw tooMuchWork();
+  }
+
+  spendOnce(work: number): void {
+    this.#keptWork += work;
+    if (this.#keptWork > PAGE_WORK) throw new Again();
+  }
+
+  /** Runs a read whose progress a cache keeps, such as counting a list. */
+  keeping<Result>(read: () => Result): Result {
+    this.#isKeeping = true;
+    try {
+      return read();
+    } finally {
+      this.#isKeeping = false;
+    }
+  }
+}

@@ -1,0 +1,21 @@
+/** `hearsay/expiry`: lets a whole key expire, with its counters and the fields that are added later. */
+import { HearsayError } from '../../../crdts/error.ts';
+import { ExpiringKey } from '../../../crdts/expiring-key.ts';
+import type { Handles } from '../../../crdts/handles.ts';
+import { keyPrefix } from '../../../crdts/path.ts';
+
+export type { ExpiringKey };
+
+/**
+ * Returns the handle of `key` in a store, space or view. Read and write the key through it: the store's own handles show an
+ * expired key until a member has deleted it. Throws `InvalidOption`, `PathTooLong`.
+ */
+export function expiringKey<W>(store: Pick<Handles<W>, 'key'>, key: string): ExpiringKey<W> {
+  const host = store?.key?.(key)['host'];
+  if (host?.scan === undefined)
+    throw new HearsayError(
+      'InvalidOption',
+      'expiringKey needs an open store or space. An HTTP client has no local data.',
+    );
+  return new ExpiringKey(host, keyPrefix(key));
+}
