@@ -24,6 +24,8 @@ import { Turns } from './turns.ts';
 const FILES_SHARE = 0.125;
 /** How often the logins of idle connections are checked. A busy one is checked before its commands. */
 const CHECK_MS = 5_000;
+/** loading.ts notes when the member was last connected only when it is asked. */
+const LOADING_POLL_MS = 250;
 /** How long outstanding replies may take when the node closes. */
 const GRACE_MS = 2_000;
 
@@ -45,6 +47,7 @@ export class RedisServer {
   readonly #anonymous = new Map<string, { readonly socket: Socket; readonly timer: NodeJS.Timeout }>();
   readonly #anonymousMax: number;
   #checks: NodeJS.Timeout | undefined;
+  #loadingPolls: NodeJS.Timeout | undefined;
   #lastId = 0;
 
   constructor(parts: RedisParts) {
@@ -76,6 +79,9 @@ export class RedisServer {
   async listen(where: Listening): Promise<number> {
     const { port } = await listen(this.#server, where);
     this.#checks = setInterval(() => this.#connections.forEach((each) => each.checkLogin()), CHECK_MS).unref();
+    this.#loadingPolls = setInterval(() => {
+      if (!this.#shared.access.isLoading()) clearInterval(this.#loadingPolls);
+    }, LOADING_POLL_MS).unref();
     return port;
   }
 
@@ -117,6 +123,7 @@ export class RedisServer {
   /** Stops taking commands, and resolves once the outstanding replies are sent or the grace period is over. Idempotent. */
   async close(): Promise<void> {
     clearInterval(this.#checks);
+    clearInterval(this.#loadingPolls);
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const connection of this.#connections) connection.end();
     const grace = setTimeout(() => this.#sockets.forEach((socket) => socket.destroy()), GRACE_MS);
