@@ -19,6 +19,7 @@ import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/host.ts';
 import { endOfName, endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
+import { stockRecordAt } from '../../../crdts/stock-path.ts';
 import { isStockFlag } from '../../../crdts/stock-records.ts';
 import { resetCounter } from '../../../crdts/types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
@@ -31,7 +32,7 @@ import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
 import { type ConflictOptions, dotsOf, type Plan, planOf, receiptPathOf, type SourceRecord } from './move-plan.ts';
-import { type StockHosts, StockMove, withAllShares } from './move-stocks.ts';
+import { type StockHosts, StockMove, wasDelivered, withAllShares } from './move-stocks.ts';
 
 /** One of the two spaces. file-transfer.ts has the contracts of the methods. */
 interface Side {
@@ -203,10 +204,19 @@ class Step {
   /** Whether the target's key begins with data that no move has brought. */
   #hasOwnData(sourceKey: Path, targetKey: Path): boolean {
     const { records } = this.#target;
+    const inSource = (path: Path): Path => sourceKey + path.slice(targetKey.length);
+    const { hosts, prefer, addsCounters } = this.#options;
+    // Such a move leaves a receipt beside the target's own stock too.
+    const mayKeepOwnStock = prefer === 'target' || addsCounters === true;
     let movedCount = 0;
     for (const [path, entries] of records.scan(targetKey, endOfPrefix(targetKey))) {
       if (!isPresent(path, entries, Date.now())) continue;
-      if (records.entries(receiptPathOf(sourceKey + path.slice(targetKey.length), path)).length === 0) return true;
+      const stock = stockRecordAt(path)?.map;
+      const isMoved =
+        stock === undefined
+          ? records.entries(receiptPathOf(inSource(path), path)).length > 0
+          : !mayKeepOwnStock && wasDelivered(hosts, inSource(stock), stock);
+      if (!isMoved) return true;
       movedCount++;
       // An earlier step has begun to move this key.
       if (movedCount > STEP_DOTS) break;

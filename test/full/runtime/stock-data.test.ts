@@ -5,6 +5,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { Client, type MoveOptions } from '../../../src/api/client/index.ts';
 import { transferOf } from '../../../src/api/http/data/transfer.ts';
 import { collection, defineCollection, stock } from '../../../src/app/collections/index.ts';
+import { expiringKey } from '../../../src/app/expiry/index.ts';
 import { compact, type ExportedItem, restore, type Store } from '../../../src/index.ts';
 import { collect } from '../../support/collect.ts';
 import { drain } from '../../support/feeds.ts';
@@ -99,42 +100,47 @@ describe('a move', () => {
     expect([...(await store.space('t')).keys()]).toEqual([]);
   });
 
-  test('can be repeated after it fails before any one of its writes, while the target sells', async () => {
-    const store = await openOne();
-    let movingCount = 0;
-    for (let failAt = 1; ; failAt++) {
-      await store.stock('t/pot').add(5);
-      const [to, space] = [`t${failAt}`, await store.space(`t${failAt}`)];
-      let count = 0;
-      const spies = [store, space as unknown as Store].map((each) => {
-        const { node } = transferOf(each);
-        const original = node.write.bind(node);
-        return vi.spyOn(node, 'write').mockImplementation((...values) => {
-          if (++count >= failAt) throw new Error('killed');
-          return original(...values);
+  test.each([false, true])(
+    'can be repeated after any write fails, while the target sells (TTL: %s)',
+    async (hasTtl) => {
+      const store = await openOne();
+      let movingCount = 0;
+      for (let failAt = 1; ; failAt++) {
+        await store.stock('t/pot').add(5);
+        if (hasTtl) await expiringKey(store, 't/pot').expire(3_600_000);
+        const [to, space] = [`t${failAt}`, await store.space(`t${failAt}`)];
+        let count = 0;
+        const spies = [store, space as unknown as Store].map((each) => {
+          const { node } = transferOf(each);
+          const original = node.write.bind(node);
+          return vi.spyOn(node, 'write').mockImplementation((...values) => {
+            if (++count >= failAt) throw new Error('killed');
+            return original(...values);
+          });
         });
-      });
-      const isDone = await move(store, { to }).then(
-        () => true,
-        () => false,
-      );
-      for (const spy of spies) spy.mockRestore();
-      const sold = space.stock('pot').get();
-      expect(store.stock('t/pot').share + sold, `write ${failAt}`).toBeLessThanOrEqual(5);
-      for (const { holder, state } of (await store.inspect().stock('t/pot'))?.shares ?? []) {
-        if (state === 'self') continue;
-        // The target may have this share already, so reclaiming it would double the amount.
-        expect(state).toBe('moving');
-        await expect(store.reclaimStock(holder)).rejects.toMatchObject({ code: 'InvalidOption' });
-        await expect(clientOf(store).reclaimStock(holder)).rejects.toMatchObject({ status: 400 });
-        if (movingCount++ === 0) await expect(move(store, { to: 'other' })).rejects.toThrow('Repeat that move first');
+        const isDone = await move(store, { to }).then(
+          () => true,
+          () => false,
+        );
+        for (const spy of spies) spy.mockRestore();
+        const sold = space.stock('pot').get();
+        expect(store.stock('t/pot').share + sold, `write ${failAt}`).toBeLessThanOrEqual(5);
+        for (const { holder, state } of (await store.inspect().stock('t/pot'))?.shares ?? []) {
+          if (state === 'self') continue;
+          // The target may have this share already, so reclaiming it would double the amount.
+          expect(state).toBe('moving');
+          await expect(store.reclaimStock(holder)).rejects.toMatchObject({ code: 'InvalidOption' });
+          await expect(clientOf(store).reclaimStock(holder)).rejects.toMatchObject({ status: 400 });
+          if (movingCount++ === 0) await expect(move(store, { to: 'other' })).rejects.toThrow('Repeat that move first');
+        }
+        await space.stock('pot').take(sold);
+        expect(await move(store, { to })).toMatchObject({ leftCount: 0 });
+        expect([sold + space.stock('pot').get(), [...store.keys('t/')]], `write ${failAt}`).toEqual([5, []]);
+        expect(expiringKey(space, 'pot').ttlMs() !== undefined).toBe(hasTtl);
+        if (isDone) return expect([failAt > 4, movingCount > 1]).toEqual([true, true]);
       }
-      await space.stock('pot').take(sold);
-      expect(await move(store, { to })).toMatchObject({ leftCount: 0 });
-      expect([sold + space.stock('pot').get(), [...store.keys('t/')]], `write ${failAt}`).toEqual([5, []]);
-      if (isDone) return expect([failAt > 4, movingCount > 1]).toEqual([true, true]);
-    }
-  });
+    },
+  );
 
   test.each([
     [{ prefer: 'source' }, 5],
