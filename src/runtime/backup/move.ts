@@ -17,7 +17,7 @@ import { copyFilter, deadlineOf, keyPrefixOf } from '../../../crdts/deadline.ts'
 import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/host.ts';
-import { endOfName, endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/path.ts';
+import { endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { stockRecordAt } from '../../../crdts/stock-path.ts';
 import { isStockFlag } from '../../../crdts/stock-records.ts';
@@ -137,7 +137,7 @@ function readStep(
     const load = Math.max(dotCount / STEP_DOTS, bytes / STEP_BYTES, fileBytes / STEP_FILE_BYTES);
     if (load >= (path.startsWith(lastKey) ? SPLIT_FACTOR : 1))
       return { records, next: Buffer.from(path, 'latin1').toString('base64url') };
-    lastKey = path.slice(0, endOfName(path, 0));
+    lastKey = keyPrefixOf(path);
     const entries = removed.seen(path, row.entries);
     dotCount += Math.max(1, entries.length);
     if (!isCopied(path, entries)) continue;

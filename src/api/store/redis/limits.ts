@@ -30,14 +30,14 @@ export const UNREAD_BYTES_MAX = 64 * 2 ** 20;
 export const WAITING_REPLIES_MAX = 256;
 export const WAITING_BYTES_MAX = 2 ** 20;
 
-/** *Work* counts 1 for each record and each KiB that is read. A unit takes 2 to 5 µs. */
+/** *Work* counts 1 for each record and each KiB that is read, and more for what is slow to decode or judge. */
 export const WORK_MAX = 50_000;
 
 /** A command that can continue later gives way after this much work, or this many items. */
 export const PAGE_WORK = 10_000;
 export const PAGE_ITEMS = 1_000;
 
-/** The lists of a space whose lengths stay in memory, at 1 to 100 kB each. Every push replies with the length. */
+/** The lists of a space whose lengths stay in memory. Every push replies with the length. */
 export const COUNTED_LISTS_MAX = 4_096;
 
 /** Matching takes up to the product of this and the length of a name. */

@@ -22,7 +22,7 @@ import type { Requests } from '../../quorum/requests.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
 
-/** About 15 ms of work. */
+/** As in expiry.ts. More would delay other work for longer. */
 const RECORDS_A_SWEEP = 500;
 const READ_MS = 10_000;
 

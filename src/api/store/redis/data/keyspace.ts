@@ -78,7 +78,7 @@ export class Keyspace {
     return largeRemoval === undefined ? host.write(edits, this.#demand) : host.removeUnder(largeRemoval, this.#demand);
   }
 
-  /** The node deletes an expired key in its own name, as its sweep would. */
+  /** The node deletes an expired key in its own name. That stands even if the write that asked for it is then refused. */
   removeExpired(key: Path): void {
     this.parts.beforeWrite();
     void this.parts.host.removeUnder(key, {});

@@ -44,7 +44,7 @@ export class LiveRecords {
   #gaps: Gap[] = [];
   /** The paths inside gaps that were written since the last `refresh`. The listener runs inside the engine, and must not read. */
   #changed: Path[] = [];
-  /** By the prefix of a key: a record that it had lately. Checking that one costs a tenth of a scan. */
+  /** By the prefix of a key: a record that it had lately. Checking that one is cheaper than a scan. */
   readonly #samples = new Map<Path, Path>();
 
   constructor(replica: Replica) {
