@@ -16,7 +16,7 @@
  */
 import { deadlinePath, isDeadlinePath } from './deadline-path.ts';
 import { isPresent } from './host.ts';
-import { endOfName, type Path, TYPE_BYTES } from './path.ts';
+import { keyPrefixOf, type Path, TYPE_BYTES } from './path.ts';
 import { type Entry, expiryOf, ofKind } from './record.ts';
 import { wallMsOf } from './timestamp.ts';
 
@@ -28,9 +28,6 @@ export interface Deadline {
 }
 
 export type Read = (path: Path) => readonly Entry[];
-
-/** Returns the prefix of the key that has this record. */
-export const keyPrefixOf = (path: Path): Path => path.slice(0, endOfName(path, 0));
 
 /** Returns when the record's latest value was written, or 0 if it has none. */
 const writtenMsOf = (entries: readonly Entry[]): number =>

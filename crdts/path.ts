@@ -108,6 +108,9 @@ export function keyRange(text: string): { start: Path; end: Path } {
  */
 export const endOfName = (path: Path, at: number): number => path.indexOf('\0', at) + 1;
 
+/** Returns the prefix of the key that has this record. */
+export const keyPrefixOf = (path: Path): Path => path.slice(0, endOfName(path, 0));
+
 /** Returns the name that starts at `at`. */
 export function nameAt(path: Path, at: number): string {
   const text = path.slice(at + 1, path.indexOf('\0', at));

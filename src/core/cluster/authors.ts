@@ -17,7 +17,7 @@ import { crc32 } from '../../../crdts/crc32.ts';
 import { type Actor, type Dot, formatActor, NUMBERS_END } from '../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../crdts/engine.ts';
 import { hasCode } from '../../../crdts/error.ts';
-import { endOfName, endOfPrefix, type Path, SYSTEM } from '../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, ofKind, type SentRecord } from '../../../crdts/record.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 import type { Identity } from './identity.ts';
@@ -41,8 +41,7 @@ type Span = [from: number, to: number, user: string | null, node: string | null]
 const pathOfActor = (actor: Actor): Path => ACTOR_NOTES + formatActor(actor);
 
 /** Two keys with one hash replace each other's notes. */
-const pathOfRequest = (path: Path): Path =>
-  REQUEST_NOTES + crc32(fromByteString(path.slice(0, endOfName(path, 0)))).toString(16);
+const pathOfRequest = (path: Path): Path => REQUEST_NOTES + crc32(fromByteString(keyPrefixOf(path))).toString(16);
 
 /**
  * Returns a function that gives the user who wrote `dot` at `path`, or null if that is not known. `owner` is the node of

@@ -9,7 +9,7 @@
  */
 import { Clock } from '../../../crdts/clock.ts';
 import type { Engine } from '../../../crdts/engine.ts';
-import { endOfName, endOfPrefix, keyRange, nameAt, type Path } from '../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, keyRange, nameAt, type Path } from '../../../crdts/path.ts';
 import { isTransferPath } from '../../../crdts/stock-path.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX, type WholeKey, wholeKeys } from '../inspect/listing.ts';
 import type { ClockBases } from '../sync/clock-bases.ts';
@@ -112,7 +112,7 @@ class PageBuilder {
     const delivered = new Set<Path>();
     const dots = engine.walk(remaining, this.#request.recordsMax);
     for (const { actor, n, path } of dots) {
-      const place = path.slice(0, endOfName(path, 0));
+      const place = keyPrefixOf(path);
       if (path < start || path >= end || delivered.has(place) || isTransferPath(path)) continue;
       if (this.#isFull) {
         remaining.add(actor, n);

@@ -15,14 +15,15 @@ import {
   endOfName,
   endOfPrefix,
   fieldPrefix,
+  keyPrefixOf,
   keysPrefix,
   nameAt,
   type ParsedPath,
-  type Path,
   parsePath,
+  type Path,
   TYPE_BYTES,
-  type TypeName,
   typed,
+  type TypeName,
   typeNameOf,
 } from '../../../crdts/path.ts';
 import type { Entry, StoredRecord } from '../../../crdts/record.ts';
@@ -395,7 +396,7 @@ export function* wholeKeys(engine: Engine, start: Path, end: Path, nowMs: number
   let passed: Passed | undefined;
   const seen: Subject['seen'] = (path, entries) => {
     if (passed === undefined || !path.startsWith(passed.place))
-      passed = { place: path.slice(0, endOfName(path, 0)), present: [], latest: undefined, recordCount: 0 };
+      passed = { place: keyPrefixOf(path), present: [], latest: undefined, recordCount: 0 };
     passed.recordCount++;
     if (isPresent(path, entries, nowMs)) passed.present.push(path);
     // Members move shares in the background, which makes them no writers of the key.

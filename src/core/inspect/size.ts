@@ -1,6 +1,6 @@
 /** Measures the data under some key prefixes, as a quota counts it (record-bytes.ts). It is not a snapshot. */
 import { PATHS_END } from '../../../crdts/engine.ts';
-import { endOfName, endOfPrefix, keysPrefix, type Path } from '../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, keysPrefix, type Path } from '../../../crdts/path.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import { eitherOf } from '../cluster/prefixes.ts';
 import { bytesOf } from './record-bytes.ts';
@@ -25,7 +25,7 @@ export function* sizeOf({ engine, seen, nowMs }: Subject, prefixes: readonly str
   for (const start of (eitherOf(prefixes, []) ?? ['']).map(keysPrefix)) {
     for (const [path, row] of engine.records(start || FIRST_KEY, start === '' ? PATHS_END : endOfPrefix(start))) {
       const entries = seen(path, row.entries);
-      const key = path.slice(0, endOfName(path, 0));
+      const key = keyPrefixOf(path);
       bytes += bytesOf(path, entries);
       if (key !== lastKey && isPresent(path, entries, nowMs)) [lastKey, keys] = [key, keys + 1];
       if (++count % SLICE !== 0 && bytes - yieldedBytes < SLICE_BYTES) continue;

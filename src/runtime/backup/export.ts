@@ -13,13 +13,13 @@
  * A store loads this file on first use.
  */
 import { documentsAt } from '../../../crdts/chunk-path.ts';
-import { copyFilter, deadlineOf, keyPrefixOf, type Read } from '../../../crdts/deadline.ts';
+import { copyFilter, deadlineOf, type Read } from '../../../crdts/deadline.ts';
 import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { Engine, isCorruptionError, PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import type { Host } from '../../../crdts/host.ts';
-import { endOfPrefix, keyRange, keysPrefix, type Path, parsePath } from '../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, keyRange, keysPrefix, parsePath, type Path } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
 import { Ledger, type LedgerSource } from '../../../crdts/stock-ledger.ts';
 import { stockRecordAt } from '../../../crdts/stock-path.ts';

@@ -13,11 +13,11 @@
 import { randomUUID } from 'node:crypto';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
-import { copyFilter, deadlineOf, keyPrefixOf } from '../../../crdts/deadline.ts';
+import { copyFilter, deadlineOf } from '../../../crdts/deadline.ts';
 import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/host.ts';
-import { endOfPrefix, keysPrefix, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, keysPrefix, parsePath, type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
 import { stockRecordAt } from '../../../crdts/stock-path.ts';
 import { isStockFlag } from '../../../crdts/stock-records.ts';

@@ -11,7 +11,7 @@
 import { hasPrefix } from '../../../../crdts/bytes.ts';
 import { hasCode } from '../../../../crdts/error.ts';
 import { type Host, readRecord } from '../../../../crdts/host.ts';
-import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefix, keyPrefixOf, keysPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
 import { liveEntries } from '../../../../crdts/record.ts';
 import { ID_SUFFIX, isId, PURGED_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
@@ -130,7 +130,7 @@ export class RowLookup {
 
   readonly #noteChange = (path: Path): void => {
     if (!hasPrefix(path, this.#prefix) || !this.#suffixes.some((suffix) => path.endsWith(suffix))) return;
-    this.#changed.add(path.slice(0, endOfName(path, 0)));
+    this.#changed.add(keyPrefixOf(path));
     if (this.#changed.size > CHANGED_MAX) this.#drop();
   };
 

@@ -13,7 +13,7 @@ import type { Edit } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
-import { endOfName, endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, type Path } from '../../../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../../../crdts/record.ts';
 import { runAt } from '../../../../crdts/run.ts';
 import { defaultTime, restoredTime } from '../../../../crdts/timestamp.ts';
@@ -58,7 +58,7 @@ export class Draft {
   }
 
   entries(path: Path): readonly Entry[] {
-    if (this.#isUntried(keyOf(path))) this.#tryAll();
+    if (this.#isUntried(keyPrefixOf(path))) this.#tryAll();
     return this.#entries(path);
   }
 
@@ -68,12 +68,12 @@ export class Draft {
 
   /** True if the batch has an edit under the key of this path. */
   touches(path: Path): boolean {
-    return this.#lastEdits.has(keyOf(path));
+    return this.#lastEdits.has(keyPrefixOf(path));
   }
 
   /** True if the batch changes a record whose path starts with `prefix`, which must be within one key. */
   changes(prefix: Path): boolean {
-    if (this.#isUntried(keyOf(prefix))) this.#tryAll();
+    if (this.#isUntried(keyPrefixOf(prefix))) this.#tryAll();
     return this.#paths.range(prefix, endOfPrefix(prefix), { limit: 1 }).next().done !== true;
   }
 
@@ -96,7 +96,7 @@ export class Draft {
 
   /** See `Host`. Writes made during the scan may or may not be visible. */
   *scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
-    const key = keyOf(start);
+    const key = keyPrefixOf(start);
     if (key === '' || !end.startsWith(key) || this.#isUntried(key)) this.#tryAll();
     const own = this.#paths.range(start, end, { reverse });
     let next = own.next();
@@ -114,7 +114,7 @@ export class Draft {
   add(edits: readonly Edit[], first?: Dot): void {
     for (let at = 0; at < edits.length; ) {
       const run = runAt(edits, at);
-      this.#lastEdits.set(keyOf(run?.map ?? edits[at]!.path), this.edits.length);
+      this.#lastEdits.set(keyPrefixOf(run?.map ?? edits[at]!.path), this.edits.length);
       for (let field = 0; field < (run?.fields.length ?? 1); field++, at++) {
         const edit = edits[at]!;
         if (first !== undefined) this.#dots[this.edits.length] = { actor: first.actor, n: first.n + at };
@@ -152,8 +152,6 @@ export class Draft {
     this.#paths.put(path, NO_BYTES);
   }
 }
-
-const keyOf = (path: Path): Path => path.slice(0, endOfName(path, 0));
 
 function isBefore(left: Path, right: Path, reverse: boolean): boolean {
   return reverse ? left > right : left < right;

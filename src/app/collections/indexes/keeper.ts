@@ -9,7 +9,7 @@
  * A step stores its progress with its entries, so a build continues after a crash.
  */
 import type { Engine } from '../../../../crdts/engine.ts';
-import { endOfName, endOfPrefix } from '../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf } from '../../../../crdts/path.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexSets, MARKS_MAX, type WordBudget } from '../../../core/replica/data/index-sets.ts';
 import { newHeadKey, today } from './catalog.ts';
@@ -135,7 +135,7 @@ export class Keeper {
     let recordCount = 0;
     // Unlike `records`, this passes corrupt records.
     for (const [path] of this.#engine.storedRows(from, endOfPrefix(prefix))) {
-      const key = path.slice(0, endOfName(path, 0));
+      const key = keyPrefixOf(path);
       const name = key.slice(prefix.length, -1);
       // A key with a further slash may belong to a nested collection.
       if (!name.includes('/')) names.add(name);

@@ -11,12 +11,12 @@
  *
  * A key's flag goes last, so the rest of a large key stays hidden, and any member continues after a crash.
  */
-import { deadlineOf, isHiddenBy, keyPrefixOf } from '../../../../crdts/deadline.ts';
+import { deadlineOf, isHiddenBy } from '../../../../crdts/deadline.ts';
 import { isDeadlinePath } from '../../../../crdts/deadline-path.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
 import { hasCode } from '../../../../crdts/error.ts';
 import { isPresent, removalOf } from '../../../../crdts/host.ts';
-import { endOfPrefix, keyRange, type Path } from '../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, keyRange, type Path } from '../../../../crdts/path.ts';
 import type { Outcome } from '../../protocol/terms.ts';
 import type { Requests } from '../../quorum/requests.ts';
 import type { Core, Now } from '../../sync/core.ts';

@@ -11,7 +11,7 @@ import { Clock } from '../../../../crdts/clock.ts';
 import { documentOf, isMarker } from '../../../../crdts/chunk-path.ts';
 import { HearsayError, hasCode } from '../../../../crdts/error.ts';
 import { isPresent } from '../../../../crdts/host.ts';
-import { PATH_BYTES_MAX, type Path, typeOf } from '../../../../crdts/path.ts';
+import { keyPrefixOf, type Path, PATH_BYTES_MAX, typeOf } from '../../../../crdts/path.ts';
 import { type Entry, isExpired, ofKind } from '../../../../crdts/record.ts';
 import { isLedgerPath } from '../../../../crdts/stock-path.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
@@ -22,7 +22,7 @@ import type { RecordReader } from '../../files/stored-contents.ts';
 import type { BackupHeader } from '../format.ts';
 import { SpaceSums } from '../space-sums.ts';
 import type { KeptBackup } from './contract.ts';
-import { hasData, idPathOf, keyOf, kindOf, survives } from './missing.ts';
+import { hasData, idPathOf, kindOf, survives } from './missing.ts';
 import { type Chain, piecesIn, type Shelf } from './shelf.ts';
 
 export interface Search {
@@ -100,7 +100,9 @@ export async function expiredSince(
         for (const { path, entries } of piece.records) {
           if (!path.startsWith(start) || ofKind(entries, 'live').length === 0) continue;
           if (!isExpired(entries, nowMs)) expired.delete(path);
-          else if (isDeadlinePath(path) ? hasData(source, keyOf(path)) : isPresent(path, source.entries(path), nowMs))
+          else if (
+            isDeadlinePath(path) ? hasData(source, keyPrefixOf(path)) : isPresent(path, source.entries(path), nowMs)
+          )
             expired.add(path);
         }
       }
@@ -200,7 +202,7 @@ class Replay {
     this.isChanged = true;
     // A counter needs its totals, a row its id and a toggle one byte. Other values would only take memory.
     const isCounter = typeOf(path) === 'counter';
-    const bytesMax = isCounter ? Infinity : path === idPathOf(keyOf(path)) ? PATH_BYTES_MAX : 1;
+    const bytesMax = isCounter ? Infinity : path === idPathOf(keyPrefixOf(path)) ? PATH_BYTES_MAX : 1;
     const light = entries.map((entry) => ({
       ...entry,
       body: entry.body.length <= bytesMax ? Uint8Array.from(entry.body) : NULL,
@@ -223,7 +225,7 @@ async function keysOf(records: State['records'], { withParts }: Search): Promise
   for (const row of records) {
     if (++count % TURN_RECORDS === 0) await nextTurn();
     if (isDeadlinePath(row[0]) || !isCopied(...row)) continue;
-    const key = keyOf(row[0]);
+    const key = keyPrefixOf(row[0]);
     if (byKey.get(key)?.push(row) === undefined) byKey.set(key, [row]);
   }
   const keys: Traced[] = [];

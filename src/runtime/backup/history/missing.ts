@@ -11,7 +11,7 @@ import { toByteString } from '../../../../crdts/bytes.ts';
 import { documentOf, markerPath } from '../../../../crdts/chunk-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { isPresent } from '../../../../crdts/host.ts';
-import { endOfName, endOfPrefix, nameAt, type Path, TYPE_BYTES, typeOf } from '../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, nameAt, type Path, TYPE_BYTES, typeOf } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf, ofKind } from '../../../../crdts/record.ts';
 import { restoreCounter, restoreRival, restoreSpans, restoreValue } from '../../../../crdts/restore.ts';
 import { ID_SUFFIX, PURGED_SUFFIX, REMAINS_SUFFIXES, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
@@ -35,9 +35,6 @@ export function recordsOf(engine: Engine): RecordReader {
   };
 }
 
-/** The prefix of the key that has this record. */
-export const keyOf = (path: Path): Path => path.slice(0, endOfName(path, 0));
-
 export const idPathOf = (key: Path): Path => key + TYPE_BYTES.map + ID_SUFFIX;
 
 /** `leftover` is what a write has left of a row that was deleted, or what a purge has. */
@@ -50,14 +47,14 @@ export function kindOf(key: Path, read: RecordReader['entries']): 'row' | 'lefto
 
 /** A purged row returns to the trash. A row that exists must not, and members would delete the children of a row with the flag. */
 function wouldDelete(path: Path, isMissing: boolean): boolean {
-  const map = keyOf(path) + TYPE_BYTES.map;
+  const map = keyPrefixOf(path) + TYPE_BYTES.map;
   return path === map + PURGED_SUFFIX || (!isMissing && path === map + TRASHED_SUFFIX);
 }
 
 /** Returns the edit that stops the purge of a row whose `id` comes back. */
 function purgeEndOf(path: Path, live: RecordReader): Edit[] {
-  const flag = keyOf(path) + TYPE_BYTES.map + PURGED_SUFFIX;
-  return path === idPathOf(keyOf(path)) && hasData(live, flag) ? [turnOff(flag)] : [];
+  const flag = keyPrefixOf(path) + TYPE_BYTES.map + PURGED_SUFFIX;
+  return path === idPathOf(keyPrefixOf(path)) && hasData(live, flag) ? [turnOff(flag)] : [];
 }
 
 /** Whether a record had data and still has. A counter must still have some of the same additions. */
@@ -85,11 +82,11 @@ export function isCountedAgain(path: Path, live: RecordReader): boolean {
 
 /** Whether the key of the record at `path` has become one of another type. */
 export const isRetyped = (live: RecordReader, path: Path): boolean =>
-  !hasData(live, path.slice(0, keyOf(path).length + 1)) && hasData(live, keyOf(path));
+  !hasData(live, path.slice(0, keyPrefixOf(path).length + 1)) && hasData(live, keyPrefixOf(path));
 
 /** Whether the key of `path`, which is a present record of the backup, was deleted since. */
 export function wasDeleted(path: Path, backup: RecordReader, live: RecordReader): boolean {
-  const key = keyOf(path);
+  const key = keyPrefixOf(path);
   if (isRetyped(live, path)) return false;
   if (kindOf(key, (each) => backup.entries(each)) === 'row') return !hasData(live, idPathOf(key));
   for (const [each, now] of live.scan(key, endOfPrefix(key)))

@@ -10,7 +10,7 @@
 import { copyFilter, deadlineOf } from '../../../../crdts/deadline.ts';
 import { deadlinePath } from '../../../../crdts/deadline-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { endOfPrefix, keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf } from '../../../../crdts/record.ts';
 import { restoreRival, restoreValue } from '../../../../crdts/restore.ts';
 import { decodeValue, registerValue, removeRecord, rivals, setRegister } from '../../../../crdts/types/register.ts';
@@ -29,7 +29,6 @@ import {
   isCountedAgain,
   hasData,
   isRetyped,
-  keyOf,
   kindOf,
   recordsOf,
   wasDeleted,
@@ -89,7 +88,7 @@ async function countMissing(
     for (const key of keys.slice(at, at + BATCH_RECORDS)) {
       const [path] = key[0] as Row;
       const isMissing = isLost(key, (each) => live.entries(each), withParts) && (withParts || !isRetyped(live, path));
-      if (isMissing || isMarked(live, keyOf(path), backup)) count++;
+      if (isMissing || isMarked(live, keyPrefixOf(path), backup)) count++;
     }
     await nextTurn();
   }
@@ -183,7 +182,7 @@ export class Undelete {
     for (const [path, entries] of this.#source.scan(from, end)) {
       if (count >= BATCH_RECORDS || bytes >= BATCH_BYTES) return [rows, path];
       count += Math.max(1, entries.length);
-      if (!isCopied(path, entries) || expired.has(path) || expired.has(deadlinePath(keyOf(path)))) continue;
+      if (!isCopied(path, entries) || expired.has(path) || expired.has(deadlinePath(keyPrefixOf(path)))) continue;
       // A store may reuse the memory of what it has returned.
       rows.push([path, entries.map((entry) => ({ ...entry, body: Uint8Array.from(entry.body) }))]);
       for (const { body } of entries) bytes += path.length + body.length;
@@ -206,7 +205,7 @@ export class Undelete {
       this.#current = undefined;
     };
     for (const [path, entries] of rows) {
-      const key = keyOf(path);
+      const key = keyPrefixOf(path);
       if (this.#current?.key !== key) finish();
       const current = (this.#current ??= this.#judge(path, live));
       const own = current.state === 'leftover' ? [] : editsFor(path, entries, live, current.state === 'missing');
@@ -230,7 +229,7 @@ export class Undelete {
   }
 
   #judge(path: Path, live: RecordReader): Current {
-    const key = keyOf(path);
+    const key = keyPrefixOf(path);
     if (isMarked(live, key, this.#parts.backup)) return { key, state: 'missing', isMarked: true };
     if (kindOf(key, (each) => this.#source.entries(each)) === 'leftover')
       return { key, state: 'leftover', isMarked: false };
@@ -248,7 +247,7 @@ export class Undelete {
     const [file, expires] = [fileIn(path, winner), expiryOf(entries)];
     const send = async (each: FileDescription): Promise<boolean> => {
       const contents = storedContents(this.#source, key, each);
-      if (contents === undefined) this.#withoutContents.add(keyOf(path));
+      if (contents === undefined) this.#withoutContents.add(keyPrefixOf(path));
       else if (!isDryRun) await target.send(key, each, contents, { signal });
       return contents !== undefined;
     };
@@ -257,11 +256,11 @@ export class Undelete {
       // The key may have been written meanwhile. The sweeper then frees the contents.
       if (hasData(liveOf(target), path)) return;
       if (file !== undefined && !((await target.describe(key, file)) && target.has(key, file)))
-        return this.#withoutContents.add(keyOf(path));
+        return this.#withoutContents.add(keyPrefixOf(path));
       // This sets the expiry time and the exact description, and lets a concurrent upload win.
       await this.#write([restoreValue(path, { ...winner, expires })]);
     }
-    this.#restored.add(keyOf(path));
+    this.#restored.add(keyPrefixOf(path));
     if (file !== undefined) this.#files++;
     for (const entry of losers) {
       const loser = fileIn(path, entry);
@@ -276,7 +275,7 @@ export class Undelete {
 }
 
 function fileIn(path: Path, { body }: Entry): FileDescription | undefined {
-  if (path !== keyOf(path) + TYPE_BYTES.register) return undefined;
+  if (path !== keyPrefixOf(path) + TYPE_BYTES.register) return undefined;
   const value = decodeValue(body);
   return isFileItem({ key: nameAt(path, 0), type: 'register', value }) ? descriptionIn(value) : undefined;
 }

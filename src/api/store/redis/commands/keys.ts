@@ -1,6 +1,5 @@
 /** The commands for keys of any type. */
-import { keyPrefixOf } from '../../../../../crdts/deadline.ts';
-import { endOfPrefix, keyPrefix, keysPrefix, nameAt } from '../../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefix, keyPrefixOf, keysPrefix, nameAt } from '../../../../../crdts/path.ts';
 import { bothOf } from '../../../../core/cluster/prefixes.ts';
 import { outermost } from '../../../../core/cluster/space-grants.ts';
 import { Key } from '../data/key.ts';

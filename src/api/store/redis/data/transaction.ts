@@ -4,13 +4,12 @@
  *
  * It also counts the work. Too much of it fails the command, unless a cache has kept the result: then it throws `Again`.
  */
-import { keyPrefixOf } from '../../../../../crdts/deadline.ts';
 import { deadlinePath, isDeadlinePath } from '../../../../../crdts/deadline-path.ts';
 import { HearsayError } from '../../../../../crdts/error.ts';
 import type { Actor } from '../../../../../crdts/dot.ts';
 import type { Host } from '../../../../../crdts/host.ts';
 import type { Lists } from '../../../../../crdts/list-counts.ts';
-import { endOfPrefix, type Path } from '../../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefixOf, type Path } from '../../../../../crdts/path.ts';
 import { type Entry, hasLiveEntry } from '../../../../../crdts/record.ts';
 import type { Edit } from '../../../../../crdts/records.ts';
 import type { Replica } from '../../../../core/replica/replica.ts';
