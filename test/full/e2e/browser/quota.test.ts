@@ -15,7 +15,7 @@ declare const app: { readonly open: typeof open; store: Store };
 const command = findWholeBrowser();
 test.skipIf(command === undefined)(
   'over the quota, a page opens, reads, keeps an edit across a reload, drops a space and signs out',
-  // On a busy machine, Chromium keeps the room of about one dropped space in fifteen ("Known faults" in CONSISTENCY.md).
+  // On a busy machine, Chromium keeps the room of about one dropped space in fifteen (docs/reference/KNOWN-FAULTS.md).
   // Without `freeRoom`, it keeps it every time.
   { timeout: 60_000, retry: 3 },
   async () => {
