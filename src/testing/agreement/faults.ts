@@ -1,7 +1,7 @@
 /**
  * Random faults. Each run draws how often each kind happens, and leaves out about half of the kinds.
  *
- * They stay within what docs/reference/CONSISTENCY.md promises. Only one member ever runs from a copy of its disk, and
+ * They stay within what docs/backend/AGREEMENT.md promises. Only one member ever runs from a copy of its disk, and
  * then there are at least three voters. One member, the anchor, keeps its disk and takes part in every founding and
  * recovery, so that there are no islands.
  */
