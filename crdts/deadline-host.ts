@@ -11,8 +11,8 @@
  */
 import { type Deadline, deadlineOf, isHiddenBy } from './deadline.ts';
 import { deadlinePath } from './deadline-path.ts';
-import type { Actor } from './dot.ts';
-import { type Host, isPresent, removalOf, removalsUnder, removeUnder } from './host.ts';
+import { unhide, unhideAll } from './hidden.ts';
+import { type Host, isAddition, isPresent, removalOf, removalsUnder, removeUnder } from './host.ts';
 import type { Lists } from './list-counts.ts';
 import { endOfPrefix, type Path } from './path.ts';
 import type { Positions } from './positions.ts';
@@ -23,19 +23,10 @@ import { turnOff, turnOn } from './types/toggle.ts';
 /** A scan of an expired key looks for later writes among this many hidden records. A write replaces a larger key as a whole. */
 const HIDDEN_MAX = 1_000;
 
-const PROBE = { actor: '\0\0\0\0\0\0\0\0' as Actor, n: 1 };
-
-/** Turning off a type in which off wins also writes a live dot, so the kind of the dot does not tell. */
-function isAddition({ path, decide }: Edit): boolean {
-  const decision = decide([], PROBE);
-  if (decision === null) return false;
-  const { kind, body } = decision;
-  return isPresent(path, [{ actor: PROBE.actor, n: PROBE.n, time: 1, kind, body, expires: 0 }], 0);
-}
-
 export class DeadlineHost<W> implements Host<W> {
   declare readonly positions?: Positions;
-  readonly #base: Host<W>;
+  /** The host of the store or view. Live values find their store through it. */
+  readonly plainHost: Host<W>;
   readonly #key: Path;
   readonly #flag: Path;
   /** The deadline as of one revision of the base. */
@@ -43,7 +34,7 @@ export class DeadlineHost<W> implements Host<W> {
 
   /** `key` is the prefix of the key. */
   constructor(base: Host<W>, key: Path) {
-    this.#base = base;
+    this.plainHost = base;
     this.#key = key;
     this.#flag = deadlinePath(key);
     if (base.positions !== undefined) this.positions = base.positions;
@@ -51,9 +42,9 @@ export class DeadlineHost<W> implements Host<W> {
 
   /** The key's deadline, even if it has passed or the key is empty. */
   get deadline(): Deadline | undefined {
-    const { revision } = this.#base;
+    const { revision } = this.plainHost;
     if (revision !== undefined && this.#known?.revision === revision) return this.#known.deadline;
-    const deadline = deadlineOf((path) => this.#base.entries(path), this.#key);
+    const deadline = deadlineOf((path) => this.plainHost.entries(path), this.#key);
     this.#known = revision && { revision, deadline };
     return deadline;
   }
@@ -64,25 +55,25 @@ export class DeadlineHost<W> implements Host<W> {
 
   /** The cached counts include hidden items. */
   get lists(): Lists | undefined {
-    return this.#hasExpired ? undefined : this.#base.lists;
+    return this.#hasExpired ? undefined : this.plainHost.lists;
   }
 
   nowMs(): number {
-    return this.#base.nowMs();
+    return this.plainHost.nowMs();
   }
 
   check(...values: Parameters<NonNullable<Host<W>['check']>>): void {
-    this.#base.check?.(...values);
+    this.plainHost.check?.(...values);
   }
 
   entries(path: Path): readonly Entry[] {
-    const entries = this.#base.entries(path);
+    const entries = unhide(this.plainHost.entries(path));
     return entries.length > 0 && isHiddenBy(this.deadline, entries, this.nowMs()) ? [] : entries;
   }
 
   *scan(start: Path, end: Path, reverse?: boolean): Generator<readonly [Path, readonly Entry[]]> {
     let hiddenCount = 0;
-    for (const record of this.#base.scan(start, end, reverse)) {
+    for (const record of unhideAll(this.plainHost.scan(start, end, reverse))) {
       const [path, entries] = record;
       if (path === this.#flag) continue;
       if (!isHiddenBy(this.deadline, entries, this.nowMs())) yield record;
@@ -92,8 +83,8 @@ export class DeadlineHost<W> implements Host<W> {
   }
 
   write(edits: readonly Edit[]): W {
-    const base = this.#base;
-    const flag = base.entries(this.#flag);
+    const base = this.plainHost;
+    const flag = unhide(base.entries(this.#flag));
     if (!hasLiveEntry(flag, 0)) return base.write(edits);
     const isAdding = edits.some((edit) => isAddition(edit));
     // Another replica may have extended the key, so a write that adds nothing leaves the hidden records.
@@ -107,13 +98,23 @@ export class DeadlineHost<W> implements Host<W> {
   }
 
   removeUnder(prefix: Path): W {
-    const isPlain = prefix === this.#key || !hasLiveEntry(this.#base.entries(this.#flag), 0);
-    return isPlain ? removeUnder(this.#base, prefix) : this.write(removalsUnder(this, prefix));
+    const isPlain = prefix === this.#key || !hasLiveEntry(unhide(this.plainHost.entries(this.#flag)), 0);
+    return isPlain ? removeUnder(this.plainHost, prefix) : this.write(removalsUnder(this, prefix));
   }
 
+  /** Removes the hidden records and the deadline, if that has passed. */
+  removeExpired(): void {
+    if (this.#hasExpired) this.#beginAgain([]);
+  }
+
+  #stored(): Iterable<readonly [Path, readonly Entry[]]> {
+    return unhideAll(this.plainHost.scan(this.#key, endOfPrefix(this.#key)));
+  }
+
+  /** Hidden records count, because the deadline may have passed since the caller looked at it. */
   #hasDataBesides(removals: readonly Edit[]): boolean {
     const removed = new Set(removals.map(({ path }) => path));
-    for (const [path, entries] of this.scan(this.#key, endOfPrefix(this.#key)))
+    for (const [path, entries] of this.#stored())
       if (!removed.has(path) && isPresent(path, entries, this.nowMs())) return true;
     return false;
   }
@@ -121,13 +122,13 @@ export class DeadlineHost<W> implements Host<W> {
   #beginAgain(edits: readonly Edit[]): W {
     const { deadline } = this;
     const removals: Edit[] = [];
-    for (const [path, entries] of this.#base.scan(this.#key, endOfPrefix(this.#key))) {
+    for (const [path, entries] of this.#stored()) {
       if (path === this.#flag || !isPresent(path, entries, 0)) continue;
       if (isHiddenBy(deadline, entries, this.nowMs())) removals.push(removalOf(path));
       if (removals.length <= HIDDEN_MAX) continue;
-      removeUnder(this.#base, this.#key);
-      return this.#base.write(edits);
+      removeUnder(this.plainHost, this.#key);
+      return this.plainHost.write(edits);
     }
-    return this.#base.write([...removals, turnOff(this.#flag), ...edits]);
+    return this.plainHost.write([...removals, turnOff(this.#flag), ...edits]);
   }
 }

@@ -17,6 +17,7 @@
 import { Writer } from './bytes.ts';
 import { Clock, type DotSet, gapsIn } from './clock.ts';
 import { readStored, unlessMalformed } from './corruption.ts';
+import { isDeadlinePath } from './deadline-path.ts';
 import type { Actor, Dot } from './dot.ts';
 import { DotIndex } from './dot-index.ts';
 import { EarlierClocks } from './earlier-clocks.ts';
@@ -87,6 +88,9 @@ const NOTHING: ValueCodec<null> = { encode: () => NO_BYTES, decode: () => null }
  */
 const EMPTY_RECORDS_AT_ONCE = 128;
 
+/** The search for a deadline reads so many entries of the index of expiry times, in about a millisecond. */
+const SEARCHED_EXPIRIES_MAX = 1_000;
+
 export class Engine extends Records {
   readonly store: OrderedStore;
   readonly shard: number;
@@ -110,6 +114,8 @@ export class Engine extends Records {
   readonly #recordsPrefix: string;
   readonly #earlier: EarlierClocks;
   #fallCount = 0;
+  /** Undefined until it is first needed. */
+  #mayHaveDeadlines: boolean | undefined;
 
   constructor(store: OrderedStore, observer: EngineObserver = {}, shard = 0) {
     const space = (letter: string): string => kindPrefix(letter, shard);
@@ -271,6 +277,15 @@ export class Engine extends Records {
     const start = afterPath === undefined ? keyOfNumber(afterMs + 1) : `${keyOfNumber(afterMs)}${afterPath}\0`;
     const range = this.#expiries.range(start, keyOfNumber(untilMs + 1), { limit });
     return Array.from(range, ([key]) => ({ expires: numberOfKey(key), path: key.slice(1 + key.charCodeAt(0)) }));
+  }
+
+  /** False only if no key has a deadline (deadline.ts). Once true, it stays so. */
+  override get mayHaveDeadlines(): boolean {
+    if (this.#mayHaveDeadlines === undefined) {
+      const paths = this.expired(Number.MAX_SAFE_INTEGER - 1, SEARCHED_EXPIRIES_MAX);
+      this.#mayHaveDeadlines = paths.length === SEARCHED_EXPIRIES_MAX || paths.some((path) => isDeadlinePath(path));
+    }
+    return this.#mayHaveDeadlines;
   }
 
   // ---------------------------------------------------------------- writing
@@ -696,6 +711,7 @@ export class Engine extends Records {
     const expiredBefore = expiryOf(before.entries);
     const expiresAfter = expiryOf(after.entries);
     if (expiredBefore === expiresAfter) return;
+    if (isDeadlinePath(path)) this.#mayHaveDeadlines = true;
     if (expiredBefore !== 0) this.#expiries.delete(keyOfNumber(expiredBefore) + path);
     if (expiresAfter !== 0) this.#expiries.put(keyOfNumber(expiresAfter) + path, null);
   }

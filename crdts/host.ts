@@ -3,8 +3,10 @@
  * handles share: testing whether a record is present, and removing it, each by the rule of its type.
  */
 import { readStored } from './corruption.ts';
-import { isDeadlinePath } from './deadline-path.ts';
+import { isDeadlinePath, outlivesRemovalOf } from './deadline-path.ts';
+import type { Actor } from './dot.ts';
 import { HearsayError } from './error.ts';
+import { unhide } from './hidden.ts';
 import type { Lists } from './list-counts.ts';
 import { endOfPrefix, type Path, typeOf } from './path.ts';
 import type { Positions } from './positions.ts';
@@ -162,12 +164,15 @@ export function* groupsIn<W, T>(
   }
 }
 
+/** Whether a removal of `prefix` removes this record under it. Expired ones count, or a later extension would revive their dots. */
+export const isRemovedWith = (prefix: Path, path: Path, entries: readonly Entry[]): boolean =>
+  isPresent(path, unhide(entries), 0) && !outlivesRemovalOf(prefix, path);
+
 /** Returns the edits that remove the data under `prefix`, each by the rule of its type. */
 export function removalsUnder<W>(host: Host<W>, prefix: Path): Edit[] {
   const edits: Edit[] = [];
   for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix))) {
-    // Remove expired records too. A later, longer time to live must not revive their dots.
-    if (isPresent(path, entries, 0)) edits.push(removalOf(path));
+    if (isRemovedWith(prefix, path, entries)) edits.push(removalOf(path));
   }
   return edits;
 }
@@ -176,6 +181,16 @@ export function removalOf(path: Path): Edit {
   const type = typeOf(path);
   if (type === 'counter') return resetCounter(path);
   return type.endsWith('wins') ? turnOffPermanently(path) : removeRecord(path);
+}
+
+const PROBE = { actor: '\0\0\0\0\0\0\0\0' as Actor, n: 1 };
+
+/** Whether the edit makes its record present. Turning off a type in which off wins also writes a live dot, so the kind of the dot does not tell. */
+export function isAddition({ path, decide }: Edit): boolean {
+  const decision = decide([], PROBE);
+  if (decision === null) return false;
+  const { kind, body } = decision;
+  return isPresent(path, [{ actor: PROBE.actor, n: PROBE.n, time: 1, kind, body, expires: 0 }], 0);
 }
 
 export function expiryAt<W>(host: Host<W>, options?: TtlOption): number {

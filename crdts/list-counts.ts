@@ -240,6 +240,12 @@ export class Lists {
   readonly #counts = new Map<Path, ListCounts>();
   /** The most recently used list, which is last in `#counts`. */
   #last: Path | undefined;
+  /** Whether a list's key can have a deadline. The counts know nothing of it. */
+  readonly mayExpire: () => boolean;
+
+  constructor(mayExpire = (): boolean => false) {
+    this.mayExpire = mayExpire;
+  }
 
   get isEmpty(): boolean {
     return this.#counts.size === 0;

@@ -6,10 +6,12 @@
  * that show no item must be read too: a deleted item leaves a tombstone, and a moved item keeps its record at its
  * original position.
  */
+import { deadlinePath } from './deadline-path.ts';
+import { isHidden } from './hidden.ts';
 import { type Host, isPresent, readRecord } from './host.ts';
 import { BEGIN, END, type Found, indexIn, type ListCounts, Lists, MOVES, PositionRange } from './list-counts.ts';
 import { ITEM } from './list-fields.ts';
-import { endOfName, endOfPrefix, fieldPrefix, PATH_BYTES_MAX, type Path, typed } from './path.ts';
+import { endOfName, endOfPrefix, fieldPrefix, keyPrefixOf, type Path, PATH_BYTES_MAX, typed } from './path.ts';
 import { isPosition } from './positions.ts';
 import type { Entry } from './record.ts';
 import { registerConflicts, registerValue } from './types/register.ts';
@@ -171,9 +173,17 @@ export class ListOrder {
 
   // ---------------------------------------------------------------- stretches
 
+  /** The items of an expired key are hidden without a change of any record, so such a list is counted anew each time. */
+  #cache(): Lists {
+    const { lists } = this.#host;
+    if (lists === undefined) return new Lists();
+    const hasExpired = lists.mayExpire() && isHidden(this.#host.entries(deadlinePath(keyPrefixOf(this.#list))));
+    return hasExpired ? new Lists() : lists;
+  }
+
   /** Returns the cached counts, with all changed positions marked. */
   #counts(): ListCounts {
-    const counts = (this.#host.lists ?? new Lists()).countsOf(this.#list);
+    const counts = this.#cache().countsOf(this.#list);
     counts.hasMoves ??= this.#host.scan(this.to, endOfPrefix(this.to))[Symbol.iterator]().next().done !== true;
     for (const id of counts.changedItems) {
       const place = this.placeOf(id);

@@ -137,7 +137,7 @@ export class Records {
   actor: Actor | null = null;
   readonly #records: OrderedStore<StoredRecord>;
   #revision: object | undefined;
-  readonly lists = new Lists();
+  readonly lists: Lists = new Lists(() => this.mayHaveDeadlines);
   /** Called before the dots of a record change. With `isPrefix`, a removal is about to hide all records under `path`. */
   declare changing?: ((path: Path, isPrefix?: boolean) => void) | undefined;
   protected readonly dots: DotPaths;
@@ -172,6 +172,11 @@ export class Records {
   /** Returns a row with at least the live dots of these actors, which may be written back. */
   readOf(path: Path, _actors: Iterable<Actor>): StoredRecord {
     return this.read(path);
+  }
+
+  /** Only an `Engine` has the index that finds deadlines, and only its hosts hide expired keys. */
+  get mayHaveDeadlines(): boolean {
+    return false;
   }
 
   /** A token that changes with every write. */

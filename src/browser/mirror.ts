@@ -13,6 +13,7 @@ import { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
+import { ShownRecords } from '../core/replica/data/shown-records.ts';
 import type { Snapshot } from '../platform/storage/contract.ts';
 import { MemorySnapshot } from '../platform/storage/memory.ts';
 import {
@@ -42,14 +43,14 @@ export class Mirror {
   readonly isMirror = true;
   readonly #database: Database;
   readonly #changed: (paths: readonly Path[] | null) => void;
-  readonly lists = new Lists();
+  readonly lists: Lists = new Lists(() => this.engine.mayHaveDeadlines);
   /** The key prefixes that the store holds. The same object until they change. */
   interests: Prefixes = null;
   #memory = new TrackingStore(this.lists);
   #log = new RollingLog();
   #engine: Engine | undefined;
   #bases: ClockBases | undefined;
-  #notes: PendingRemovals | undefined;
+  #shownRecords: ShownRecords | undefined;
   #reading: Promise<void> | undefined;
   /** The read that follows `#reading`, if one has been requested. */
   #nextRead: Promise<void> | undefined;
@@ -102,18 +103,17 @@ export class Mirror {
     return (this.#bases ??= new ClockBases(this.engine));
   }
 
-  get #removals(): PendingRemovals {
-    return (this.#notes ??= new PendingRemovals(this.engine));
+  get #shown(): ShownRecords {
+    return (this.#shownRecords ??= new ShownRecords(this.engine, new PendingRemovals(this.engine), () => Date.now()));
   }
 
   entries(path: Path): readonly Entry[] {
-    return this.#removals.shown(path, this.engine.read(path));
+    return this.#shown.entries(path);
   }
 
   *scan(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
-    for (const [path, row] of this.engine.records(start, end, reverse)) {
-      yield [path, this.#removals.shown(path, row)];
-    }
+    // A frame may arrive during the scan, and replace `#shown`.
+    for (const [path, row] of this.engine.records(start, end, reverse)) yield [path, this.#shown.of(path, row)];
   }
 
   /** Returns a snapshot of the current contents. Later changes do not affect it. */
@@ -200,7 +200,7 @@ export class Mirror {
     if (!this.#isFolding && this.#log.usesBlocks && this.#memory.changeCount > UNFOLDED_MAX) void this.#fold();
     this.#engine = undefined;
     this.#bases = undefined;
-    this.#notes = undefined;
+    this.#shownRecords = undefined;
     const interests = savedIdentity(this.#memory)?.interests ?? null;
     if (JSON.stringify(interests) !== JSON.stringify(this.interests)) this.interests = interests;
     const { changed, hasNoted } = this.#memory;

@@ -47,6 +47,11 @@ export const DATA: readonly Feature[] = [
       await bothRead(scene, (space) => expiringKey(space, p).has(), false);
       await key.counter().add(1);
       await bothRead(scene, (space) => expiringKey(space, p).counter().get(), 1);
+      // Plain handles honour a deadline too.
+      await expiringKey(witness, p).expire(1);
+      await bothRead(scene, (space) => space.counter(p).get(), 0);
+      await here.counter(p).add(3);
+      await bothRead(scene, (space) => space.counter(p).get(), 3);
     },
   },
   {

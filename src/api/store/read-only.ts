@@ -8,12 +8,12 @@
  * While the view is open, a node that writes to the directory cannot reuse freed space. Close it promptly.
  */
 import { randomBytes } from 'node:crypto';
-import type { Engine } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { Handles, type Host } from '../../../crdts/handles.ts';
 import type { Lists } from '../../../crdts/list-counts.ts';
 import type { Path } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
+import { ShownRecords } from '../../core/replica/data/shown-records.ts';
 import { type BackupOptions, backupOf } from '../../runtime/backup/backup.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import { savedReportOf } from '../../runtime/agreement/saved-report.ts';
@@ -39,7 +39,6 @@ import type { Fetch } from '../client/http.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
 import { roleInNode } from '../../core/replica/roles.ts';
-import type { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
 import { Replica } from '../../core/replica/replica.ts';
 import type { ExportOptions } from './space/calls.ts';
 import { KnownSchema } from '../../core/schema/known-schema.ts';
@@ -314,8 +313,7 @@ function refusal(dir: string): HearsayError {
 /** Serves reads from the snapshot. */
 class ReadingHost implements Host<never> {
   readonly #dir: string;
-  readonly #engine: Engine;
-  readonly #removed: PendingRemovals;
+  readonly #shown: ShownRecords;
   readonly lists: Lists;
   readonly nowMs: () => number;
 
@@ -323,16 +321,15 @@ class ReadingHost implements Host<never> {
     this.nowMs = nowMs;
     this.#dir = dir;
     this.lists = engine.lists;
-    this.#engine = engine;
-    this.#removed = removals.notes;
+    this.#shown = new ShownRecords(engine, removals.notes, nowMs);
   }
 
   entries(path: Path): readonly Entry[] {
-    return this.#removed.shown(path, this.#engine.read(path));
+    return this.#shown.entries(path);
   }
 
-  *scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
-    for (const [path, row] of this.#engine.records(start, end, reverse)) yield [path, this.#removed.shown(path, row)];
+  scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
+    return this.#shown.scan(start, end, reverse);
   }
 
   readonly check = checkHandleOptions;

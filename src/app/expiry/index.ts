@@ -7,8 +7,8 @@ import { keyPrefix } from '../../../crdts/path.ts';
 export type { ExpiringKey };
 
 /**
- * Returns the handle of `key` in a store, space or view. Read and write the key through it: the store's own handles show an
- * expired key until a member has deleted it. Throws `InvalidOption`, `PathTooLong`.
+ * Returns the handle of `key` in a store, space or view. Its writes keep the key's deadline.
+ * Throws `InvalidOption`, `PathTooLong`.
  */
 export function expiringKey<W>(store: Pick<Handles<W>, 'key'>, key: string): ExpiringKey<W> {
   const host = store?.key?.(key)['host'];

@@ -18,7 +18,7 @@
  */
 import type { Actor } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
-import { isPresent, removalOf } from '../../../crdts/host.ts';
+import { isRemovedWith, removalOf } from '../../../crdts/host.ts';
 import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { SortedMap } from '../../../crdts/sorted-map.ts';
@@ -181,7 +181,7 @@ export class ConsistentView {
 
   #removalsUnder(prefix: Path): Edit[] {
     const images = [...this.#images.range(prefix, endOfPrefix(prefix))];
-    return images.filter(([path, image]) => isPresent(path, image, 0)).map(([path]) => removalOf(path));
+    return images.filter(([path, image]) => isRemovedWith(prefix, path, image)).map(([path]) => removalOf(path));
   }
 
   /** Keeps the edits of a write or batch, or reverts them if the store refused it. Returns the paths of edited images. */

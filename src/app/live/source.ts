@@ -25,6 +25,7 @@ import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import { ConsistentView, type Records } from './consistent-view.ts';
+import { ExpiredKeys } from './expired-keys.ts';
 import { reportErrors } from './live.ts';
 import { hook } from './record-hooks.ts';
 import { withWhole } from './undo-counters.ts';
@@ -49,7 +50,9 @@ export const hostOf = (owner: object): WritingHost => (owner as { host: WritingH
 
 /** Returns the source of a store, or of one of its views or handles. Throws `InvalidOption` for anything else. */
 export function sourceOf(owner: object): Source {
-  const context: SpaceContext | undefined = hostOf(owner ?? {})?.context;
+  // The handles of an expiring key have a host of their own (crdts/deadline-host.ts).
+  const host: (WritingHost & { plainHost?: WritingHost }) | undefined = hostOf(owner ?? {});
+  const context: SpaceContext | undefined = (host?.plainHost ?? host)?.context;
   if (context?.space === undefined)
     throw new HearsayError('InvalidOption', 'Expected a store from open(), or one of its views or handles.');
   return (context.observer ??= new Source(context.space as SpaceApi)) as Source;
@@ -63,6 +66,7 @@ export class Source implements Observer {
   readonly isLeaf: boolean;
   readonly #host: WritingHost;
   readonly #view: ConsistentView;
+  readonly #expiredKeys: ExpiredKeys;
   readonly #stepListeners = new Set<StepListener>();
   readonly #writeListeners = new Set<WriteListener>();
   /** The records that the running write has touched, if a listener needs them. Null outside a write. */
@@ -95,6 +99,7 @@ export class Source implements Observer {
     this.store = store;
     this.#host = hostOf(store);
     this.#view = new ConsistentView(this.#host);
+    this.#expiredKeys = new ExpiredKeys(this.#host, () => this.#engine.mayHaveDeadlines);
     store.on('closing', () => this.#close());
     store.on('caughtUp', () => this.#advance(this.#view.hasUnreported));
     const { state, leaf } = store.status();
@@ -317,6 +322,7 @@ export class Source implements Observer {
       changing: (path, isPrefix) => {
         const isUnseen = this.#view.wait.isLoading && this.#stepListeners.size === 0;
         if (!this.isWriting && !isUnseen) this.#view.changing(path, isPrefix);
+        if (!this.isWriting) this.#unlessFailed(() => this.#expiredKeys.note(path));
         if (this.#sinceRule !== undefined && this.#sinceRule.size < BYPASSED_MAX) this.#sinceRule.add(path);
       },
       loading: () => {
@@ -358,7 +364,8 @@ export class Source implements Observer {
     );
     if (isFirst && !this.#awaitsFirstData(shown, nowMs)) this.#firstDataMs = undefined;
     const unreported = this.#unreported;
-    const paths = shown && unreported && (unreported.length === 0 ? shown : [...new Set([...shown, ...unreported])]);
+    const changed = shown && unreported && (unreported.length === 0 ? shown : [...new Set([...shown, ...unreported])]);
+    const paths = this.#unlessFailed(() => this.#expiredKeys.takeInto(changed)) ?? null;
     this.#unreported = [];
     const { isLoading } = this;
     const wasSettled = this.#wasSettled;

@@ -11,10 +11,11 @@
  */
 import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { dotCountOf } from '../../../crdts/clock.ts';
+import { endOf } from '../../../crdts/deadline.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/dot.ts';
 import { endOfPrefix, type ParsedPath, type Path, parsePath, typed } from '../../../crdts/path.ts';
-import { EMPTY_RECORD, type Entry, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
-import { stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { EMPTY_RECORD, type Entry, expiryOf, isExpired, type StoredRecord } from '../../../crdts/record.ts';
+import { isLedgerPath, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
 import { chainOf } from '../../../crdts/types/counter.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
@@ -109,9 +110,13 @@ function explainStock(subject: Subject, map: Path, budget: ValueBudget): Explain
 export function explainRecord(subject: Subject, path: Path, row: StoredRecord, budget: ValueBudget): ExplainedRecord {
   const { engine, journal, nowMs } = subject;
   const { type } = parsePath(path);
-  const { entries } = row;
-  const value = valueOf(type, entries, nowMs);
-  const expires = expiryOf(entries);
+  const expires = isLedgerPath(path) ? 0 : endOf(subject.deadlineAt(path), row.entries);
+  // A value that ends with its key is explained like one with a time to live of its own.
+  const entries =
+    expires === expiryOf(row.entries)
+      ? row.entries
+      : row.entries.map((entry) => (entry.kind === 'live' ? { ...entry, expires } : entry));
+  const value = isExpired(entries, nowMs) ? undefined : valueOf(type, entries, nowMs);
   const causalContext = engine.causalContextOf(row, path);
   budget.read(row);
   const all = outcomesOf(type, entries, nowMs, (actor) => writerOf(subject, actor));

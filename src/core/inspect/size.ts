@@ -1,5 +1,6 @@
 /** Measures the data under some key prefixes, as a quota counts it (record-bytes.ts). It is not a snapshot. */
 import { PATHS_END } from '../../../crdts/engine.ts';
+import { unhide } from '../../../crdts/hidden.ts';
 import { endOfPrefix, keyPrefixOf, keysPrefix, type Path } from '../../../crdts/path.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import { eitherOf } from '../cluster/prefixes.ts';
@@ -26,7 +27,7 @@ export function* sizeOf({ engine, seen, nowMs }: Subject, prefixes: readonly str
     for (const [path, row] of engine.records(start || FIRST_KEY, start === '' ? PATHS_END : endOfPrefix(start))) {
       const entries = seen(path, row.entries);
       const key = keyPrefixOf(path);
-      bytes += bytesOf(path, entries);
+      bytes += bytesOf(path, unhide(entries));
       if (key !== lastKey && isPresent(path, entries, nowMs)) [lastKey, keys] = [key, keys + 1];
       if (++count % SLICE !== 0 && bytes - yieldedBytes < SLICE_BYTES) continue;
       yieldedBytes = bytes;

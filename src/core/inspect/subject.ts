@@ -5,6 +5,7 @@
  * garbage collection rule (src/core/sync/tombstones.ts) and the clocks that peers have advertised. They duplicate no rule
  * and never write.
  */
+import type { Deadline } from '../../../crdts/deadline.ts';
 import type { PeerReport } from '../protocol/terms.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
@@ -20,8 +21,10 @@ import type { MemberEntry } from '../cluster/membership.ts';
 
 export interface Subject {
   readonly engine: Engine;
-  /** Returns the record's visible entries, hiding those that a sliced removal covers. */
+  /** Returns the record's visible entries, hiding those that a sliced removal covers or whose key has expired. */
   readonly seen: (path: Path, entries: readonly Entry[]) => readonly Entry[];
+  /** Returns the deadline of this path's key. */
+  readonly deadlineAt: (path: Path) => Deadline | undefined;
   readonly identity: Identity;
   /** Ids of the current members, sorted. */
   readonly members: readonly string[];

@@ -5,6 +5,7 @@
  * What a component reports to several others goes through `ComponentEvents` (events.ts).
  */
 import { toByteString } from '../../../crdts/bytes.ts';
+import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { type Edit, Engine, type EngineObserver } from '../../../crdts/engine.ts';
 import type { Path } from '../../../crdts/path.ts';
@@ -26,6 +27,7 @@ import type { ReceiveHooks } from '../sync/receiver.ts';
 import { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import { Tombstones } from '../sync/tombstones.ts';
 import { History, HISTORY_BYTES_MAX } from '../sync/upload/history.ts';
+import { deadlineWritesOf } from './data/deadline-writes.ts';
 import { allMembers } from './members/all-members.ts';
 import { Batches, WatchedStore } from './batches.ts';
 import { Comparing } from './links/comparing.ts';
@@ -361,5 +363,18 @@ export class Components extends Inputs {
     const paths = edits.map(({ path }) => path);
     this.reach.check(paths);
     return this.writing.applyWhole(edits, () => this.removals.settle(paths));
+  }
+
+  /** Like `write`, with the further edits that the deadlines of its keys need. Returns only the dots of `edits`. */
+  writeForUser(edits: readonly Edit[], { wallMs }: Now): Dot[] {
+    const { engine, role } = this.core;
+    if (!engine.mayHaveDeadlines && !edits.some(({ path }) => isDeadlinePath(path))) return this.write(edits);
+    // ⚑ whole-batch: a batch that is refused must change nothing.
+    this.reach.check(edits.map(({ path }) => path));
+    const keys = deadlineWritesOf(edits, { engine, isLeaf: role === 'leaf', nowMs: wallMs });
+    for (const key of keys) this.write(key.before());
+    const dots = this.write(edits);
+    for (const key of keys) this.write(key.after());
+    return dots;
   }
 }

@@ -20,6 +20,7 @@ import type { MemberReport, ReplicaMeasures, ReplicaStatus } from './contract.ts
 import type { Counts } from './counts.ts';
 import type { OwnEvents } from './checks/own-events.ts';
 import type { PendingRemovals } from './data/pending-removals.ts';
+import { ShownRecords } from './data/shown-records.ts';
 import type { Liveness } from './members/liveness.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 
@@ -158,9 +159,11 @@ export class Status {
     // Computed once, because queries cover many dots.
     let links: readonly LinkStatus[] | undefined;
     let others: readonly Other[] | undefined;
+    const shown = new ShownRecords(engine, removalNotes, () => now.wallMs);
     return {
       engine,
-      seen: (path, entries) => removalNotes.seen(path, entries),
+      seen: (path, entries) => shown.seen(path, entries),
+      deadlineAt: (path) => shown.deadlineAt(path),
       identity,
       members: [...this.#core.holders.listed()].sort(),
       journal,

@@ -13,13 +13,13 @@
  * A store loads this file on first use.
  */
 import { documentsAt } from '../../../crdts/chunk-path.ts';
-import { copyFilter, deadlineOf, type Read } from '../../../crdts/deadline.ts';
+import { copyFilter, deadlineFinder, type Read } from '../../../crdts/deadline.ts';
 import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { Engine, isCorruptionError, PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/handles.ts';
 import type { Host } from '../../../crdts/host.ts';
-import { endOfPrefix, keyPrefixOf, keyRange, keysPrefix, parsePath, type Path } from '../../../crdts/path.ts';
+import { endOfPrefix, keyRange, keysPrefix, parsePath, type Path } from '../../../crdts/path.ts';
 import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
 import { Ledger, type LedgerSource } from '../../../crdts/stock-ledger.ts';
 import { stockRecordAt } from '../../../crdts/stock-path.ts';
@@ -80,24 +80,24 @@ export async function* exportedItems(
   const stocks = new Stocks({
     scan: (start, end) => Array.from(engine.records(start, end), ([path, row]) => [path, removed.shown(path, row)]),
   });
-  // Most stores have nothing that expires, and save a read for each key.
-  const mayExpire = engine.expired(Number.MAX_SAFE_INTEGER - 1, 1).length > 0;
-  const read: Read = (path) => (mayExpire ? removed.seen(path, engine.storedRecord(path)?.entries ?? []) : []);
+  const read: Read = (path) =>
+    engine.mayHaveDeadlines ? removed.seen(path, engine.storedRecord(path)?.entries ?? []) : [];
   const isCopied = copyFilter(read, nowMs);
+  const withDeadline = deadlineMarker(read, nowMs);
   for (const [path, { entries: stored }] of rows) {
     for (const each of valuesIn(path, removed.seen(path, stored), isCopied)) {
       if (isStockFlag(path)) {
-        yield* stocks.itemsAt(path).map((item) => withDeadline(item, path, read, nowMs));
+        yield* stocks.itemsAt(path).map((item) => withDeadline(item, path));
         continue;
       }
-      const item = withDeadline(itemAt(path, each, nowMs), path, read, nowMs);
+      const item = withDeadline(itemAt(path, each, nowMs), path);
       const isWhole =
         !isFileItem(item) || (files && contentsOf !== undefined && (yield* contentsOf(engine, item, signal)));
       yield isWhole ? item : { ...item, lacksContents: true };
       if (!files || contentsOf === undefined || item.type !== 'register' || each.length === 1) continue;
       for (const loser of rivals(each, nowMs)
         .slice(1)
-        .map((entry) => withDeadline(itemAt(path, [entry], nowMs), path, read, nowMs)))
+        .map((entry) => withDeadline(itemAt(path, [entry], nowMs), path)))
         if (isFileItem(loser) && !(yield* contentsOf(engine, loser, signal, true)))
           yield {
             ...loser,
@@ -133,11 +133,12 @@ export function* shownItems(
   const byPath = new Map(records);
   const read: Read = (path) => byPath.get(path) ?? [];
   const isCopied = copyFilter(read, nowMs);
+  const withDeadline = deadlineMarker(read, nowMs);
   for (const [path, entries] of records)
     for (const each of valuesIn(path, entries, isCopied)) {
       signal?.throwIfAborted();
       for (const item of stockItems.get(path) ?? [itemAt(path, each, nowMs)])
-        yield withDeadline(isFileItem(item) ? { ...item, lacksContents: true } : item, path, read, nowMs);
+        yield withDeadline(isFileItem(item) ? { ...item, lacksContents: true } : item, path);
     }
 }
 
@@ -178,9 +179,13 @@ const valuesIn = (
 ): (readonly Entry[])[] =>
   (documentsAt(path) === null ? [entries] : entries.map((entry) => [entry])).filter((each) => isCopied(path, each));
 
-function withDeadline(item: ExportedItem, path: Path, read: Read, nowMs: number): ExportedItem {
-  const keyExpiresMs = deadlineOf(read, keyPrefixOf(path))?.atMs ?? 0;
-  return keyExpiresMs > nowMs && !isDeadlinePath(path) ? { ...item, keyExpiresMs } : item;
+/** Returns a function that adds `keyExpiresMs` to the item of a path. */
+function deadlineMarker(read: Read, nowMs: number): (item: ExportedItem, path: Path) => ExportedItem {
+  const deadlineAt = deadlineFinder(read);
+  return (item, path) => {
+    const keyExpiresMs = deadlineAt(path)?.atMs ?? 0;
+    return keyExpiresMs > nowMs && !isDeadlinePath(path) ? { ...item, keyExpiresMs } : item;
+  };
 }
 
 /** No prefix may contain another. */

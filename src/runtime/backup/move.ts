@@ -13,7 +13,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
-import { copyFilter, deadlineOf } from '../../../crdts/deadline.ts';
+import { copyFilter, deadlineOf, type Read } from '../../../crdts/deadline.ts';
 import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { isPresent } from '../../../crdts/host.ts';
@@ -26,6 +26,7 @@ import { registerConflicts, registerValue, removeRecord, setRegister } from '../
 import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
 import { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
+import { ShownRecords } from '../../core/replica/data/shown-records.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import { type Contents, type RecordReader, storedContents } from '../files/stored-contents.ts';
 import type { Node } from '../node/node.ts';
@@ -123,6 +124,12 @@ function readerOf(engine: Engine): (path: Path) => readonly Entry[] {
   return (path) => removed.seen(path, engine.read(path).entries);
 }
 
+/** Leaves out expired keys too. Their values must not pass for copies, because a member is about to delete them. */
+function shownReaderOf(engine: Engine): Read {
+  const shown = new ShownRecords(engine, new PendingRemovals(engine), () => Date.now());
+  return (path) => shown.seen(path, engine.read(path).entries);
+}
+
 function readStep(
   engine: Engine,
   from: Path,
@@ -188,7 +195,7 @@ class Step {
     this.#contested = new Set(expiring.filter((keys) => this.#hasOwnData(...keys)).map(([key]) => key));
   }
 
-  #plan(record: SourceRecord, read = readerOf(engineOf(this.#target))): Plan | null {
+  #plan(record: SourceRecord, read = shownReaderOf(engineOf(this.#target))): Plan | null {
     const { prefer } = this.#options;
     const isContested = this.#contested.has(keyPrefixOf(record.path));
     if (this.#isUndecided(record)) return null;
@@ -269,13 +276,13 @@ class Step {
   }
 
   needsAllHolders(): boolean {
-    const read = readerOf(engineOf(this.#target));
+    const read = shownReaderOf(engineOf(this.#target));
     return this.#records.some((record) => this.#plan(record, read)?.needsAllHolders);
   }
 
   /** Decides and writes in one turn. Returns the records that may be deleted once the target has a quorum. */
   async copy(): Promise<SourceRecord[]> {
-    const read = readerOf(engineOf(this.#target));
+    const read = shownReaderOf(engineOf(this.#target));
     const planned = this.#records.flatMap((record) => {
       if (this.#left.has(record)) return [];
       const { file, targetPath } = record;

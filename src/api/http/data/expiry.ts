@@ -1,8 +1,9 @@
 /** The remaining time to live in a read. The node computes it, so it does not depend on the client's wall clock. */
+import { deadlineOf } from '../../../../crdts/deadline.ts';
 import type { Place } from '../../../../crdts/handles.ts';
 import { groupsIn, type Host, readRecord } from '../../../../crdts/host.ts';
 import { kindOfName } from '../../../../crdts/map-kinds.ts';
-import { elementPath, nameAt, type Path, type TypeName, typed } from '../../../../crdts/path.ts';
+import { elementPath, keyPrefixOf, nameAt, type Path, typed, type TypeName } from '../../../../crdts/path.ts';
 import { expiryOf } from '../../../../crdts/record.ts';
 import { EDITED_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
 import type { Value } from '../../../../crdts/value.ts';
@@ -15,18 +16,26 @@ export const TTL_LEFT: Schema = {
   description: 'The remaining time to live in milliseconds. Absent if the value does not expire.',
 };
 
-/** Returns the `ttlMs` field of a register, a flag, a set's `element`, or a map with a `sharedExpiry`. */
+/** Returns the `ttlMs` field of a value: its own time to live, or its key's deadline if that comes first. */
 export function ttlField(place: Place<Writes>, type: TypeName, element?: Value): { ttlMs: number } | undefined {
-  if (type === 'map') {
-    const ttlMs = Math.ceil(sharedExpiry(place['host'], place.map().path) - place['host'].nowMs());
-    return ttlMs > 0 ? { ttlMs } : undefined;
-  }
-  if (element === undefined && type !== 'register' && !type.startsWith('flag')) return undefined;
+  const host = place['host'];
+  const nowMs = host.nowMs();
+  const times = [ownExpiry(place, type, element), keyExpiry(host, place['prefix'])].filter((atMs) => atMs > nowMs);
+  return times.length > 0 ? { ttlMs: Math.ceil(Math.min(...times) - nowMs) } : undefined;
+}
+
+/** Returns the deadline of this path's key if it is still to come, and otherwise 0. */
+export function keyExpiry(host: Host<unknown>, path: Path): number {
+  const atMs = deadlineOf((each) => host.entries(each), keyPrefixOf(path))?.atMs ?? 0;
+  return atMs > host.nowMs() ? atMs : 0;
+}
+
+/** Only a register, a flag, a set's `element`, or a map with a `sharedExpiry` has one. */
+function ownExpiry(place: Place<Writes>, type: TypeName, element?: Value): number {
+  if (type === 'map') return sharedExpiry(place['host'], place.map().path);
+  if (element === undefined && type !== 'register' && !type.startsWith('flag')) return 0;
   const path = typed(place['prefix'], type);
-  return readRecord(place['host'], element === undefined ? path : elementPath(path, element), (entries, nowMs) => {
-    const ttlMs = Math.ceil(expiryOf(entries) - nowMs);
-    return ttlMs > 0 ? { ttlMs } : undefined;
-  });
+  return readRecord(place['host'], element === undefined ? path : elementPath(path, element), expiryOf);
 }
 
 /**

@@ -9,10 +9,11 @@ import { formatDot } from '../../../../crdts/dot.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { expiryAt, readRecord } from '../../../../crdts/host.ts';
 import { kindOfName } from '../../../../crdts/map-kinds.ts';
-import { elementPath, type Path, typed } from '../../../../crdts/path.ts';
+import { elementPath, keyPrefixOf, type Path, typed } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries } from '../../../../crdts/record.ts';
 import type { Edit } from '../../../../crdts/records.ts';
 import { decodeValue, overwrite, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
+import { keyExpiry } from '../data/expiry.ts';
 import { writing } from '../demands.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
@@ -116,9 +117,12 @@ function replacement(writer: Writer, address: Address, type: Resolvable, body: B
   const seen = new Set(body['seen'] as readonly string[]);
   if (versions.length !== seen.size || !versions.every((entry) => seen.has(dotOf(entry))))
     throw new HearsayError('ValueChanged', 'The value has changed since it was read. Nothing was written.');
+  // A write of the key's own register replaces its deadline, so the value takes that over.
+  const deadlineMs = path === typed(keyPrefixOf(path), 'register') ? keyExpiry(host, path) : 0;
   if (given !== undefined) {
     const ttlMs = body['ttlMs'] as number | null | undefined;
-    const expires = ttlMs === undefined ? expiryOf(versions) : ttlMs === null ? 0 : expiryAt(host, { ttlMs });
+    const expires =
+      ttlMs === undefined ? expiryOf(versions) || deadlineMs : ttlMs === null ? 0 : expiryAt(host, { ttlMs });
     return given.value === undefined ? removeRecord(path) : setRegister(path, given.value, expires);
   }
   const kept = versions.find((entry) => dotOf(entry) === body['keep']);
@@ -131,7 +135,7 @@ function replacement(writer: Writer, address: Address, type: Resolvable, body: B
     );
   // A record lives until its last version expires. Keeping a version whose own time has passed must not delete it.
   const hasPassed = kept.expires !== 0 && kept.expires <= host.nowMs();
-  return overwrite(path, kept.body.slice(), hasPassed ? expiryOf(versions) : kept.expires);
+  return overwrite(path, kept.body.slice(), (hasPassed ? expiryOf(versions) : kept.expires) || deadlineMs);
 }
 
 const dotOf = ({ actor, n }: Entry): string => formatDot(actor, n);

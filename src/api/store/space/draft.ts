@@ -9,8 +9,9 @@
  */
 import { readStored } from '../../../../crdts/corruption.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
+import type { Decision, Edit } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
+import { isHidden } from '../../../../crdts/hidden.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import { MemoryStore } from '../../../../crdts/memory.ts';
 import { endOfPrefix, keyPrefixOf, type Path } from '../../../../crdts/path.ts';
@@ -140,17 +141,20 @@ export class Draft {
   }
 
   #try({ path, decide, origin }: Edit, dot: Dot): void {
-    const { actor, n } = dot;
     const before = this.#entries(path);
     const decision = readStored(path, () => decide(before, dot));
-    if (decision === null) return;
-    const { keep, kind, body, expires } = decision;
-    // List the fields explicitly, because `{ ...dot, … }` takes microseconds in V8.
-    const after = [...keep, { actor, n, time: draftTime(origin), kind, body, expires }];
+    // A removal finds no dot in a hidden record, but will remove the stored ones.
+    if (decision === null && !isHidden(before)) return;
+    const after = decision === null ? [] : entriesAfter(decision, dot, draftTime(origin));
     this.#records.set(path, after);
     this.#base.lists?.()?.changed(path, before, after);
     this.#paths.put(path, NO_BYTES);
   }
+}
+
+function entriesAfter({ keep, kind, body, expires }: Decision, { actor, n }: Dot, time: number): Entry[] {
+  // List the fields explicitly, because `{ ...dot, … }` takes microseconds in V8.
+  return [...keep, { actor, n, time, kind, body, expires }];
 }
 
 function isBefore(left: Path, right: Path, reverse: boolean): boolean {

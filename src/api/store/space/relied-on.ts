@@ -5,7 +5,7 @@
 import { Clock, clockOf } from '../../../../crdts/clock.ts';
 import type { Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { type Host, isPresent, removalOf } from '../../../../crdts/host.ts';
+import { type Host, isRemovedWith, removalOf } from '../../../../crdts/host.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
 
@@ -21,7 +21,7 @@ export class Skipped {
   removalsUnder(host: Pick<Host<unknown>, 'scan'>, prefix: Path): Edit[] {
     const edits: Edit[] = [];
     for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix))) {
-      if (isPresent(path, entries, 0)) edits.push(removalOf(path));
+      if (isRemovedWith(prefix, path, entries)) edits.push(removalOf(path));
       else this.add(prefix);
     }
     return edits;

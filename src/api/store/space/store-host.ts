@@ -6,12 +6,14 @@
 import type { Actor, Dot } from '../../../../crdts/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
-import { type Host, isPresent, removalOf } from '../../../../crdts/handles.ts';
-import type { BiasOption, TtlOption } from '../../../../crdts/host.ts';
+import { type Host, removalOf } from '../../../../crdts/handles.ts';
+import { unhide } from '../../../../crdts/hidden.ts';
+import { type BiasOption, isRemovedWith, type TtlOption } from '../../../../crdts/host.ts';
 import type { Lists } from '../../../../crdts/list-counts.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
 import type { RowRecords } from '../../../../crdts/row-access.ts';
+import { ShownRecords } from '../../../core/replica/data/shown-records.ts';
 import { Commit } from '../../../runtime/node/group-commit.ts';
 import { type Replicate, Write } from '../../../runtime/node/write.ts';
 import { checkHandleOptions } from '../../../platform/system/checks.ts';
@@ -78,6 +80,7 @@ export class StoreHost implements Host<Write> {
   readonly #engine: Engine;
   readonly #operations: Operations;
   readonly #removed: PendingRemovals;
+  readonly #shown: ShownRecords;
   readonly #demand: Demand;
   readonly #drafting: Drafting;
   readonly #wallClock: ReplicaData['wallClock'];
@@ -90,6 +93,7 @@ export class StoreHost implements Host<Write> {
     const { engine, identity, removals, wallClock } = replica;
     this.context = context;
     this.#removed = removals.notes;
+    this.#shown = new ShownRecords(engine, removals.notes, () => this.nowMs());
     this.#wallClock = wallClock;
     this.#rules = replica.rules;
     this.#demand = demand.w === undefined ? NO_DEMAND : demand;
@@ -101,7 +105,11 @@ export class StoreHost implements Host<Write> {
     this.stocks = new LocalStocks({
       node,
       keeper: replica.stocks,
-      isPlain: (prefix) => this.#showsEngine && !context.isDestroyed && this.#drafting.draft?.changes(prefix) !== true,
+      isPlain: (prefix) =>
+        this.#showsEngine &&
+        !context.isDestroyed &&
+        !this.#shown.hasExpired(prefix) &&
+        this.#drafting.draft?.changes(prefix) !== true,
       isRepeated: (id) => this.#isRepeated(id),
       checkWritable: (path) => replica.checkWritable(path),
     });
@@ -122,7 +130,7 @@ export class StoreHost implements Host<Write> {
   }
 
   #read(path: Path): readonly Entry[] {
-    return this.context.isDestroyed ? [] : this.#removed.shown(path, this.#engine.read(path));
+    return this.context.isDestroyed ? [] : this.#shown.entries(path);
   }
 
   scan(start: Path, end: Path, reverse = false): Iterable<readonly [Path, readonly Entry[]]> {
@@ -130,19 +138,20 @@ export class StoreHost implements Host<Write> {
     return this.#drafting.draft?.scan(start, end, reverse) ?? this.#rows(start, end, reverse);
   }
 
-  *#rows(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
-    if (this.context.isDestroyed) return;
-    for (const [path, row] of this.#engine.records(start, end, reverse)) yield [path, this.#removed.shown(path, row)];
+  #rows(start: Path, end: Path, reverse: boolean): Iterable<readonly [Path, readonly Entry[]]> {
+    return this.context.isDestroyed ? [] : this.#shown.scan(start, end, reverse);
   }
 
   /** Returns all records of an outermost map, or undefined if the caller must use `scan`. */
   rowAt(map: Path): RowRecords | undefined {
-    return this.#counted(this.#drafting.draft?.touches(map) ? undefined : this.#wholeRows?.rowAt(map));
+    const needsScan = this.#drafting.draft?.touches(map) || this.#shown.hasExpired(map);
+    return this.#counted(needsScan ? undefined : this.#wholeRows?.rowAt(map));
   }
 
   /** Returns the first records of a range by row, or undefined if the caller must use `scan`. */
   pageOfRows(start: Path, end: Path): RowRecords[] | undefined {
-    return this.#counted(this.#drafting.draft === null ? this.#wholeRows?.page(start, end) : undefined);
+    const page = this.#drafting.draft === null ? this.#wholeRows?.page(start, end) : undefined;
+    return this.#counted(page?.some(({ map }) => this.#shown.hasExpired(map)) ? undefined : page);
   }
 
   get #wholeRows(): Engine['wholeRows'] {
@@ -213,7 +222,7 @@ export class StoreHost implements Host<Write> {
 
   /** See `BatchingHost`. */
   askRules({ scope }: Demand): void {
-    this.#rules?.check(this.#drafting.draft?.edits ?? [], scope?.token, (path) => this.#read(path));
+    this.#rules?.check(this.#drafting.draft?.edits ?? [], scope?.token, (path) => unhide(this.#read(path)));
   }
 
   #write(edits: readonly Edit[], demand: Demand): Write {
@@ -231,8 +240,7 @@ export class StoreHost implements Host<Write> {
     let count = 0;
     for (const [path, entries] of this.scan(prefix, endOfPrefix(prefix))) {
       if (!isOneBatch && ++count > SLICE_RECORDS) return this.#removeMany(prefix, demand);
-      // Remove expired records too. Otherwise a later, longer time to live would revive their dots.
-      if (isPresent(path, entries, 0)) edits.push(removalOf(path));
+      if (isRemovedWith(prefix, path, entries)) edits.push(removalOf(path));
       else hasSkipped = true;
       // The batch is already too large and will be refused, so stop scanning.
       if (edits.length > BATCH_OPERATIONS_MAX) break;
@@ -321,7 +329,7 @@ export class StoreHost implements Host<Write> {
       operationId === undefined ||
       (this.#rules?.applyTo(scope?.token) && !this.#operations.earlier(operationId, edits, this.nowMs()))
     )
-      this.#rules?.check(edits, scope?.token, (path) => this.#read(path));
+      this.#rules?.check(edits, scope?.token, (path) => unhide(this.#read(path)));
     const user = scope?.token ? userOf(scope.token) : undefined;
     const done =
       operationId === undefined

@@ -13,6 +13,7 @@
  * object or too long for a key, a set is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
  */
 import { readStored } from '../../../../crdts/corruption.ts';
+import { DEADLINE_SUFFIX } from '../../../../crdts/deadline-path.ts';
 import type { Engine } from '../../../../crdts/engine.ts';
 import type { HearsayError } from '../../../../crdts/error.ts';
 import { isPresent } from '../../../../crdts/host.ts';
@@ -159,6 +160,7 @@ export class Layout {
       return entries;
     };
     if (!read(ID_SUFFIX).some(({ kind }) => kind === 'live')) return undefined;
+    if (engine.mayHaveDeadlines && expiryOf(read(DEADLINE_SUFFIX)) !== 0) return IRREGULAR;
     const values = new Map<string, unknown>();
     for (const { column, suffix, isIndexed } of this.#fields) {
       if (column.type === 'counter') {

@@ -9,7 +9,9 @@
 import { toByteString } from '../../../../crdts/bytes.ts';
 import { documentsAt } from '../../../../crdts/chunk-path.ts';
 import { readStored } from '../../../../crdts/corruption.ts';
-import { deadlinePath, isDeadlinePath } from '../../../../crdts/deadline-path.ts';
+import { DeadlineHost } from '../../../../crdts/deadline-host.ts';
+import { DEADLINE_FIELD, deadlinePath, isDeadlinePath } from '../../../../crdts/deadline-path.ts';
+import { deadlineOf } from '../../../../crdts/deadline.ts';
 import { HearsayError } from '../../../../crdts/error.ts';
 import { type Host, isPresent } from '../../../../crdts/handles.ts';
 import {
@@ -58,10 +60,11 @@ export function importItems(host: Host<unknown>, items: readonly ExportedItem[],
       result.expired++;
       continue;
     }
+    removeExpired(host, item);
     const outcome = item.type === 'stock' ? importStock(host, item) : importItem(host, item, hasContents);
     if (outcome === undefined) skippedFiles.push(item.key);
     else result[outcome]++;
-    if (outcome === 'written' || outcome === 'unchanged') importDeadline(host, item);
+    if (outcome === 'written' || outcome === 'unchanged') importDeadline(host, item, outcome === 'written');
   }
   const { keptStocks, ...counts } = result;
   return { ...counts, ...(keptStocks > 0 && { keptStocks }), ...(skippedFiles.length > 0 && { skippedFiles }) };
@@ -75,10 +78,19 @@ function hasKeyExpired(item: ExportedItem, nowMs: number): boolean {
 }
 
 /** The deadline has an item of its own too, but it may have passed by the time of that item's batch. */
-function importDeadline(host: Host<unknown>, { key, keyExpiresMs }: ExportedItem): void {
+function importDeadline(host: Host<unknown>, item: ExportedItem, isWritten: boolean): void {
+  const { key, type, fields = [], keyExpiresMs } = item;
   if (keyExpiresMs === undefined) return;
-  const flag = checkedPath(deadlinePath(keyPrefix(key)));
-  if (expiryOf(host.entries(flag)) !== keyExpiresMs) host.write([turnOn(flag, keyExpiresMs)]);
+  const prefix = keyPrefix(key);
+  const isReplaced = isWritten && type === 'register' && fields.length === 0;
+  if (isReplaced || deadlineOf((path) => host.entries(path), prefix)?.atMs !== keyExpiresMs)
+    host.write([turnOn(checkedPath(deadlinePath(prefix)), keyExpiresMs)]);
+}
+
+/** Removes what is left of an expired key that the item gives a new deadline. That would bring it back. */
+function removeExpired(host: Host<unknown>, { key, fields, keyExpiresMs }: ExportedItem): void {
+  if (keyExpiresMs !== undefined || fields?.[0] === DEADLINE_FIELD)
+    new DeadlineHost(host, keyPrefix(key)).removeExpired();
 }
 
 function importStock(host: Host<unknown>, item: ExportedItem): 'written' | 'unchanged' | 'keptStocks' {

@@ -6,6 +6,7 @@
  * running node, to a tool that inspects a killed node's directory, and to the export of a snapshot. A record under the
  * prefix is still to be removed if it holds a value whose dot is in that clock.
  */
+import { outlivesRemovalOf } from '../../../../crdts/deadline-path.ts';
 import type { RemovalId } from '../../protocol/terms.ts';
 import { Reader, Writer } from '../../../../crdts/bytes.ts';
 import { Clock } from '../../../../crdts/clock.ts';
@@ -86,7 +87,7 @@ export class PendingRemovals {
    */
   of(path: Path, entries: readonly Entry[]): RemovalId | undefined {
     for (const [id, { prefix, before }] of this.#notes) {
-      if (!path.startsWith(prefix) || isLedgerPath(path)) continue;
+      if (!path.startsWith(prefix) || isLedgerPath(path) || outlivesRemovalOf(prefix, path)) continue;
       if (entries.some(({ kind, actor, n }) => kind === 'live' && before.has(actor, n))) return id;
     }
     return undefined;

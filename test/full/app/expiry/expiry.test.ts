@@ -17,6 +17,13 @@ const HOUR_MS = 3_600_000;
 const EAGER = { pace: { ...PATIENT.pace, expiryGraceMs: 0 } };
 const IDLE = { pace: { ...PATIENT.pace, expiryGraceMs: 24 * HOUR_MS } };
 
+/** Reads hide an expired key at once. This tells whether a member has yet to delete it. */
+const isStored = async (data: Store | Space, name: string): Promise<boolean> =>
+  (await data.inspect().explain(name)).items.some(({ expiresMs }) => expiresMs !== undefined);
+
+const deletionOf = (data: Store | Space, name: string) =>
+  eventually(async () => expect(await isStored(data, name)).toBe(false));
+
 async function create(data: Store | Space, name: string, ttlMs: number): Promise<void> {
   const key = expiringKey(data, name);
   await data.batch(() => {
@@ -38,6 +45,7 @@ test.each([undefined, 'team'])(
     for (let at = 0; at < 700; at++) void create(data, `k${at}`, 1);
     clockShifter()(1_000);
     await data.register('k7').set('new');
+    for (let at = 0; at < 700; at++) await deletionOf(data, `k${at}`);
     for (const each of spaces)
       await eventually(() => expect([[...each.keys()], each.counter('k7').get()]).toEqual([['k7', 'later'], 0]));
     expect(expiringKey(data, 'k7').register().get()).toBe('new');
@@ -54,7 +62,8 @@ test('a member that has missed an extension does not delete the key', async () =
   // Its removal shows that the members have compared their wall clocks.
   await b.synced();
   await create(b, 'probe', 1);
-  await until(() => b.has('extended') && !b.has('probe'));
+  await until(() => b.has('extended'));
+  await deletionOf(b, 'probe');
   line.cut();
   await expiringKey(a, 'extended').expire(2 * HOUR_MS);
   await expiringKey(b, 'extended').expire(1);
@@ -62,9 +71,9 @@ test('a member that has missed an extension does not delete the key', async () =
   const waits = () => b.status().counts['expiry: keys wait for a holder'] ?? 0;
   const before = waits();
   await until(() => waits() > before + 1);
-  expect([expiringKey(b, 'extended').has(), b.has('extended')]).toEqual([false, true]);
+  expect([b.has('extended'), await isStored(b, 'extended')]).toEqual([false, true]);
   line.mend();
-  await until(() => !b.has('ended'));
+  await deletionOf(b, 'ended');
   for (const store of [a, b]) expect(expiringKey(store, 'extended').counter().get()).toBe(2);
 });
 

@@ -110,13 +110,14 @@ test('replicas that sync after each step expire a counter as one server would', 
   );
 });
 
-test('a plain write before the deadline ends with the key', () => {
-  const { time, nodes, a } = cluster();
+test("a plain write keeps the deadline, unless it sets the key's own register", () => {
+  const { nodes, a } = cluster();
   a.register().set('old');
   a.expire(100);
-  time.ms++;
+  nodes[0]!.replica.map('k').set('field', 1);
+  expect(a.ttlMs()).toBe(100);
   nodes[0]!.replica.register('k').set('plain');
-  expect(a.ttlMs()).toBe(99);
+  expect(a.ttlMs()).toBeUndefined();
 });
 
 test('a key expires with its counters and later fields, and then begins again without a deadline', () => {
@@ -184,13 +185,15 @@ test('what a replica writes after a deadline that it has not seen stays', () => 
   expect([[...a.set()], [...b.set()], b.ttlMs()]).toEqual([['w', 'z'], ['z'], undefined]);
 });
 
-test('a value does not inherit the deadline of a concurrent one that it beats', () => {
-  const { time, a, b, sync } = cluster();
+test('a value does not inherit the deadline of a concurrent one that it beats, even once the conflict is over', () => {
+  const { nodes, time, a, b, sync } = cluster();
   a.register().set('brief');
   a.expire(100);
   time.ms++;
   b.register().set('lasting');
   sync();
+  expect(a.ttlMs()).toBeUndefined();
+  nodes[0]!.replica.register('k').set('lasting');
   time.ms += 200;
   expect(a.register().get()).toBe('lasting');
 });

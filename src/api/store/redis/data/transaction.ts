@@ -7,6 +7,7 @@
 import { deadlinePath, isDeadlinePath } from '../../../../../crdts/deadline-path.ts';
 import { HearsayError } from '../../../../../crdts/error.ts';
 import type { Actor } from '../../../../../crdts/dot.ts';
+import { unhide, unhideAll } from '../../../../../crdts/hidden.ts';
 import type { Host } from '../../../../../crdts/host.ts';
 import type { Lists } from '../../../../../crdts/list-counts.ts';
 import { endOfPrefix, keyPrefixOf, type Path } from '../../../../../crdts/path.ts';
@@ -53,6 +54,8 @@ export class Transaction implements Host<void>, Budget {
   /** The prefix of a key that is deleted in slices, in place of any edits, because it is too large for a batch. */
   largeRemoval: Path | undefined;
   readonly #parts: TransactionParts;
+  /** The records with those of expired keys. The host would hide them by a later clock than the transaction's. */
+  readonly #stored: Pick<Host<void>, 'entries' | 'scan'>;
   readonly #nowMs = Date.now();
   /** Undefined until the first write. */
   #draft: Draft | undefined;
@@ -69,6 +72,10 @@ export class Transaction implements Host<void>, Budget {
 
   constructor(parts: TransactionParts) {
     this.#parts = parts;
+    this.#stored = {
+      entries: (path) => unhide(parts.host.entries(path)),
+      scan: (start, end, reverse) => unhideAll(parts.host.scan(start, end, reverse)),
+    };
     parts.live.refresh();
   }
 
@@ -88,7 +95,7 @@ export class Transaction implements Host<void>, Budget {
 
   entries(path: Path): readonly Entry[] {
     if (path === this.#lastAbsent) return [];
-    const entries = (this.#draft ?? this.#parts.host).entries(path);
+    const entries = (this.#draft ?? this.#stored).entries(path);
     if (entries.length === 0) this.#lastAbsent = path;
     this.spend(workOf(entries));
     return entries;
@@ -116,8 +123,8 @@ export class Transaction implements Host<void>, Budget {
 
   /** Only lists scan backwards, and they have their own cache of empty ranges. */
   #scanStored(start: Path, end: Path, reverse: boolean): Records {
-    const { host, live } = this.#parts;
-    return reverse ? this.#counted(host.scan(start, end, true)) : live.scan(host, start, end, this);
+    const stored = this.#stored;
+    return reverse ? this.#counted(stored.scan(start, end, true)) : this.live.scan(stored, start, end, this);
   }
 
   *#counted(records: Records): Records {
@@ -148,7 +155,7 @@ export class Transaction implements Host<void>, Budget {
     const { host, replica } = this.#parts;
     const actor = replica.engine.actor ?? NOBODY;
     this.#draft ??= new Draft({
-      entries: (path) => host.entries(path),
+      entries: (path) => this.#stored.entries(path),
       scan: (start, end, reverse) => this.#scanStored(start, end, reverse),
       nextDot: () => ({ actor, n: replica.engine.clock.max(actor) + 1 }),
       lists: () => host.lists,
