@@ -151,3 +151,23 @@ test('a member that starts cut off serves after a short search', async () => {
   ]);
   await eventually(async () => expect(await redis.ask('INCR n')).toBe(1));
 });
+
+test('a member that was removed refuses writes', async () => {
+  const [stays, removed] = await openCluster(2, WITH_REDIS);
+  await stays!.remove(removed!.status().node, { isForced: true });
+  await eventually(async () => expect(await respOf(removed!).ask('SET k v')).toMatch(/^-READONLY/));
+});
+
+test.skipIf(process.platform !== 'linux')(
+  'clients get an eighth of the open files, and a closed one makes room',
+  async () => {
+    const node = await startNode(['--dir', temporaryDir(), '--redis', '0'], { first: 'ulimit -n 256' });
+    later(() => (node.child.kill('SIGKILL'), node.end));
+    const port = Number(new URL((node.introduction as { redis: string }).redis).port);
+    const clients = Array.from({ length: 32 }, () => new Resp(port));
+    for (const client of clients) expect(await client.ask('PING')).toBe('+PONG');
+    expect(await new Resp(port).next()).toBe('-ERR max number of clients reached');
+    clients[0]!.socket.destroy();
+    await eventually(async () => expect(await new Resp(port).ask('PING')).toBe('+PONG'));
+  },
+);
