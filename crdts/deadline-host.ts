@@ -11,17 +11,29 @@
  */
 import { type Deadline, deadlineOf, isHiddenBy } from './deadline.ts';
 import { deadlinePath } from './deadline-path.ts';
+import type { Actor } from './dot.ts';
 import { unhide, unhideAll } from './hidden.ts';
-import { type Host, isAddition, isPresent, removalOf, removalsUnder, removeUnder } from './host.ts';
+import { type Host, isPresent, removalOf, removalsUnder, removeUnder } from './host.ts';
 import type { Lists } from './list-counts.ts';
 import { endOfPrefix, type Path } from './path.ts';
 import type { Positions } from './positions.ts';
 import { type Entry, expiryOf, hasLiveEntry } from './record.ts';
 import type { Edit } from './records.ts';
+import { writeTombstone } from './types/register.ts';
 import { turnOff, turnOn } from './types/toggle.ts';
 
 /** A scan of an expired key looks for later writes among this many hidden records. A write replaces a larger key as a whole. */
 const HIDDEN_MAX = 1_000;
+
+const PROBE = { actor: '\0\0\0\0\0\0\0\0' as Actor, n: 1 };
+
+/** Whether the edit makes its record present. Turning off a type in which off wins also writes a live dot, so the kind of the dot does not tell. */
+function isAddition({ path, decide }: Edit): boolean {
+  const decision = decide([], PROBE);
+  if (decision === null) return false;
+  const { kind, body } = decision;
+  return isPresent(path, [{ actor: PROBE.actor, n: PROBE.n, time: 1, kind, body, expires: 0 }], 0);
+}
 
 export class DeadlineHost<W> implements Host<W> {
   declare readonly positions?: Positions;
@@ -129,6 +141,7 @@ export class DeadlineHost<W> implements Host<W> {
       removeUnder(this.plainHost, this.#key);
       return this.plainHost.write(edits);
     }
-    return this.plainHost.write([...removals, turnOff(this.#flag), ...edits]);
+    // Unlike `turnOff`, this edit can be recognised. The replica then also resets what a plain handle has added to earlier in the batch.
+    return this.plainHost.write([...removals, writeTombstone(this.#flag), ...edits]);
   }
 }

@@ -4,7 +4,6 @@
  */
 import { readStored } from './corruption.ts';
 import { isDeadlinePath, outlivesRemovalOf } from './deadline-path.ts';
-import type { Actor } from './dot.ts';
 import { HearsayError } from './error.ts';
 import { unhide } from './hidden.ts';
 import type { Lists } from './list-counts.ts';
@@ -181,16 +180,6 @@ export function removalOf(path: Path): Edit {
   const type = typeOf(path);
   if (type === 'counter') return resetCounter(path);
   return type.endsWith('wins') ? turnOffPermanently(path) : removeRecord(path);
-}
-
-const PROBE = { actor: '\0\0\0\0\0\0\0\0' as Actor, n: 1 };
-
-/** Whether the edit makes its record present. Turning off a type in which off wins also writes a live dot, so the kind of the dot does not tell. */
-export function isAddition({ path, decide }: Edit): boolean {
-  const decision = decide([], PROBE);
-  if (decision === null) return false;
-  const { kind, body } = decision;
-  return isPresent(path, [{ actor: PROBE.actor, n: PROBE.n, time: 1, kind, body, expires: 0 }], 0);
 }
 
 export function expiryAt<W>(host: Host<W>, options?: TtlOption): number {

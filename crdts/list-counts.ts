@@ -116,6 +116,8 @@ export class ListCounts {
   version = 0;
   /** Incremented whenever an empty stretch may have gained an item. */
   epoch = 0;
+  /** The key's deadline if the list was counted after that had passed, and otherwise 0. */
+  expiredMs = 0;
 
   at(i: number): PositionRange {
     return this.ranges[i] as PositionRange;
@@ -205,7 +207,8 @@ export class ListCounts {
     if (rest.startsWith(ITEMS)) {
       const end = rest.indexOf('\0');
       const id = rest.slice(ITEMS.length, end);
-      const isValue = isSeen && this.hasMoves === false && rest.length === end + 2 && rest.endsWith('r');
+      const isValue =
+        isSeen && this.expiredMs === 0 && this.hasMoves === false && rest.length === end + 2 && rest.endsWith('r');
       if (isValue && isPermanent(versions.at(-1)) && isPosition(id)) this.#add(id);
       else this.#changedItem(id);
       return;
@@ -240,7 +243,7 @@ export class Lists {
   readonly #counts = new Map<Path, ListCounts>();
   /** The most recently used list, which is last in `#counts`. */
   #last: Path | undefined;
-  /** Whether a list's key can have a deadline. The counts know nothing of it. */
+  /** Whether a list's key can have a deadline. */
   readonly mayExpire: () => boolean;
 
   constructor(mayExpire = (): boolean => false) {

@@ -7,13 +7,13 @@
  * original position.
  */
 import { deadlinePath } from './deadline-path.ts';
-import { isHidden } from './hidden.ts';
+import { isHidden, unhide } from './hidden.ts';
 import { type Host, isPresent, readRecord } from './host.ts';
 import { BEGIN, END, type Found, indexIn, type ListCounts, Lists, MOVES, PositionRange } from './list-counts.ts';
 import { ITEM } from './list-fields.ts';
 import { endOfName, endOfPrefix, fieldPrefix, keyPrefixOf, type Path, PATH_BYTES_MAX, typed } from './path.ts';
 import { isPosition } from './positions.ts';
-import type { Entry } from './record.ts';
+import { type Entry, expiryOf } from './record.ts';
 import { registerConflicts, registerValue } from './types/register.ts';
 import type { Value } from './value.ts';
 
@@ -173,17 +173,24 @@ export class ListOrder {
 
   // ---------------------------------------------------------------- stretches
 
-  /** The items of an expired key are hidden without a change of any record, so such a list is counted anew each time. */
-  #cache(): Lists {
-    const { lists } = this.#host;
-    if (lists === undefined) return new Lists();
-    const hasExpired = lists.mayExpire() && isHidden(this.#host.entries(deadlinePath(keyPrefixOf(this.#list))));
-    return hasExpired ? new Lists() : lists;
+  /** A deadline hides items without a change of their records. So the list is counted anew when one passes, or is extended after that. */
+  #cachedCounts(): ListCounts {
+    const lists = this.#host.lists ?? new Lists();
+    const counts = lists.countsOf(this.#list);
+    // The store may be of an earlier release than this handle.
+    if (lists.mayExpire === undefined) return counts;
+    const flag = lists.mayExpire() ? this.#host.entries(deadlinePath(keyPrefixOf(this.#list))) : [];
+    const expiredMs = isHidden(flag) ? expiryOf(unhide(flag)) : 0;
+    if (counts.expiredMs === expiredMs) return counts;
+    lists.forget(this.#list);
+    const fresh = lists.countsOf(this.#list);
+    fresh.expiredMs = expiredMs;
+    return fresh;
   }
 
   /** Returns the cached counts, with all changed positions marked. */
   #counts(): ListCounts {
-    const counts = this.#cache().countsOf(this.#list);
+    const counts = this.#cachedCounts();
     counts.hasMoves ??= this.#host.scan(this.to, endOfPrefix(this.to))[Symbol.iterator]().next().done !== true;
     for (const id of counts.changedItems) {
       const place = this.placeOf(id);

@@ -11,6 +11,7 @@
  * The stocks of a step move before its other records (move-stocks.ts).
  */
 import { randomUUID } from 'node:crypto';
+import { DeadlineHost } from '../../../crdts/deadline-host.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import { copyFilter, deadlineOf, type Read } from '../../../crdts/deadline.ts';
@@ -26,7 +27,6 @@ import { registerConflicts, registerValue, removeRecord, setRegister } from '../
 import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
 import { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
-import { ShownRecords } from '../../core/replica/data/shown-records.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import { type Contents, type RecordReader, storedContents } from '../files/stored-contents.ts';
 import type { Node } from '../node/node.ts';
@@ -98,6 +98,7 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   if (records.length === 0) return { moved: 0, files: 0, left: [], next };
   await target.node.quorum.pull(EVERYTHING, quorum);
 
+  removeExpired(options.hosts.target, records);
   const step = new Step(source, target, records, options);
   const stockCount = await step.moveStocks(range);
   for (const record of records) await step.copyFiles(record);
@@ -124,10 +125,10 @@ function readerOf(engine: Engine): (path: Path) => readonly Entry[] {
   return (path) => removed.seen(path, engine.read(path).entries);
 }
 
-/** Leaves out expired keys too. Their values must not pass for copies, because a member is about to delete them. */
-function shownReaderOf(engine: Engine): Read {
-  const shown = new ShownRecords(engine, new PendingRemovals(engine), () => Date.now());
-  return (path) => shown.seen(path, engine.read(path).entries);
+/** The values of an expired key must not pass for copies, and a copied deadline must not bring them back. */
+function removeExpired(target: StockHosts['target'], records: readonly SourceRecord[]): void {
+  for (const key of new Set(records.map(({ targetPath }) => keyPrefixOf(targetPath))))
+    new DeadlineHost(target, key).removeExpired();
 }
 
 function readStep(
@@ -174,7 +175,7 @@ class Step {
   readonly #records: readonly SourceRecord[];
   readonly #stocks: readonly StockMove[];
   readonly #options: MoveOptions;
-  /** The source's keys with a deadline, if the target has data of its own under that key. The deadline would end that too. */
+  /** The source's keys under which the target has data of its own, if either has a deadline. That would end the data of both. */
   readonly #contested: ReadonlySet<Path>;
   readonly #left = new Map<SourceRecord, LeftRecord['reason']>();
 
@@ -191,11 +192,15 @@ class Step {
     this.#options = options;
     const readSource = readerOf(engineOf(source));
     const targetKeys = new Map(records.map(({ path, targetPath }) => [keyPrefixOf(path), keyPrefixOf(targetPath)]));
-    const expiring = [...targetKeys].filter(([key]) => (deadlineOf(readSource, key)?.atMs ?? 0) > Date.now());
+    const readTarget = readerOf(engineOf(target));
+    const isExpiring = (read: Read, key: Path): boolean => (deadlineOf(read, key)?.atMs ?? 0) > Date.now();
+    const expiring = [...targetKeys].filter(
+      ([key, targetKey]) => isExpiring(readSource, key) || isExpiring(readTarget, targetKey),
+    );
     this.#contested = new Set(expiring.filter((keys) => this.#hasOwnData(...keys)).map(([key]) => key));
   }
 
-  #plan(record: SourceRecord, read = shownReaderOf(engineOf(this.#target))): Plan | null {
+  #plan(record: SourceRecord, read = readerOf(engineOf(this.#target))): Plan | null {
     const { prefer } = this.#options;
     const isContested = this.#contested.has(keyPrefixOf(record.path));
     if (this.#isUndecided(record)) return null;
@@ -276,13 +281,13 @@ class Step {
   }
 
   needsAllHolders(): boolean {
-    const read = shownReaderOf(engineOf(this.#target));
+    const read = readerOf(engineOf(this.#target));
     return this.#records.some((record) => this.#plan(record, read)?.needsAllHolders);
   }
 
   /** Decides and writes in one turn. Returns the records that may be deleted once the target has a quorum. */
   async copy(): Promise<SourceRecord[]> {
-    const read = shownReaderOf(engineOf(this.#target));
+    const read = readerOf(engineOf(this.#target));
     const planned = this.#records.flatMap((record) => {
       if (this.#left.has(record)) return [];
       const { file, targetPath } = record;

@@ -18,6 +18,7 @@ import type { ApiStore } from '../../types/api-store.ts';
 import { fromJson, parseJson } from '../json.ts';
 import { Assignment, holds, isList, thingsAt, typeAt } from './assignment.ts';
 import { ColumnTypes, idIn } from './column-types.ts';
+import { keyExpiry } from './expiry.ts';
 import { hasStockAt } from './stock-import.ts';
 import { batchingHostOf, readingHostOf } from './store-host.ts';
 import { hasOwnId, isTypedRow } from './whole-map.ts';
@@ -36,7 +37,9 @@ function expiryFor(host: Host<unknown>, { key, fields = [], type, element, value
   const path = element === undefined ? thing : elementPath(thing, element);
   const entries = host.entries(path);
   const isSame = type === 'register' ? holds(host, path, value) : isPresent(path, entries, host.nowMs());
-  return isSame ? expiryOf(entries) : 0;
+  if (!isSame) return 0;
+  // The import of a key's own register replaces its deadline, so the value takes that over.
+  return expiryOf(entries) || (type === 'register' && fields.length === 0 ? keyExpiry(host, path) : 0);
 }
 
 /** Gives the type `stock` to the plain values whose place, or whose column in other rows, is a stock. */

@@ -7,11 +7,13 @@
  *     is empty, or has a newer register  is any               removes the flag             the new data would end at the old time
  *     has lost its flag                  adds something       writes the flag as "never"   a concurrent extension would end the new key
  *     has a register from a fast clock   sets a deadline      dates the flag like it       the deadline would count as replaced
+ *
+ * This file never calls an edit's `decide`. Tabs and operation ids wrap that function, and record each call.
  */
-import { deadlineOf, isHiddenBy, isNewer, latestWriteOf } from '../../../../crdts/deadline.ts';
+import { type Deadline, deadlineOf, isHiddenBy, isNewer, latestWriteOf } from '../../../../crdts/deadline.ts';
 import { deadlinePath } from '../../../../crdts/deadline-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { isAddition, isPresent, removalOf } from '../../../../crdts/host.ts';
+import { isPresent, removalOf } from '../../../../crdts/host.ts';
 import { endOfPrefix, keyPrefixOf, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/path.ts';
 import { type Entry, expiryOf, hasLiveEntry } from '../../../../crdts/record.ts';
 import { turnOff, turnOn } from '../../../../crdts/types/toggle.ts';
@@ -21,7 +23,7 @@ const RECORDS_MAX = 1_000;
 
 export interface DeadlineWriteParts {
   readonly engine: Engine;
-  /** A leaf writes no "never", because write rules would refuse it. */
+  /** A leaf leaves the flag alone where it can, because write rules may refuse that edit. */
   readonly isLeaf: boolean;
   readonly nowMs: number;
 }
@@ -47,43 +49,59 @@ class KeyWrite {
   }
 
   get concernsDeadline(): boolean {
-    return this.#editsFlag || this.#read(this.#flag).length > 0;
+    return this.edits.some(({ path }) => path === this.#flag) || this.#read(this.#flag).length > 0;
   }
 
-  get #editsFlag(): boolean {
-    return this.edits.some(({ path }) => path === this.#flag);
+  /** Without those of an undo or `undelete`. The latter may restore a key's flag and its values in separate batches. */
+  get #enteredEdits(): Edit[] {
+    return this.edits.filter(({ path, origin }) => origin === undefined && path !== this.#flag);
   }
 
-  /** False for what an undo or `undelete` brings back, because that belongs to the old key. */
-  get #entersData(): boolean {
-    return this.edits.some((edit) => edit.origin === undefined && edit.path !== this.#flag && isAddition(edit));
+  get #deadline(): Deadline | undefined {
+    return deadlineOf((path) => this.#read(path), this.#key);
   }
 
   before(): Edit[] {
-    const { nowMs } = this.#parts;
     if (expiryOf(this.#read(this.#flag)) === 0) return [];
-    // A writer that edits the flag knows of the deadline. It has decided a moment ago whether the key had expired.
-    if (this.#editsFlag) return [];
-    const deadline = deadlineOf((path) => this.#read(path), this.#key);
+    const flagEdit = this.edits.find(({ path }) => path === this.#flag);
+    // Such a writer has decided a moment ago whether the key had expired. If so, it writes a tombstone (crdts/deadline-host.ts).
+    if (flagEdit !== undefined) return flagEdit.isTombstone ? this.#removalsOfHidden() : [];
+    const deadline = this.#deadline;
     if (deadline === undefined) return [turnOff(this.#flag)];
-    if (deadline.atMs > nowMs) return this.#entersData && this.#isEmpty() ? [turnOff(this.#flag)] : [];
-    const paths = new Set(this.edits.filter((edit) => isAddition(edit)).map(({ path }) => path));
-    const isEnded = (path: Path, entries = this.#read(path)): boolean =>
-      isPresent(path, entries, 0) && isHiddenBy(deadline, entries, nowMs);
-    return [...paths].filter((path) => isEnded(path)).map((path) => removalOf(path));
+    if (deadline.atMs <= this.#parts.nowMs) return this.#removalsOfHidden();
+    return this.#enteredEdits.length > 0 && this.#isEmpty() ? [turnOff(this.#flag)] : [];
+  }
+
+  /** Only for the records whose first edit would keep the hidden dots. */
+  #removalsOfHidden(): Edit[] {
+    const deadline = this.#deadline;
+    const firstEdits = new Map(this.edits.toReversed().map((edit) => [edit.path, edit]));
+    const removals: Edit[] = [];
+    for (const { path, isOwnOnly, isBeside, replaces } of firstEdits.values()) {
+      const keepsDots = isOwnOnly || isBeside || replaces !== undefined;
+      const entries = keepsDots ? this.#read(path) : [];
+      if (isPresent(path, entries, 0) && isHiddenBy(deadline, entries, this.#parts.nowMs))
+        removals.push(removalOf(path));
+    }
+    return removals;
   }
 
   after(): Edit[] {
+    const { isLeaf } = this.#parts;
     const flag = this.#read(this.#flag);
     const register = this.#read(this.#register);
     if (!hasLiveEntry(flag, 0)) {
       // A register needs no "never", because it is newer than the deadlines of the key before it.
-      const isNewKey = flag.length > 0 && !hasLiveEntry(register, 0) && this.#entersData;
-      return isNewKey && !this.#parts.isLeaf ? [turnOn(this.#flag, 0)] : [];
+      if (isLeaf || flag.length === 0 || hasLiveEntry(register, 0)) return [];
+      const hasAdded = this.#enteredEdits.some(({ path }) => isPresent(path, this.#read(path), 0));
+      return hasAdded ? [turnOn(this.#flag, 0)] : [];
     }
+    if (expiryOf(flag) === 0 || !isNewer(register, flag)) return [];
     const last = this.edits.findLast(({ path }) => path === this.#flag || path === this.#register);
-    if (last?.path !== this.#flag || last.origin !== undefined || !isNewer(register, flag)) return [];
-    return [{ ...turnOn(this.#flag, expiryOf(flag)), time: latestWriteOf(register) }];
+    if (last?.path === this.#flag && last.origin === undefined)
+      return [{ ...turnOn(this.#flag, expiryOf(flag)), time: latestWriteOf(register) }];
+    // The replaced deadline would return if the register expired by itself.
+    return !isLeaf && this.#deadline === undefined ? [turnOff(this.#flag)] : [];
   }
 
   /** False if it cannot tell within the limit. */

@@ -87,6 +87,12 @@ function importDeadline(host: Host<unknown>, item: ExportedItem, isWritten: bool
     host.write([turnOn(checkedPath(deadlinePath(prefix)), keyExpiresMs)]);
 }
 
+/** Whether a register must be written even if it is equal, because the key has a deadline that the item lacks. */
+const replacesDeadline = (host: Host<unknown>, { key, fields = [], keyExpiresMs }: ExportedItem): boolean =>
+  fields.length === 0 &&
+  keyExpiresMs === undefined &&
+  (deadlineOf((path) => host.entries(path), keyPrefix(key))?.atMs ?? 0) > host.nowMs();
+
 /** Removes what is left of an expired key that the item gives a new deadline. That would bring it back. */
 function removeExpired(host: Host<unknown>, { key, fields, keyExpiresMs }: ExportedItem): void {
   if (keyExpiresMs !== undefined || fields?.[0] === DEADLINE_FIELD)
@@ -130,7 +136,7 @@ function importItem(
       const isDocument = documentsAt(path) !== null;
       const matches = isDocument
         ? liveEntries(entries, nowMs).some((entry) => hasBody(entry, body))
-        : registerMatches(entries, body, expiresMs, nowMs);
+        : registerMatches(entries, body, expiresMs, nowMs) && !replacesDeadline(host, item);
       if (matches) return 'unchanged';
       if (!hasContents && isFileItem(item)) return undefined;
       host.write([isDocument ? replaceChunks(path, new Set(), body) : overwrite(path, body, expiresMs)]);

@@ -7,11 +7,11 @@
  * A *note* remembers the backup that was last used for a prefix. Without it, repeating the command would find the
  * delete before the mistake, and undo that too. Marks and notes are system records, so other members see them.
  */
-import { copyFilter, deadlineOf } from '../../../../crdts/deadline.ts';
+import { copyFilter, deadlineOf, endOf } from '../../../../crdts/deadline.ts';
 import { deadlinePath } from '../../../../crdts/deadline-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
-import { type Entry, expiryOf } from '../../../../crdts/record.ts';
+import type { Entry } from '../../../../crdts/record.ts';
 import { restoreRival, restoreValue } from '../../../../crdts/restore.ts';
 import { decodeValue, registerValue, removeRecord, rivals, setRegister } from '../../../../crdts/types/register.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
@@ -244,7 +244,10 @@ export class Undelete {
     const { target, isDryRun, signal } = this.#parts;
     const key = nameAt(path, 0);
     const [winner, ...losers] = rivals(entries, 0) as [Entry, ...Entry[]];
-    const [file, expires] = [fileIn(path, winner), expiryOf(entries)];
+    const file = fileIn(path, winner);
+    // Describing the file replaces its key's deadline, so the value takes that over.
+    const deadline = deadlineOf((each) => this.#source.entries(each), keyPrefixOf(path));
+    const expires = endOf(deadline, entries);
     const send = async (each: FileDescription): Promise<boolean> => {
       const contents = storedContents(this.#source, key, each);
       if (contents === undefined) this.#withoutContents.add(keyPrefixOf(path));

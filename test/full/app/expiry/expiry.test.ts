@@ -90,7 +90,7 @@ describe('a copy leaves out an expired key, and keeps the deadline of another', 
       shift(HOUR_MS);
       expect(key.has()).toBe(false);
     };
-    return { store, check, client: new Client(store.address!) };
+    return { store, check, shift, client: new Client(store.address!) };
   }
 
   test('an export, also if it is imported after that deadline', async () => {
@@ -135,6 +135,20 @@ describe('a copy leaves out an expired key, and keeps the deadline of another', 
     expect(expiringKey(store, 't/going').ttlMs()).toBeGreaterThan(0);
     expect((await client.spaces.move({ prefix: 't/', to: 't', prefer: 'target' })).left).toEqual([]);
     expect([target.register().get(), target.ttlMs()]).toEqual(['its own', undefined]);
+  });
+
+  test('a move, which brings back no expired key of the target, and reports one with a deadline', async () => {
+    const { store, client, shift } = await prepare();
+    const target = await store.space('t');
+    await create(target, 'going', 1);
+    await create(target, 'same', HOUR_MS);
+    await store.register('t/same').set('same');
+    shift(1_000);
+    const { left } = await client.spaces.move({ prefix: 't/', to: 't' });
+    expect(left).toContainEqual({ key: 't/same', type: 'register', reason: 'conflict' });
+    await client.spaces.move({ prefix: 't/', to: 't', prefer: 'source' });
+    expect(expiringKey(target, 'going').ttlMs()).toBeGreaterThan(0);
+    expect([target.counter('going').get(), target.register('going').get()]).toEqual([2, 't/going']);
   });
 
   test('but an undelete leaves a key that has begun again', async () => {

@@ -91,6 +91,23 @@ test('plain and expiring handles of one key read as one server would, in batches
   );
 });
 
+test('a plain addition and a new deadline in one batch begin an expired counter again', async () => {
+  const shift = clockShifter();
+  const store = await openMember(IDLE);
+  for (const amount of [5, 1]) {
+    await store.batch(() => [store.counter('k').add(amount), expiringKey(store, 'k').expire(HOUR_MS)]);
+    expect(store.counter('k').get()).toBe(amount);
+    shift(HOUR_MS);
+  }
+});
+
+test('an import of an equal, lasting value removes the deadline', async () => {
+  const store = await openMember(IDLE);
+  await respOf(store).ask('SET s tea EX 3600');
+  await store.import([{ key: 's', type: 'register', value: 'tea' }]);
+  expect(await respOf(store).ask('TTL s')).toBe(-1);
+});
+
 test('HTTP shows a deadline, then hides the key, and a PUT of the same values stays', async () => {
   const shift = clockShifter();
   const store = await openMember(IDLE);

@@ -176,7 +176,7 @@ export class Transaction implements Host<void>, Budget {
 
   /** Each addition to a key repeats its deadline. The repeats must not fill the batch. */
   #addDeadline(draft: Draft, edit: Edit): void {
-    const atMs = edit.decide([], { actor: NOBODY, n: 1 })?.expires;
+    const atMs = edit.isTombstone ? undefined : edit.decide([], { actor: NOBODY, n: 1 })?.expires;
     if (atMs !== undefined && this.#deadlines.get(edit.path)?.atMs === atMs) return;
     this.#deadlines.set(edit.path, { edit, atMs });
     draft.add([edit]);
