@@ -189,7 +189,11 @@ export function expiryAt<W>(host: Host<W>, options?: TtlOption): number {
   // A string would be concatenated to the time instead of added.
   const expires = Number.isFinite(ttlMs) ? Math.ceil(host.nowMs() + ttlMs) : Number.NaN;
   if (ttlMs > 0 && Number.isSafeInteger(expires)) return expires;
-  throw new HearsayError('InvalidTtl', `ttlMs must be positive, not ${ttlMs}.`, { ttlMs });
+  throw new HearsayError(
+    'InvalidTtl',
+    `ttlMs must be positive, not ${typeof ttlMs === 'string' ? 'a string' : ttlMs}.`,
+    { ttlMs },
+  );
 }
 
 export const removeUnder = <W>(host: Host<W>, prefix: Path): W =>

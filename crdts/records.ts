@@ -377,11 +377,12 @@ export class Records {
 
   /** The only method that changes a row. It updates the dot index and the tombstone index with it. */
   protected write(path: Path, before: StoredRecord, after: StoredRecord): void {
-    this.#revision = undefined;
     if (before.entries !== after.entries) {
       this.changing?.(path);
       this.lists.written(path, before.entries, after.entries);
     }
+    // Only now, because `changing` may read the record, and cache that under the revision.
+    this.#revision = undefined;
     this.put(path, before, after);
     // Kept entries normally precede new ones, in their old order. An entry out of order is just unindexed and indexed
     // again.

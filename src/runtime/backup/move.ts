@@ -175,6 +175,8 @@ class Step {
   readonly #records: readonly SourceRecord[];
   readonly #stocks: readonly StockMove[];
   readonly #options: MoveOptions;
+  /** Earlier steps of this move have had the paths before it. */
+  readonly #firstPath: Path;
   /** The source's keys under which the target has data of its own, if either has a deadline. That would end the data of both. */
   readonly #contested: ReadonlySet<Path>;
   readonly #left = new Map<SourceRecord, LeftRecord['reason']>();
@@ -190,6 +192,7 @@ class Step {
       .filter(({ path }) => isStockFlag(path))
       .map((each) => new StockMove(each, options.hosts, options));
     this.#options = options;
+    this.#firstPath = options.after === undefined ? '' : records[0]!.path;
     const readSource = readerOf(engineOf(source));
     const targetKeys = new Map(records.map(({ path, targetPath }) => [keyPrefixOf(path), keyPrefixOf(targetPath)]));
     const readTarget = readerOf(engineOf(target));
@@ -213,20 +216,26 @@ class Step {
     return this.#options.prefer === undefined && this.#contested.has(keyPrefixOf(path));
   }
 
-  /** Whether the target's key begins with data that no move has brought. */
+  /** Whether the target's key begins with data that is not of the source's key as it is now. */
   #hasOwnData(sourceKey: Path, targetKey: Path): boolean {
     const { records } = this.#target;
     const inSource = (path: Path): Path => sourceKey + path.slice(targetKey.length);
     const { hosts, prefer, addsCounters } = this.#options;
     // Such a move leaves a receipt beside the target's own stock too.
     const mayKeepOwnStock = prefer === 'target' || addsCounters === true;
+    const readSource = readerOf(engineOf(this.#source));
+    const hasSameDeadline =
+      deadlineOf(readSource, sourceKey)?.atMs === deadlineOf((path) => records.entries(path), targetKey)?.atMs;
+    // A finished move leaves receipts too, and the source may have a new key of that name since.
+    const isOfThisKey = (path: Path): boolean =>
+      hasSameDeadline || path < this.#firstPath || isPresent(path, readSource(path), 0);
     let movedCount = 0;
     for (const [path, entries] of records.scan(targetKey, endOfPrefix(targetKey))) {
       if (!isPresent(path, entries, Date.now())) continue;
       const stock = stockRecordAt(path)?.map;
       const isMoved =
         stock === undefined
-          ? records.entries(receiptPathOf(inSource(path), path)).length > 0
+          ? records.entries(receiptPathOf(inSource(path), path)).length > 0 && isOfThisKey(inSource(path))
           : !mayKeepOwnStock && wasDelivered(hosts, inSource(stock), stock);
       if (!isMoved) return true;
       movedCount++;

@@ -13,15 +13,34 @@ import type { Schema } from '../schema.ts';
 export const TTL_LEFT: Schema = {
   type: 'integer',
   minimum: 1,
-  description: 'The remaining time to live in milliseconds. Absent if the value does not expire.',
+  description: 'The remaining time to live in milliseconds. Absent if the value does not expire by itself.',
 };
 
-/** Returns the `ttlMs` field of a value: its own time to live, or its key's deadline if that comes first. */
-export function ttlField(place: Place<Writes>, type: TypeName, element?: Value): { ttlMs: number } | undefined {
-  const host = place['host'];
+export const KEY_TTL_LEFT: Schema = {
+  type: 'integer',
+  minimum: 1,
+  description: 'The milliseconds until the deadline of the whole key. Absent if it has none.',
+};
+
+export type TtlFields = {
+  ttlMs?: number;
+  keyTtlMs?: number;
+};
+
+/**
+ * A client writes `ttlMs` back with the value. That replaces the deadline if the value is the key's own register, so there `ttlMs`
+ * includes it. Any other value would get a time to live of its own, which no later extension of the key could move.
+ */
+export function ttlFields(place: Place<Writes>, type: TypeName, element?: Value): TtlFields {
+  const [host, prefix] = [place['host'], place['prefix']];
   const nowMs = host.nowMs();
-  const times = [ownExpiry(place, type, element), keyExpiry(host, place['prefix'])].filter((atMs) => atMs > nowMs);
-  return times.length > 0 ? { ttlMs: Math.ceil(Math.min(...times) - nowMs) } : undefined;
+  const keyMs = keyExpiry(host, prefix);
+  const isKeyRegister = type === 'register' && prefix === keyPrefixOf(prefix);
+  const times = [ownExpiry(place, type, element), isKeyRegister ? keyMs : 0].filter((atMs) => atMs > nowMs);
+  return {
+    ...(times.length > 0 && { ttlMs: Math.ceil(Math.min(...times) - nowMs) }),
+    ...(keyMs > 0 && { keyTtlMs: Math.ceil(keyMs - nowMs) }),
+  };
 }
 
 /** Returns the deadline of this path's key if it is still to come, and otherwise 0. */

@@ -17,7 +17,7 @@ import {
   WRITE_PARAMETERS,
   writing,
 } from '../demands.ts';
-import { TTL_LEFT, ttlField } from '../data/expiry.ts';
+import { KEY_TTL_LEFT, TTL_LEFT, type TtlFields, ttlFields } from '../data/expiry.ts';
 import { fromAnswer, type Json, toJson } from '../json.ts';
 import { type AskedType, KINDS, kindsField, listIn, storedType, withoutList } from '../data/kinds.ts';
 import { CONTENT_PARAMETERS, listContents, listKeys } from '../data/listing.ts';
@@ -63,7 +63,14 @@ const NEXT: Schema = { ...orNull(TEXT), description: 'The `after` value for the 
 
 export const pageOf = (item: Schema): Schema => object({ items: list(item), next: NEXT });
 
-const TYPED_VALUE = { type: ASKED_TYPE, 'kinds?': KINDS, value: VALUE, 'conflicts?': list(VALUE), 'ttlMs?': TTL_LEFT };
+const TYPED_VALUE = {
+  type: ASKED_TYPE,
+  'kinds?': KINDS,
+  value: VALUE,
+  'conflicts?': list(VALUE),
+  'ttlMs?': TTL_LEFT,
+  'keyTtlMs?': KEY_TTL_LEFT,
+};
 
 const READ_ANSWER: Schema = {
   title: 'Read',
@@ -74,7 +81,7 @@ const READ_ANSWER: Schema = {
     ),
     object({ ...PLACE_FIELDS, ...TYPED_VALUE }, { description: 'With `type`.' }),
     object(
-      { ...PLACE_FIELDS, type: TYPE, element: VALUE, value: BOOLEAN, 'ttlMs?': TTL_LEFT },
+      { ...PLACE_FIELDS, type: TYPE, element: VALUE, value: BOOLEAN, 'ttlMs?': TTL_LEFT, 'keyTtlMs?': KEY_TTL_LEFT },
       { description: 'With `element`.' },
     ),
     object(
@@ -399,7 +406,7 @@ async function readFrom(place: Place<Writes>, address: Address, call: Call): Pro
   }
   if (element !== undefined) {
     const found = hasElement(place, type, element);
-    const ttl = found.value && isSet(type) && ttlField(place, type, fromAnswer(found.element));
+    const ttl = found.value && isSet(type) && ttlFields(place, type, fromAnswer(found.element));
     return { ...named(address), type: type ?? null, ...found, ...ttl };
   }
   if (type === undefined) return readAll(place, address, call);
@@ -440,10 +447,10 @@ async function readWhole({ key, fields }: Address, type: AskedType, { store, sig
   return toJson(type === 'list' ? listIn(value) : value);
 }
 
-function detailsOf(place: Place<Writes>, type: TypeName, value: unknown): { conflicts?: Json; ttlMs?: number } {
+function detailsOf(place: Place<Writes>, type: TypeName, value: unknown): { conflicts?: Json } & TtlFields {
   const conflicts = type === 'register' ? conflictsOf(place) : undefined;
   const isOff = type !== 'register' && value === false;
-  return { ...(conflicts && { conflicts }), ...(!isOff && ttlField(place, type)) };
+  return { ...(conflicts && { conflicts }), ...(!isOff && ttlFields(place, type)) };
 }
 
 /** Clients time out after 30 s of silence. */

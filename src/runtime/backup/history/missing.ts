@@ -25,8 +25,10 @@ import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts'
 import type { RecordReader } from '../../files/stored-contents.ts';
 
 /** Reads whole records, and hides what a large delete has yet to remove. Use it within one turn. */
-export function recordsOf(engine: Engine): RecordReader {
-  const removed = new PendingRemovals(engine);
+export function recordsOf(
+  engine: Engine,
+  removed: Pick<PendingRemovals, 'seen'> = new PendingRemovals(engine),
+): RecordReader {
   return {
     entries: (path) => removed.seen(path, engine.read(path).entries),
     *scan(start, end) {

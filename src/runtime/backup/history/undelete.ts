@@ -7,9 +7,11 @@
  * A *note* remembers the backup that was last used for a prefix. Without it, repeating the command would find the
  * delete before the mistake, and undo that too. Marks and notes are system records, so other members see them.
  */
+import { DeadlineHost } from '../../../../crdts/deadline-host.ts';
 import { copyFilter, deadlineOf, endOf } from '../../../../crdts/deadline.ts';
 import { deadlinePath } from '../../../../crdts/deadline-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
+import type { Host } from '../../../../crdts/host.ts';
 import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
 import type { Entry } from '../../../../crdts/record.ts';
 import { restoreRival, restoreValue } from '../../../../crdts/restore.ts';
@@ -48,7 +50,11 @@ const noteOf = (start: Path): Path => systemPath('bp', start);
 
 type Note = { readonly id: string; readonly createdMs: number; readonly isDone: boolean };
 
-const liveOf = ({ node }: FileTransfer): RecordReader => recordsOf(node.subject().engine);
+/** A key that has expired counts as missing, also before a member has deleted it. Use the result within one turn. */
+function liveOf({ node }: FileTransfer): RecordReader {
+  const { engine, seen } = node.subject();
+  return recordsOf(engine, { seen });
+}
 
 /** A mark holds its time. A later backup has only a part of the key, and cannot complete it. */
 const isMarked = (live: RecordReader, key: Path, { createdMs }: KeptBackup): boolean =>
@@ -190,8 +196,23 @@ export class Undelete {
     return [rows, undefined];
   }
 
+  /** A deadline that has passed would hide the restored values too. */
+  #removeExpired(rows: readonly Row[]): void {
+    const { node } = this.#parts.target;
+    const { engine } = node.subject();
+    if (!engine.mayHaveDeadlines) return;
+    const host: Host<unknown> = {
+      ...recordsOf(engine),
+      nowMs: () => Date.now(),
+      write: (edits) => node.write(edits),
+      removeUnder: (prefix) => node.removeUnder(prefix),
+    };
+    for (const key of new Set(rows.map(([path]) => keyPrefixOf(path)))) new DeadlineHost(host, key).removeExpired();
+  }
+
   async #restore(rows: readonly Row[], next: Path | undefined): Promise<void> {
     const { target, withParts, addsAmounts } = this.#parts;
+    if (!this.#parts.isDryRun) this.#removeExpired(rows);
     let live = liveOf(target);
     const edits: Edit[] = [];
     const mark = (current: Current): void => {

@@ -151,6 +151,24 @@ describe('a copy leaves out an expired key, and keeps the deadline of another', 
     expect([target.counter('going').get(), target.register('going').get()]).toEqual([2, 't/going']);
   });
 
+  test('but a second move gives it to nothing that the first has moved', async () => {
+    const { store, client } = await prepare();
+    await store.map('u/k').set('lasting', 1);
+    await client.spaces.move({ prefix: 'u/', to: 'u' });
+    await create(store, 'u/k', HOUR_MS);
+    expect((await client.spaces.move({ prefix: 'u/', to: 'u' })).left).toHaveLength(3);
+  });
+
+  test('but an undelete brings back a key that got its deadline by mistake, after the backup', async () => {
+    const { store, client, shift } = await prepare();
+    await store.batch(() => [store.counter('u').add(2), store.map('u').set('field', 1)]);
+    await client.request('POST', '/v1/backups', { body: {} });
+    await expiringKey(store, 'u').expire(1);
+    shift(1_000);
+    await client.request('POST', '/v1/undelete', { body: { prefix: 'u' } });
+    expect([store.counter('u').get(), store.map('u').toObject()]).toEqual([2, { field: 1 }]);
+  });
+
   test('but an undelete leaves a key that has begun again', async () => {
     const { store, client } = await prepare();
     await client.request('POST', '/v1/backups', { body: {} });

@@ -12,7 +12,7 @@ import { eventually } from '../../../support/eventually.ts';
 import { startProxy } from '../../../support/proxy.ts';
 import { clockShifter, respOf, WITH_REDIS } from '../../../support/redis.ts';
 import { openMember, PATIENT } from '../../../support/spaces.ts';
-import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
+import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -115,7 +115,7 @@ test('HTTP shows a deadline, then hides the key, and a PUT of the same values st
   await redis.all('HSET h name ann', 'EXPIRE h 3600', 'SET s tea EX 3600');
   for (const key of ['h', 's'])
     expect(await client.request('GET', `/v1/keys/${key}`)).toMatchObject({
-      json: { values: [{ ttlMs: expect.closeTo(HOUR_MS, -6) }] },
+      json: { values: [{ keyTtlMs: expect.closeTo(HOUR_MS, -6) }] },
     });
   shift(HOUR_MS);
   expect(await collect(client.keys(''))).toEqual([]);
@@ -226,6 +226,18 @@ test('a key that is created again does not take over a concurrent extension of t
   await a.set('plain').add('new');
   await sync();
   for (const redis of [one, other]) expect(await redis.all('TTL h', 'TTL plain', 'TTL s')).toEqual([-1, -1, -1]);
+});
+
+test('a store with live values honours a deadline that is the last record to arrive', async () => {
+  const member = await openMember(IDLE);
+  const leaf = await openStore({ storage: 'memory', role: 'leaf', join: [member.address!] });
+  later(live(leaf.counter('k')).subscribe(() => {}));
+  await member.counter('k').add(1);
+  await expiringKey(member, 'k').expire(HOUR_MS);
+  await until(() => expiringKey(leaf, 'k').ttlMs() !== undefined);
+  await expiringKey(member, 'k').expire(1);
+  await until(() => !expiringKey(leaf, 'k').has());
+  expect(leaf.has('k')).toBe(false);
 });
 
 test('live values lose an expired key, and show it again after a late extension, unless it was deleted', async () => {
