@@ -114,9 +114,22 @@ export class DeadlineHost<W> implements Host<W> {
     return isPlain ? removeUnder(this.plainHost, prefix) : this.write(removalsUnder(this, prefix));
   }
 
-  /** Removes the hidden records and the deadline, if that has passed. */
+  /** Removes the hidden records and the deadline, if that has passed. A large key takes several writes. */
   removeExpired(): void {
-    if (this.#hasExpired) this.#beginAgain([]);
+    if (!this.#hasExpired) return;
+    const removals: Edit[] = [];
+    for (const removal of this.#removalsOfHidden()) {
+      removals.push(removal);
+      if (removals.length === HIDDEN_MAX) this.plainHost.write(removals.splice(0));
+    }
+    this.plainHost.write([...removals, writeTombstone(this.#flag)]);
+  }
+
+  *#removalsOfHidden(): Generator<Edit> {
+    const { deadline } = this;
+    for (const [path, entries] of this.#stored())
+      if (path !== this.#flag && isPresent(path, entries, 0) && isHiddenBy(deadline, entries, this.nowMs()))
+        yield removalOf(path);
   }
 
   #stored(): Iterable<readonly [Path, readonly Entry[]]> {
@@ -132,11 +145,9 @@ export class DeadlineHost<W> implements Host<W> {
   }
 
   #beginAgain(edits: readonly Edit[]): W {
-    const { deadline } = this;
     const removals: Edit[] = [];
-    for (const [path, entries] of this.#stored()) {
-      if (path === this.#flag || !isPresent(path, entries, 0)) continue;
-      if (isHiddenBy(deadline, entries, this.nowMs())) removals.push(removalOf(path));
+    for (const removal of this.#removalsOfHidden()) {
+      removals.push(removal);
       if (removals.length <= HIDDEN_MAX) continue;
       removeUnder(this.plainHost, this.#key);
       return this.plainHost.write(edits);

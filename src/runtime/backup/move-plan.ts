@@ -32,7 +32,7 @@ import { fileIn, hashOf } from '../files/records.ts';
 import { additionsOf } from '../../core/replica/data/import-items.ts';
 
 /** As long as the longest user token, so it covers most devices that were offline during the move. */
-const RECEIPT_MS = 30 * 24 * 3_600_000;
+export const RECEIPT_MS = 30 * 24 * 3_600_000;
 
 export interface SourceRecord {
   readonly path: Path;

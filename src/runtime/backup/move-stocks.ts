@@ -48,18 +48,6 @@ export interface StockHosts {
   };
 }
 
-const carrierOf = ({ space }: StockHosts, map: Path, targetMap: Path): string =>
-  hashOf(JSON.stringify([space, map, targetMap])).toString('hex', 0, CARRIER_DIGITS / 2);
-
-const receiptsOf = (carrier: string): Path => `${MOVE_NOTES}s${carrier}`;
-
-/** Whether a move has brought the stock in the source's `map` to the target. */
-export function wasDelivered(hosts: StockHosts, map: Path, targetMap: Path): boolean {
-  const receipts = receiptsOf(carrierOf(hosts, map, targetMap));
-  const [receipt] = hosts.target.scan(receipts, endOfPrefix(receipts));
-  return receipt !== undefined;
-}
-
 /** The move of one generation. `record` is its flag. Each method reads the spaces anew. */
 export class StockMove {
   readonly record: SourceRecord;
@@ -75,7 +63,8 @@ export class StockMove {
     this.#options = options;
     this.#stock = stockRecordAt(record.path) as StockRecord;
     this.#targetMap = (stockRecordAt(record.targetPath) as StockRecord).map;
-    this.#carrier = carrierOf(hosts, this.#stock.map, this.#targetMap);
+    const route = JSON.stringify([hosts.space, this.#stock.map, this.#targetMap]);
+    this.#carrier = hashOf(route).toString('hex', 0, CARRIER_DIGITS / 2);
   }
 
   /** The target has a stock of its own, and the options do not say what to do with it. */
@@ -138,14 +127,13 @@ export class StockMove {
 
   /** The prefix of the receipts, one per generation. */
   get #receipts(): Path {
-    return receiptsOf(this.#carrier);
+    return `${MOVE_NOTES}s${this.#carrier}`;
   }
 
   get #meetsOther(): boolean {
-    return (
-      !wasDelivered(this.#hosts, this.#stock.map, this.#targetMap) &&
-      new Ledger(this.#hosts.target, this.#targetMap).exists
-    );
+    const { target } = this.#hosts;
+    const [receipt] = target.scan(this.#receipts, endOfPrefix(this.#receipts));
+    return receipt === undefined && new Ledger(target, this.#targetMap).exists;
   }
 }
 

@@ -11,16 +11,13 @@
  * The stocks of a step move before its other records (move-stocks.ts).
  */
 import { randomUUID } from 'node:crypto';
-import { DeadlineHost } from '../../../crdts/deadline-host.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
-import { copyFilter, deadlineOf, type Read } from '../../../crdts/deadline.ts';
+import { copyFilter } from '../../../crdts/deadline.ts';
 import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
 import { HearsayError } from '../../../crdts/error.ts';
-import { isPresent } from '../../../crdts/host.ts';
 import { endOfPrefix, keyPrefixOf, keysPrefix, parsePath, type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
-import { stockRecordAt } from '../../../crdts/stock-path.ts';
 import { isStockFlag } from '../../../crdts/stock-records.ts';
 import { resetCounter } from '../../../crdts/types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
@@ -32,8 +29,9 @@ import { type Contents, type RecordReader, storedContents } from '../files/store
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
-import { type ConflictOptions, dotsOf, type Plan, planOf, receiptPathOf, type SourceRecord } from './move-plan.ts';
-import { type StockHosts, StockMove, wasDelivered, withAllShares } from './move-stocks.ts';
+import { DeadlineMoves } from './move-deadlines.ts';
+import { type ConflictOptions, dotsOf, type Plan, planOf, type SourceRecord } from './move-plan.ts';
+import { type StockHosts, StockMove, withAllShares } from './move-stocks.ts';
 
 /** One of the two spaces. file-transfer.ts has the contracts of the methods. */
 interface Side {
@@ -98,8 +96,9 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   if (records.length === 0) return { moved: 0, files: 0, left: [], next };
   await target.node.quorum.pull(EVERYTHING, quorum);
 
-  removeExpired(options.hosts.target, records);
-  const step = new Step(source, target, records, options);
+  const deadlines = new DeadlineMoves(options.hosts, (edits) => target.node.write(edits));
+  deadlines.begin(records);
+  const step = new Step(source, target, records, options, deadlines);
   const stockCount = await step.moveStocks(range);
   for (const record of records) await step.copyFiles(record);
   const copied = step.needsAllHolders() ? await alone(target, options, () => step.copy()) : await step.copy();
@@ -108,6 +107,7 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
     copied.flatMap(({ targetPath }) => target.records.entries(targetPath)),
   );
   const moved = await step.deleteUnchanged(copied);
+  deadlines.end();
   await source.replicated(quorum);
   return {
     moved: moved.length + stockCount,
@@ -123,12 +123,6 @@ const engineOf = ({ node }: Side): Engine => node.subject().engine;
 function readerOf(engine: Engine): (path: Path) => readonly Entry[] {
   const removed = new PendingRemovals(engine);
   return (path) => removed.seen(path, engine.read(path).entries);
-}
-
-/** The values of an expired key must not pass for copies, and a copied deadline must not bring them back. */
-function removeExpired(target: StockHosts['target'], records: readonly SourceRecord[]): void {
-  for (const key of new Set(records.map(({ targetPath }) => keyPrefixOf(targetPath))))
-    new DeadlineHost(target, key).removeExpired();
 }
 
 function readStep(
@@ -175,13 +169,16 @@ class Step {
   readonly #records: readonly SourceRecord[];
   readonly #stocks: readonly StockMove[];
   readonly #options: MoveOptions;
-  /** Earlier steps of this move have had the paths before it. */
-  readonly #firstPath: Path;
-  /** The source's keys under which the target has data of its own, if either has a deadline. That would end the data of both. */
-  readonly #contested: ReadonlySet<Path>;
+  readonly #deadlines: DeadlineMoves;
   readonly #left = new Map<SourceRecord, LeftRecord['reason']>();
 
-  constructor(source: Side, target: Side, records: readonly SourceRecord[], options: MoveOptions) {
+  constructor(
+    source: Side,
+    target: Side,
+    records: readonly SourceRecord[],
+    options: MoveOptions,
+    deadlines: DeadlineMoves,
+  ) {
     this.#source = source;
     this.#target = target;
     // A deadline that has just passed hides only what was written before it, so deadlines go last.
@@ -192,20 +189,12 @@ class Step {
       .filter(({ path }) => isStockFlag(path))
       .map((each) => new StockMove(each, options.hosts, options));
     this.#options = options;
-    this.#firstPath = options.after === undefined ? '' : records[0]!.path;
-    const readSource = readerOf(engineOf(source));
-    const targetKeys = new Map(records.map(({ path, targetPath }) => [keyPrefixOf(path), keyPrefixOf(targetPath)]));
-    const readTarget = readerOf(engineOf(target));
-    const isExpiring = (read: Read, key: Path): boolean => (deadlineOf(read, key)?.atMs ?? 0) > Date.now();
-    const expiring = [...targetKeys].filter(
-      ([key, targetKey]) => isExpiring(readSource, key) || isExpiring(readTarget, targetKey),
-    );
-    this.#contested = new Set(expiring.filter((keys) => this.#hasOwnData(...keys)).map(([key]) => key));
+    this.#deadlines = deadlines;
   }
 
   #plan(record: SourceRecord, read = readerOf(engineOf(this.#target))): Plan | null {
     const { prefer } = this.#options;
-    const isContested = this.#contested.has(keyPrefixOf(record.path));
+    const isContested = this.#deadlines.isContested(record.path);
     if (this.#isUndecided(record)) return null;
     if (isContested && prefer === 'target' && isDeadlinePath(record.path))
       return { edits: [], isCopied: false, needsAllHolders: false };
@@ -213,36 +202,7 @@ class Step {
   }
 
   #isUndecided({ path }: SourceRecord): boolean {
-    return this.#options.prefer === undefined && this.#contested.has(keyPrefixOf(path));
-  }
-
-  /** Whether the target's key begins with data that is not of the source's key as it is now. */
-  #hasOwnData(sourceKey: Path, targetKey: Path): boolean {
-    const { records } = this.#target;
-    const inSource = (path: Path): Path => sourceKey + path.slice(targetKey.length);
-    const { hosts, prefer, addsCounters } = this.#options;
-    // Such a move leaves a receipt beside the target's own stock too.
-    const mayKeepOwnStock = prefer === 'target' || addsCounters === true;
-    const readSource = readerOf(engineOf(this.#source));
-    const hasSameDeadline =
-      deadlineOf(readSource, sourceKey)?.atMs === deadlineOf((path) => records.entries(path), targetKey)?.atMs;
-    // A finished move leaves receipts too, and the source may have a new key of that name since.
-    const isOfThisKey = (path: Path): boolean =>
-      hasSameDeadline || path < this.#firstPath || isPresent(path, readSource(path), 0);
-    let movedCount = 0;
-    for (const [path, entries] of records.scan(targetKey, endOfPrefix(targetKey))) {
-      if (!isPresent(path, entries, Date.now())) continue;
-      const stock = stockRecordAt(path)?.map;
-      const isMoved =
-        stock === undefined
-          ? records.entries(receiptPathOf(inSource(path), path)).length > 0 && isOfThisKey(inSource(path))
-          : !mayKeepOwnStock && wasDelivered(hosts, inSource(stock), stock);
-      if (!isMoved) return true;
-      movedCount++;
-      // An earlier step has begun to move this key.
-      if (movedCount > STEP_DOTS) break;
-    }
-    return false;
+    return this.#options.prefer === undefined && this.#deadlines.isContested(path);
   }
 
   /** Returns how many stocks it has closed in the source. Nothing is spent unless all of them could be gathered. */

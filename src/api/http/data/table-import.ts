@@ -26,20 +26,22 @@ import { hasOwnId, isTypedRow } from './whole-map.ts';
 export function importKeepingExpiry(store: ApiStore, items: readonly ExportedItem[]): Promise<object> {
   const host = readingHostOf(store);
   return store.import(
-    items.map((item) =>
-      isContents(item) || item.type === 'stock' ? item : { expiresMs: expiryFor(host, item), ...item },
-    ),
+    items.map((item) => (isContents(item) || item.type === 'stock' ? item : { ...expiryFor(host, item), ...item })),
   );
 }
 
-function expiryFor(host: Host<unknown>, { key, fields = [], type, element, value = null }: ExportedItem): number {
+function expiryFor(
+  host: Host<unknown>,
+  { key, fields = [], type, element, value = null }: ExportedItem,
+): Pick<ExportedItem, 'expiresMs' | 'keyExpiresMs'> {
   const thing = typed(prefixOf(key, fields), type as TypeName);
   const path = element === undefined ? thing : elementPath(thing, element);
   const entries = host.entries(path);
   const isSame = type === 'register' ? holds(host, path, value) : isPresent(path, entries, host.nowMs());
-  if (!isSame) return 0;
-  // The import of a key's own register replaces its deadline, so the value takes that over.
-  return expiryOf(entries) || (type === 'register' && fields.length === 0 ? keyExpiry(host, path) : 0);
+  if (!isSame) return { expiresMs: 0 };
+  // Without it, the import of a key's own register would replace the deadline.
+  const keyExpiresMs = fields.length === 0 ? keyExpiry(host, path) : 0;
+  return { expiresMs: expiryOf(entries), ...(keyExpiresMs > 0 && { keyExpiresMs }) };
 }
 
 /** Gives the type `stock` to the plain values whose place, or whose column in other rows, is a stock. */

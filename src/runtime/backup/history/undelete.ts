@@ -8,14 +8,15 @@
  * delete before the mistake, and undo that too. Marks and notes are system records, so other members see them.
  */
 import { DeadlineHost } from '../../../../crdts/deadline-host.ts';
-import { copyFilter, deadlineOf, endOf } from '../../../../crdts/deadline.ts';
+import { copyFilter, deadlineOf } from '../../../../crdts/deadline.ts';
 import { deadlinePath } from '../../../../crdts/deadline-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine.ts';
 import type { Host } from '../../../../crdts/host.ts';
 import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import { type Entry, expiryOf } from '../../../../crdts/record.ts';
 import { restoreRival, restoreValue } from '../../../../crdts/restore.ts';
 import { decodeValue, registerValue, removeRecord, rivals, setRegister } from '../../../../crdts/types/register.ts';
+import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../../core/replica/data/expiry.ts';
 import { isFileItem } from '../../../core/replica/data/exported-item.ts';
@@ -205,7 +206,6 @@ export class Undelete {
       ...recordsOf(engine),
       nowMs: () => Date.now(),
       write: (edits) => node.write(edits),
-      removeUnder: (prefix) => node.removeUnder(prefix),
     };
     for (const key of new Set(rows.map(([path]) => keyPrefixOf(path)))) new DeadlineHost(host, key).removeExpired();
   }
@@ -266,9 +266,10 @@ export class Undelete {
     const key = nameAt(path, 0);
     const [winner, ...losers] = rivals(entries, 0) as [Entry, ...Entry[]];
     const file = fileIn(path, winner);
-    // Describing the file replaces its key's deadline, so the value takes that over.
-    const deadline = deadlineOf((each) => this.#source.entries(each), keyPrefixOf(path));
-    const expires = endOf(deadline, entries);
+    const expires = expiryOf(entries);
+    // Describing the file replaces its key's deadline, so that is written again.
+    const deadlineMs = deadlineOf((each) => this.#source.entries(each), keyPrefixOf(path))?.atMs ?? 0;
+    const deadline = deadlineMs > Date.now() ? [turnOn(deadlinePath(keyPrefixOf(path)), deadlineMs)] : [];
     const send = async (each: FileDescription): Promise<boolean> => {
       const contents = storedContents(this.#source, key, each);
       if (contents === undefined) this.#withoutContents.add(keyPrefixOf(path));
@@ -282,7 +283,7 @@ export class Undelete {
       if (file !== undefined && !((await target.describe(key, file)) && target.has(key, file)))
         return this.#withoutContents.add(keyPrefixOf(path));
       // This sets the expiry time and the exact description, and lets a concurrent upload win.
-      await this.#write([restoreValue(path, { ...winner, expires })]);
+      await this.#write([restoreValue(path, { ...winner, expires }), ...deadline]);
     }
     this.#restored.add(keyPrefixOf(path));
     if (file !== undefined) this.#files++;

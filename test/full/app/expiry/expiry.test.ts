@@ -153,7 +153,7 @@ describe('a copy leaves out an expired key, and keeps the deadline of another', 
 
   test('but a second move gives it to nothing that the first has moved', async () => {
     const { store, client } = await prepare();
-    await store.map('u/k').set('lasting', 1);
+    await store.counter('u/k').add(100);
     await client.spaces.move({ prefix: 'u/', to: 'u' });
     await create(store, 'u/k', HOUR_MS);
     expect((await client.spaces.move({ prefix: 'u/', to: 'u' })).left).toHaveLength(3);
