@@ -37,8 +37,8 @@ const browser = defineConfig({
   optimization: { inlineConst: { mode: 'all', pass: 3 } },
   resolve: {
     alias: {
-      'msgpackr/index-no-eval': fileURLToPath(new URL('src/browser/msgpack.ts', import.meta.url)),
-      '../../platform/telemetry/meter.ts': fileURLToPath(new URL('src/browser/meter.ts', import.meta.url)),
+      'msgpackr/index-no-eval': fileURLToPath(new URL('src/browser/platform/msgpack.ts', import.meta.url)),
+      '../../platform/telemetry/meter.ts': fileURLToPath(new URL('src/browser/platform/meter.ts', import.meta.url)),
     },
     // The packages may be links to a directory elsewhere.
     symlinks: false,

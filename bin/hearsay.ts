@@ -5,9 +5,9 @@
  */
 import { createRequire } from 'node:module';
 import type { Command } from 'commander';
-import { EXIT, Failure } from './failure.ts';
+import { EXIT, Failure } from './output/failure.ts';
 import { createProgram } from './program.ts';
-import { report } from './report.ts';
+import { report } from './output/report.ts';
 
 const { version } = createRequire(import.meta.url)('hearsay/package.json') as { version: string };
 

@@ -3,7 +3,7 @@
  * `hearsay get` does not wait for a database and a logger to load.
  */
 import type { Command } from 'commander';
-import { harmless } from './controls.ts';
+import { harmless } from './output/controls.ts';
 import { defineAgreement } from './definitions/agreement.ts';
 import { defineApp } from './definitions/app.ts';
 import { defineMaintenance } from './definitions/maintenance.ts';
@@ -22,8 +22,8 @@ import { defineSpaces } from './definitions/spaces.ts';
 import { defineStock } from './definitions/stock.ts';
 import { defineTrash } from './definitions/trash.ts';
 import { defineWhy } from './definitions/inspect.ts';
-import { jsonError } from './failure.ts';
-import { StrictCommand } from './strict-command.ts';
+import { jsonError } from './output/failure.ts';
+import { StrictCommand } from './input/strict-command.ts';
 
 const EXIT_CODES = `
 Exit codes:

@@ -4,9 +4,9 @@
  *
  * record.ts defines the join that all types share.
  */
-export { HearsayError } from './error.ts';
-export { type Actor, actorFrom } from './dot.ts';
-export type { Storable, Value } from './value.ts';
+export { HearsayError } from './errors/error.ts';
+export { type Actor, actorFrom } from './causality/dot.ts';
+export type { Storable, Value } from './encoding/value.ts';
 export type {
   BiasOption,
   CounterHandle,
@@ -22,6 +22,6 @@ export type {
   SetHandle,
   Thing,
   TtlOption,
-} from './handles.ts';
-export type { StockHandle, TakeOptions } from './stock.ts';
+} from './handles/handles.ts';
+export type { StockHandle, TakeOptions } from './stocks/stock.ts';
 export { Replica, type ReplicaOptions } from './replica.ts';

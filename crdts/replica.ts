@@ -10,18 +10,18 @@
  * Each delete leaves a tombstone of about 20 bytes, which stays until the app calls `forget`. A durable node
  * (src/core/replica) adds streams, pushes, and a membership table with which it drops tombstones automatically.
  */
-import { fromByteString, Reader, refuseUnless, Writer } from './bytes.ts';
-import { checkRecord } from './check.ts';
-import { Clock } from './clock.ts';
-import { type Actor, formatActor } from './dot.ts';
-import { HearsayError } from './error.ts';
-import { Handles } from './handles.ts';
-import { PATH_BYTES_MAX } from './path.ts';
-import { Positions } from './positions.ts';
-import { readRecords, type SentRecord, writeRecords } from './record.ts';
-import { type Edit, Records } from './records.ts';
-import { SortedMap } from './sorted-map.ts';
-import { HybridTime } from './timestamp.ts';
+import { fromByteString, Reader, refuseUnless, Writer } from './encoding/bytes.ts';
+import { checkRecord } from './records/check.ts';
+import { Clock } from './causality/clock.ts';
+import { type Actor, formatActor } from './causality/dot.ts';
+import { HearsayError } from './errors/error.ts';
+import { Handles } from './handles/handles.ts';
+import { PATH_BYTES_MAX } from './encoding/path.ts';
+import { Positions } from './lists/positions.ts';
+import { readRecords, type SentRecord, writeRecords } from './records/record.ts';
+import { type Edit, Records } from './records/records.ts';
+import { SortedMap } from './ordered/sorted-map.ts';
+import { HybridTime } from './causality/timestamp.ts';
 
 export interface ReplicaOptions {
   /** Must be new for every replica and every run: `actorFrom(crypto.getRandomValues(new Uint8Array(8)))`. */

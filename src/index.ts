@@ -34,8 +34,8 @@ export type {
   SeenChain,
   WaitsFor,
 } from './core/inspect/reports.ts';
-export { HearsayError } from '../crdts/error.ts';
-export type { ErrorCode } from '../crdts/error-code.ts';
+export { HearsayError } from '../crdts/errors/error.ts';
+export type { ErrorCode } from '../crdts/errors/error-code.ts';
 export type {
   BiasOption,
   CounterHandle,
@@ -50,16 +50,16 @@ export type {
   SetHandle,
   Thing,
   TtlOption,
-} from '../crdts/handles.ts';
-export type { StockHandle, TakeOptions } from '../crdts/stock.ts';
-export type { Completion, ReserveOptions } from '../crdts/host.ts';
+} from '../crdts/handles/handles.ts';
+export type { StockHandle, TakeOptions } from '../crdts/stocks/stock.ts';
+export type { Completion, ReserveOptions } from '../crdts/handles/host.ts';
 export type { Reclaimed, ReclaimOptions } from './api/types/stock.ts';
 export type { StockPage, StockReport, StockShare, StocksOptions } from './core/inspect/stocks.ts';
 export type { HappenedTake } from './core/inspect/happened-takes.ts';
 export type { StockStatus } from './core/replica/stock/reviews.ts';
 export type { AppStore } from './api/store/app-store.ts';
-export type { OrderedStore, RangeOptions } from '../crdts/store.ts';
-export type { Storable, Value } from '../crdts/value.ts';
+export type { OrderedStore, RangeOptions } from '../crdts/ordered/store.ts';
+export type { Storable, Value } from '../crdts/encoding/value.ts';
 export type {
   AddJobOptions,
   AgreedKey,

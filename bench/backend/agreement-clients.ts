@@ -5,7 +5,7 @@
 import { Agent, request } from 'node:http';
 import { connect } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Reader, Writer } from '../../crdts/bytes.ts';
+import { Reader, Writer } from '../../crdts/encoding/bytes.ts';
 import { type Figures, median } from '../harness/harness.ts';
 
 export const CLIENTS = import.meta.url;

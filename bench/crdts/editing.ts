@@ -7,8 +7,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { actorFrom } from '../../crdts/dot.ts';
-import type { List } from '../../crdts/handles.ts';
+import { actorFrom } from '../../crdts/causality/dot.ts';
+import type { List } from '../../crdts/handles/handles.ts';
 import { Replica } from '../../crdts/replica.ts';
 import { Random } from '../../src/testing/kit/random.ts';
 

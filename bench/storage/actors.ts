@@ -4,9 +4,9 @@
  * The core alone creates them: one replica takes a new actor 10,000 times, and overwrites the same record each time.
  */
 import { randomBytes } from 'node:crypto';
-import { actorFrom } from '../../crdts/dot.ts';
-import { keyPrefix, typed } from '../../crdts/path.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
+import { actorFrom } from '../../crdts/causality/dot.ts';
+import { keyPrefix, typed } from '../../crdts/encoding/path.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../crdts/ordered/store.ts';
 import { setRegister } from '../../crdts/types/register.ts';
 import type { Storage } from '../../src/platform/storage/contract.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';

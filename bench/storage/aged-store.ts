@@ -6,16 +6,16 @@
  * them for each run, with another id and actor. The store therefore shows nothing that happens while leaves connect.
  */
 import { randomBytes } from 'node:crypto';
-import { fromByteString, toByteString } from '../../crdts/bytes.ts';
-import { Clock } from '../../crdts/clock.ts';
-import type { Actor } from '../../crdts/dot.ts';
-import { MemoryStore } from '../../crdts/memory.ts';
-import { keyPrefix, type Path, typed } from '../../crdts/path.ts';
-import type { Entry } from '../../crdts/record.ts';
-import type { OrderedStore } from '../../crdts/store.ts';
+import { fromByteString, toByteString } from '../../crdts/encoding/bytes.ts';
+import { Clock } from '../../crdts/causality/clock.ts';
+import type { Actor } from '../../crdts/causality/dot.ts';
+import { MemoryStore } from '../../crdts/ordered/memory.ts';
+import { keyPrefix, type Path, typed } from '../../crdts/encoding/path.ts';
+import type { Entry } from '../../crdts/records/record.ts';
+import type { OrderedStore } from '../../crdts/ordered/store.ts';
 import { addToCounter } from '../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, setRegister } from '../../crdts/types/register.ts';
-import type { Value } from '../../crdts/value.ts';
+import type { Value } from '../../crdts/encoding/value.ts';
 import { pathOfNode } from '../../src/core/cluster/node-record.ts';
 import { open, type Role } from '../../src/index.ts';
 import { now } from '../../src/runtime/node/node.ts';

@@ -9,7 +9,7 @@
  * for large values, is raw LMDB with only the work that the store's format and the fingerprint require.
  */
 import { open as openRaw } from 'lmdb';
-import { Writer as ByteWriter } from '../../crdts/bytes.ts';
+import { Writer as ByteWriter } from '../../crdts/encoding/bytes.ts';
 import { sha256 } from '../../src/platform/system/hash.ts';
 import {
   countOf,

@@ -7,11 +7,11 @@
  */
 import type { Effect, LinkId, Now } from '../../src/core/protocol/terms.ts';
 import { createHash } from 'node:crypto';
-import { Reader } from '../../crdts/bytes.ts';
-import { Handles } from '../../crdts/handles.ts';
-import { MemoryStore } from '../../crdts/memory.ts';
-import { PATH_BYTES_MAX } from '../../crdts/path.ts';
-import { readRecords } from '../../crdts/record.ts';
+import { Reader } from '../../crdts/encoding/bytes.ts';
+import { Handles } from '../../crdts/handles/handles.ts';
+import { MemoryStore } from '../../crdts/ordered/memory.ts';
+import { PATH_BYTES_MAX } from '../../crdts/encoding/path.ts';
+import { readRecords } from '../../crdts/records/record.ts';
 import { decodeFrame } from '../../src/core/protocol/codec.ts';
 import { roleInNode } from '../../src/core/replica/roles.ts';
 import { Replica } from '../../src/core/replica/replica.ts';

@@ -1,11 +1,11 @@
 /** `hearsay agreed`: reads and writes agreed keys. */
 import { keySegment, toJson } from '../../src/api/client/index.ts';
-import { parseValue } from '../arguments.ts';
-import { connect } from '../client.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { type Json, note, oneLine, paint, print, printJson, valueCell, valueText } from '../output.ts';
-import { dataOf, type NodeOptions } from '../source.ts';
-import { change, printListing, type VotedOptions } from '../voted.ts';
+import { parseValue } from '../input/arguments.ts';
+import { connect } from '../access/client.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { type Json, note, oneLine, paint, print, printJson, valueCell, valueText } from '../output/output.ts';
+import { dataOf, type NodeOptions } from '../access/source.ts';
+import { change, printListing, type VotedOptions } from '../access/voted.ts';
 
 export interface AgreedOptions extends VotedOptions {
   readonly local?: boolean;

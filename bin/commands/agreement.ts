@@ -1,13 +1,13 @@
 /** `hearsay agreement`: turns agreement on, shows its status, changes the voters, and recovers from a lost majority. */
 import type { AgreementReport, Client, Member } from '../../src/api/client/index.ts';
-import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
-import { warningLines } from '../warnings-text.ts';
-import { connect } from '../client.ts';
-import { confirm } from '../confirm.ts';
-import { namesOf, secondsText } from '../format.ts';
-import { note, oneLine, paint, print, printJson, table } from '../output.ts';
-import { type NodeOptions, sourceOf } from '../source.ts';
-import { memberOf } from '../members.ts';
+import { agreementFacts, agreementProblemsOf } from '../formats/agreement-text.ts';
+import { warningLines } from '../formats/warnings-text.ts';
+import { connect } from '../access/client.ts';
+import { confirm } from '../input/confirm.ts';
+import { namesOf, secondsText } from '../formats/format.ts';
+import { note, oneLine, paint, print, printJson, table } from '../output/output.ts';
+import { type NodeOptions, sourceOf } from '../access/source.ts';
+import { memberOf } from '../access/members.ts';
 import { DEPTH_HEAD, depthRow } from './queue.ts';
 
 export interface InitOptions extends NodeOptions {

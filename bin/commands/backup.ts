@@ -5,14 +5,14 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { backupInfo, backupSince } from '../../src/index.ts';
 import type { Client } from '../../src/api/client/index.ts';
-import { tableText } from '../agreement-text.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { bytesText, exactCountText } from '../format.ts';
-import { note, printJson } from '../output.ts';
-import { Progress } from '../progress.ts';
-import { notReplaced, replaceFile, sizeOf, targetOf } from '../output-file.ts';
-import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../source.ts';
+import { tableText } from '../formats/agreement-text.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { bytesText, exactCountText } from '../formats/format.ts';
+import { note, printJson } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import { notReplaced, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
+import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
 
 export interface BackupOptions extends NodeOptions {
   readonly dir?: string;

@@ -1,15 +1,15 @@
 /** The commands on the backups that a member takes by itself: `backups list`, `backups now`, `diff --at` and `undelete`. */
 import type { BackupChanges, KeptBackup, KeyCount, Undeleted } from '../../src/api/client/index.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
-import { BACKUP_WAIT_MS, backupAt, backupsOf, backupText, listedTimes, secondText } from '../backup-at.ts';
-import { confirm } from '../confirm.ts';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { bytesText, exactCountText } from '../format.ts';
-import { note, oneLine, print, printJson, table } from '../output.ts';
-import { placeText, rowsText, valueText } from '../records.ts';
-import { type NodeOptions, sourceOf } from '../source.ts';
-import type { At } from '../times.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { BACKUP_WAIT_MS, backupAt, backupsOf, backupText, listedTimes, secondText } from '../access/backup-at.ts';
+import { confirm } from '../input/confirm.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { bytesText, exactCountText } from '../formats/format.ts';
+import { note, oneLine, print, printJson, table } from '../output/output.ts';
+import { placeText, rowsText, valueText } from '../formats/records.ts';
+import { type NodeOptions, sourceOf } from '../access/source.ts';
+import type { At } from '../input/times.ts';
+import { warnOfWildcards } from '../input/wildcards.ts';
 import { collectionAt, collectionsFor } from './described-rows.ts';
 
 const WAIT = { waitMs: BACKUP_WAIT_MS };

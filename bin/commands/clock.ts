@@ -1,10 +1,10 @@
 /** `hearsay clock`: the events that a node has seen, by actor and node. `--diff URL` compares two nodes' clocks. */
 import type { ActorReport, ClockAnswer } from '../../src/api/client/index.ts';
-import { EXIT } from '../failure.ts';
-import { urlOfNode } from '../members.ts';
-import { note, print, printJson } from '../output.ts';
-import { itemsOf, type PageOptions, rowsText, writerText } from '../records.ts';
-import { checkHolder, type Source, sourceOf, type NodeOptions } from '../source.ts';
+import { EXIT } from '../output/failure.ts';
+import { urlOfNode } from '../access/members.ts';
+import { note, print, printJson } from '../output/output.ts';
+import { itemsOf, type PageOptions, rowsText, writerText } from '../formats/records.ts';
+import { checkHolder, type Source, sourceOf, type NodeOptions } from '../access/source.ts';
 
 export interface ClockOptions extends NodeOptions, PageOptions {
   /** The URL or name of another node. */

@@ -10,20 +10,20 @@ import {
   saveKey,
   type SpaceRight,
 } from '../../src/index.ts';
-import { connect, type NodeAddress, parseNodeUrl } from '../client.ts';
-import { confirm } from '../confirm.ts';
-import { inviteLine, keyFileOf } from '../credentials.ts';
-import { askWithEitherScheme } from '../either-scheme.ts';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { lagText, membershipText, phiText, secondsText } from '../format.ts';
-import { memberOf, PREFIX_MIN } from '../members.ts';
-import { isTerminal, note, oneLine, print, printJson, table } from '../output.ts';
-import { isLoopbackHost, ownCommand } from '../platform.ts';
-import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
+import { connect, type NodeAddress, parseNodeUrl } from '../access/client.ts';
+import { confirm } from '../input/confirm.ts';
+import { inviteLine, keyFileOf } from '../access/credentials.ts';
+import { askWithEitherScheme } from '../access/either-scheme.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { lagText, membershipText, phiText, secondsText } from '../formats/format.ts';
+import { memberOf, PREFIX_MIN } from '../access/members.ts';
+import { isTerminal, note, oneLine, print, printJson, table } from '../output/output.ts';
+import { isLoopbackHost, ownCommand } from '../system/platform.ts';
+import { appUrlOf, inviteUrl, qrLines } from '../output/qr.ts';
 import { noteSharedSetup, sharedSetupOf } from '../service/shared-setup.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
-import { counted } from '../spaces-text.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { sourceOf, type NodeOptions } from '../access/source.ts';
+import { counted } from '../formats/spaces-text.ts';
+import { warnOfWildcards } from '../input/wildcards.ts';
 
 export async function members({ json, ...options }: NodeOptions): Promise<void> {
   await using source = await sourceOf(options);

@@ -1,10 +1,10 @@
 /** `hearsay compact`: rewrites a stopped node's data file without its free pages, or salvages a corrupt one. */
 import { compact, type Lost } from '../../src/index.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { bytesText, exactCountText } from '../format.ts';
-import { interruptible } from '../interruptible.ts';
-import { print, printJson } from '../output.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { bytesText, exactCountText } from '../formats/format.ts';
+import { interruptible } from '../system/interruptible.ts';
+import { print, printJson } from '../output/output.ts';
 
 export interface CompactOptions {
   readonly dir: string;

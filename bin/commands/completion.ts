@@ -3,7 +3,7 @@
  * the real options. The script never runs hearsay, because starting Node on each key press would be noticeably slow.
  */
 import type { Command, Option } from 'commander';
-import { print } from '../output.ts';
+import { print } from '../output/output.ts';
 
 export type Shell = 'bash' | 'zsh';
 

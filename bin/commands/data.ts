@@ -1,17 +1,27 @@
 /** The commands that read values: `get` and `ls`. docs/reference/HTTP.md describes the responses. */
 import { ClientError, keySegment, type Query, type StoredDocument } from '../../src/api/client/index.ts';
-import { parseValue } from '../arguments.ts';
-import { jsonText } from '../controls.ts';
-import { apart, documentText, summary } from '../documents.ts';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { bytesText, secondsText, shellQuote } from '../format.ts';
-import { isOmitted, trashSign, withoutOmitted } from '../internal-fields.ts';
-import { keyLine } from '../keys.ts';
-import { isTerminal, type Json, note, oneLine, print, printJson, table, valueCell, valueText } from '../output.ts';
-import { SessionFile } from '../session-file.ts';
-import { type Source, sourceOf, type NodeOptions } from '../source.ts';
-import { typesOf } from '../types-at.ts';
-import { warnOfWildcards, wildcardHint } from '../wildcards.ts';
+import { parseValue } from '../input/arguments.ts';
+import { jsonText } from '../output/controls.ts';
+import { apart, documentText, summary } from '../formats/documents.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { bytesText, secondsText, shellQuote } from '../formats/format.ts';
+import { isOmitted, trashSign, withoutOmitted } from '../formats/internal-fields.ts';
+import { keyLine } from '../input/keys.ts';
+import {
+  isTerminal,
+  type Json,
+  note,
+  oneLine,
+  print,
+  printJson,
+  table,
+  valueCell,
+  valueText,
+} from '../output/output.ts';
+import { SessionFile } from '../access/session-file.ts';
+import { type Source, sourceOf, type NodeOptions } from '../access/source.ts';
+import { typesOf } from '../access/types-at.ts';
+import { warnOfWildcards, wildcardHint } from '../input/wildcards.ts';
 import { storedNameHint } from './described-rows.ts';
 
 /** Quorum and session options. */

@@ -6,9 +6,9 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { EXIT } from '../failure.ts';
-import { note, paint, print, printJson } from '../output.ts';
-import { ownCommand, stopSignals } from '../platform.ts';
+import { EXIT } from '../output/failure.ts';
+import { note, paint, print, printJson } from '../output/output.ts';
+import { ownCommand, stopSignals } from '../system/platform.ts';
 import { DEMO_IDS } from './demo-cluster.ts';
 import { startDemo } from './demo-server.ts';
 

@@ -1,9 +1,9 @@
 /** What the commands for keys take from the published schema. The node checks the writes themselves. */
 import type { PublishedCollection } from '../../src/app/collections/index.ts';
-import { jsonText } from '../controls.ts';
-import { shellQuote } from '../format.ts';
-import { type Json, note } from '../output.ts';
-import { type SourceOptions, sourceOf } from '../source.ts';
+import { jsonText } from '../output/controls.ts';
+import { shellQuote } from '../formats/format.ts';
+import { type Json, note } from '../output/output.ts';
+import { type SourceOptions, sourceOf } from '../access/source.ts';
 
 interface PlaceOptions extends SourceOptions {
   readonly field?: readonly string[] | undefined;

@@ -15,12 +15,12 @@ import type {
   RecordPlace,
 } from '../../src/api/client/index.ts';
 import { stockChangeText, stockOf } from '../../src/api/diagnosis/stock.ts';
-import { EXIT, usageFailure } from '../failure.ts';
-import { isAddress, urlOfNode } from '../members.ts';
-import { note, oneLine, print, printJson } from '../output.ts';
-import { Progress } from '../progress.ts';
-import { itemsOf, placeText, rowsText, timeText, valueText, writerText } from '../records.ts';
-import { checkHolder, type Source, sourceOf, type NodeOptions } from '../source.ts';
+import { EXIT, usageFailure } from '../output/failure.ts';
+import { isAddress, urlOfNode } from '../access/members.ts';
+import { note, oneLine, print, printJson } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import { itemsOf, placeText, rowsText, timeText, valueText, writerText } from '../formats/records.ts';
+import { checkHolder, type Source, sourceOf, type NodeOptions } from '../access/source.ts';
 
 export interface DiffOptions extends Omit<NodeOptions, 'dir'> {
   readonly deep?: boolean;

@@ -8,7 +8,7 @@
  *
  * The checks that `GET /v1/doctor` also runs are in `diagnose`. Those here test this machine or send packets from it.
  */
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { existsSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
@@ -18,11 +18,11 @@ import { join, resolve } from 'node:path';
 import type { Status } from '../../src/api/client/index.ts';
 import { diagnose, type Finding, type NodeFacts } from '../../src/api/diagnosis/diagnosis.ts';
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
-import { connect } from '../client.ts';
-import { keyFileOf } from '../credentials.ts';
-import { EXIT, type Failure, failureOf } from '../failure.ts';
-import { oneLine, paint, print, printJson } from '../output.ts';
-import { isLoopbackHost } from '../platform.ts';
+import { connect } from '../access/client.ts';
+import { keyFileOf } from '../access/credentials.ts';
+import { EXIT, type Failure, failureOf } from '../output/failure.ts';
+import { oneLine, paint, print, printJson } from '../output/output.ts';
+import { isLoopbackHost } from '../system/platform.ts';
 import { keyStatusOf, summaryOf } from './key.ts';
 
 export interface DoctorOptions extends NodeOptions {

@@ -1,9 +1,9 @@
 /** `hearsay explain KEY`: shows why a key has its value. Also implements its short form, `get --all-versions`. */
 import { type Explanation, keySegment } from '../../src/api/client/index.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { namesOf } from '../format.ts';
-import { note, oneLine, paint, print, printJson } from '../output.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { namesOf } from '../formats/format.ts';
+import { note, oneLine, paint, print, printJson } from '../output/output.ts';
 import {
   dim,
   dotText,
@@ -15,9 +15,9 @@ import {
   timeText,
   valueText,
   writerText,
-} from '../records.ts';
-import { accountLines } from '../stock-text.ts';
-import { type Source, sourceOf, type NodeOptions } from '../source.ts';
+} from '../formats/records.ts';
+import { accountLines } from '../formats/stock-text.ts';
+import { type Source, sourceOf, type NodeOptions } from '../access/source.ts';
 
 export interface ExplainOptions extends NodeOptions, PageOptions {
   readonly field?: readonly string[];

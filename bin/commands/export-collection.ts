@@ -11,16 +11,16 @@ import {
   type JsonRow,
   STORED_SUFFIX,
 } from '../../src/api/text/collection-file.ts';
-import { asciiJson } from '../controls.ts';
-import { usageFailure } from '../failure.ts';
+import { asciiJson } from '../output/controls.ts';
+import { usageFailure } from '../output/failure.ts';
 import { listOf, quoted } from '../import/table.ts';
-import { isTerminal, note, printJson } from '../output.ts';
-import { notReplaced, replaceFile, sizeOf, targetOf } from '../output-file.ts';
-import { isRecoded } from '../platform.ts';
-import { Progress } from '../progress.ts';
-import { sourceOf } from '../source.ts';
-import { counted } from '../spaces-text.ts';
-import { textLines } from '../text.ts';
+import { isTerminal, note, printJson } from '../output/output.ts';
+import { notReplaced, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
+import { isRecoded } from '../system/platform.ts';
+import { Progress } from '../output/progress.ts';
+import { sourceOf } from '../access/source.ts';
+import { counted } from '../formats/spaces-text.ts';
+import { textLines } from '../input/text.ts';
 import { type ExportOptions, reportMissing } from './export.ts';
 
 /** What the first and last lines of the node's response have said. */

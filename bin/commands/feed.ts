@@ -4,15 +4,15 @@
  * Invariant: a batch is acknowledged only after the operating system has taken all of its lines.
  */
 import { type FeedBatch, type FeedChange, type FeedStatus, toJson } from '../../src/api/client/index.ts';
-import { connect } from '../client.ts';
-import { confirm } from '../confirm.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { FEED_HEAD, feedRows } from '../feeds-text.ts';
-import { withoutOmitted } from '../internal-fields.ts';
-import { isTerminal, note, oneLine, print, printJson, table, valueCell } from '../output.ts';
-import { stopSignals } from '../platform.ts';
-import type { NodeOptions } from '../source.ts';
+import { connect } from '../access/client.ts';
+import { confirm } from '../input/confirm.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { FEED_HEAD, feedRows } from '../formats/feeds-text.ts';
+import { withoutOmitted } from '../formats/internal-fields.ts';
+import { isTerminal, note, oneLine, print, printJson, table, valueCell } from '../output/output.ts';
+import { stopSignals } from '../system/platform.ts';
+import type { NodeOptions } from '../access/source.ts';
 
 export interface ReadFeedOptions extends NodeOptions {
   readonly spaces?: string;

@@ -4,16 +4,16 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { basename, extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { FileGetOptions, FilePutOptions, RemoteFile } from '../../src/api/client/index.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
-import { bytesText, shellQuote } from '../format.ts';
-import { isTerminal, note, oneLine, print, printJson, table } from '../output.ts';
-import { replaceFile, targetOf } from '../output-file.ts';
-import { Progress } from '../progress.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
+import { bytesText, shellQuote } from '../formats/format.ts';
+import { isTerminal, note, oneLine, print, printJson, table } from '../output/output.ts';
+import { replaceFile, targetOf } from '../output/output-file.ts';
+import { Progress } from '../output/progress.ts';
 import { shellSession } from '../shell/session.ts';
-import { type NodeOptions, sourceOf } from '../source.ts';
-import { unreadable } from '../text-file.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { type NodeOptions, sourceOf } from '../access/source.ts';
+import { unreadable } from '../input/text-file.ts';
+import { warnOfWildcards } from '../input/wildcards.ts';
 
 export interface QuorumOptions extends NodeOptions {
   readonly w?: FilePutOptions['w'];

@@ -1,11 +1,11 @@
 /** `hearsay find`: lists records that have conflicts, are large, or expire soon. */
 import type { Found } from '../../src/api/client/index.ts';
-import { bytesText } from '../format.ts';
-import { note, print, printJson } from '../output.ts';
-import { Progress } from '../progress.ts';
-import { itemsOf, jsonCell, type PageOptions, placeText, rowsText, timeText } from '../records.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { bytesText } from '../formats/format.ts';
+import { note, print, printJson } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import { itemsOf, jsonCell, type PageOptions, placeText, rowsText, timeText } from '../formats/records.ts';
+import { sourceOf, type NodeOptions } from '../access/source.ts';
+import { warnOfWildcards } from '../input/wildcards.ts';
 
 export interface FindOptions extends NodeOptions, PageOptions {
   readonly prefix?: string;

@@ -1,8 +1,8 @@
 /** `hearsay health`: a probe for supervisors. It ignores warnings, because a restart repairs none of them. */
-import { askWithEitherScheme } from '../either-scheme.ts';
-import { EXIT, Failure, failureOf } from '../failure.ts';
-import { print, printJson } from '../output.ts';
-import type { NodeOptions } from '../source.ts';
+import { askWithEitherScheme } from '../access/either-scheme.ts';
+import { EXIT, Failure, failureOf } from '../output/failure.ts';
+import { print, printJson } from '../output/output.ts';
+import type { NodeOptions } from '../access/source.ts';
 
 export interface HealthOptions extends NodeOptions {
   readonly ready?: boolean;

@@ -11,9 +11,9 @@
  */
 import { stat } from 'node:fs/promises';
 import { type ImportResult, parseJson } from '../../src/api/client/index.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
-import { bytesText } from '../format.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
+import { bytesText } from '../formats/format.ts';
 import { type CollectionOptions, importCollection } from '../import/collection/load.ts';
 import { linesOf, openInput, readAll } from '../import/input.ts';
 import { importTable, ROWS_SHOWN, SHOWN_COLUMNS } from '../import/load.ts';
@@ -22,10 +22,10 @@ import { type Item, Ledgers, mayBeOfStock } from '../import/ledgers.ts';
 import { Skipped } from '../import/skipped.ts';
 import { StockImport } from '../import/stocks.ts';
 import { count } from '../import/table.ts';
-import { cutLine, note, print, printJson } from '../output.ts';
-import { Progress } from '../progress.ts';
-import { sourceOf } from '../source.ts';
-import { unreadable } from '../text-file.ts';
+import { cutLine, note, print, printJson } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import { sourceOf } from '../access/source.ts';
+import { unreadable } from '../input/text-file.ts';
 
 export interface ImportOptions extends CollectionOptions {
   readonly collection?: string;

@@ -7,11 +7,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, ClientError, type Status } from '../../src/api/client/index.ts';
 import { LEAVE_MS_MAX, LEAVE_STALL_MS, LeaveProgress } from '../../src/api/diagnosis/leave-progress.ts';
-import { connect } from '../client.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { note, printJson } from '../output.ts';
-import type { NodeOptions } from '../source.ts';
-import { spacesProblemLines } from '../spaces-text.ts';
+import { connect } from '../access/client.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { note, printJson } from '../output/output.ts';
+import type { NodeOptions } from '../access/source.ts';
+import { spacesProblemLines } from '../formats/spaces-text.ts';
 import { MoveProgress, POLL_MS } from './placement.ts';
 
 export interface LeaveOptions extends NodeOptions {

@@ -11,12 +11,12 @@ import { once } from 'node:events';
 import { constants, hostname } from 'node:os';
 import { isatty } from 'node:tty';
 import type { HeldLock } from '../../src/api/client/index.ts';
-import { connect, type NodeAddress } from '../client.ts';
-import { dataOf } from '../source.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { oneLine } from '../output.ts';
-import { stopSignals } from '../platform.ts';
-import { killTree, type Launch, windowsLaunch } from '../windows-command.ts';
+import { connect, type NodeAddress } from '../access/client.ts';
+import { dataOf } from '../access/source.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { oneLine } from '../output/output.ts';
+import { stopSignals } from '../system/platform.ts';
+import { killTree, type Launch, windowsLaunch } from '../system/windows-command.ts';
 
 /** Durations are in ms. */
 export interface LockOptions extends NodeAddress {

@@ -1,12 +1,12 @@
 /** `hearsay mirror`: runs `hearsay/mirror` with a client, until a signal stops it. */
 import { type ColumnType, mirror } from '../../src/app/mirror/index.ts';
-import { connect, type NodeAddress } from '../client.ts';
-import { usageFailure } from '../failure.ts';
-import { createLogger, type LogLevel } from '../logging.ts';
-import { oneLine } from '../output.ts';
-import { stopSignals } from '../platform.ts';
-import { collectionsIn } from '../rules-file.ts';
-import { wildcardHint } from '../wildcards.ts';
+import { connect, type NodeAddress } from '../access/client.ts';
+import { usageFailure } from '../output/failure.ts';
+import { createLogger, type LogLevel } from '../output/logging.ts';
+import { oneLine } from '../output/output.ts';
+import { stopSignals } from '../system/platform.ts';
+import { collectionsIn } from '../input/rules-file.ts';
+import { wildcardHint } from '../input/wildcards.ts';
 
 export interface MirrorCommandOptions extends NodeAddress {
   readonly to: string;

@@ -1,14 +1,14 @@
 /** `hearsay spaces move`: moves the keys under a prefix from the default space into a named one. */
 import type { LeftRecord, MoveResult } from '../../src/api/client/index.ts';
-import { connect } from '../client.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
-import { exactCountText } from '../format.ts';
-import { note, print, printJson } from '../output.ts';
-import { Progress } from '../progress.ts';
-import type { NodeOptions } from '../source.ts';
-import { counted } from '../spaces-text.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { connect } from '../access/client.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
+import { exactCountText } from '../formats/format.ts';
+import { note, print, printJson } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import type { NodeOptions } from '../access/source.ts';
+import { counted } from '../formats/spaces-text.ts';
+import { warnOfWildcards } from '../input/wildcards.ts';
 
 export interface MoveOptions extends NodeOptions {
   readonly prefix: string;

@@ -9,9 +9,9 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, dirname, join, resolve } from 'node:path';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { oneLine, print, printJson } from '../output.ts';
-import { filesIn, tarballOf } from '../tarball.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { oneLine, print, printJson } from '../output/output.ts';
+import { filesIn, tarballOf } from '../system/tarball.ts';
 
 export interface NewOptions {
   /** A directory of examples/. Its store has the same name. */

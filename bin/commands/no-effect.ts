@@ -2,13 +2,13 @@
  * Tells the user when a removal found nothing to remove. The usual cause is a typo, or a prefix in place of a key. The
  * command still succeeds, so that a script can repeat it. With `--json`, the empty `dots` say the same.
  */
-import { URL_DEFAULT } from '../arguments.ts';
-import { jsonText } from '../controls.ts';
-import { exactCountText, shellQuote } from '../format.ts';
-import { type Json, note } from '../output.ts';
-import { sourceOf } from '../source.ts';
-import { typesAt } from '../types-at.ts';
-import { wildcardHint } from '../wildcards.ts';
+import { URL_DEFAULT } from '../input/arguments.ts';
+import { jsonText } from '../output/controls.ts';
+import { exactCountText, shellQuote } from '../formats/format.ts';
+import { type Json, note } from '../output/output.ts';
+import { sourceOf } from '../access/source.ts';
+import { typesAt } from '../access/types-at.ts';
+import { wildcardHint } from '../input/wildcards.ts';
 import type { PlaceOptions } from './data.ts';
 
 export interface Removal {

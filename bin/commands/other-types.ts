@@ -9,12 +9,12 @@
  * The lookup for the warning runs concurrently with the write and fetches only names and types. If it fails, no warning
  * is printed.
  */
-import { isOfList } from '../documents.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { shellQuote } from '../format.ts';
-import { type Json, note } from '../output.ts';
-import { sourceOf } from '../source.ts';
-import { typesAt } from '../types-at.ts';
+import { isOfList } from '../formats/documents.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { shellQuote } from '../formats/format.ts';
+import { type Json, note } from '../output/output.ts';
+import { sourceOf } from '../access/source.ts';
+import { typesAt } from '../access/types-at.ts';
 import { pathOf, type PlaceOptions } from './data.ts';
 
 /** The command that changes each type. */

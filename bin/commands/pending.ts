@@ -1,8 +1,8 @@
 /** `hearsay pending`: lists the tombstones that a node still keeps, and what each one waits for. */
 import type { PendingDeletes } from '../../src/api/client/index.ts';
-import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
-import { itemsOf, type PageOptions, placeText, timeText, writerText } from '../records.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
+import { isTerminal, note, oneLine, paint, print, printJson } from '../output/output.ts';
+import { itemsOf, type PageOptions, placeText, timeText, writerText } from '../formats/records.ts';
+import { sourceOf, type NodeOptions } from '../access/source.ts';
 
 export interface PendingOptions extends NodeOptions, PageOptions {}
 

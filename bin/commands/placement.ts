@@ -2,13 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, SpacesSummary, Status } from '../../src/api/client/index.ts';
 import { hasSites } from '../../src/api/diagnosis/spaces.ts';
-import { connect } from '../client.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { namerOf } from '../format.ts';
-import { note, oneLine, paint, print, printJson, table } from '../output.ts';
-import { Progress } from '../progress.ts';
-import type { NodeOptions } from '../source.ts';
-import { counted, moveCountOf, spacesFacts, spacesProblemLines, unfinishedText } from '../spaces-text.ts';
+import { connect } from '../access/client.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { namerOf } from '../formats/format.ts';
+import { note, oneLine, paint, print, printJson, table } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import type { NodeOptions } from '../access/source.ts';
+import { counted, moveCountOf, spacesFacts, spacesProblemLines, unfinishedText } from '../formats/spaces-text.ts';
 
 export interface PlacementOptions extends NodeOptions {
   readonly wait?: boolean;

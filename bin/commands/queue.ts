@@ -1,10 +1,10 @@
 /** `hearsay queue`: adds, claims, finishes and lists jobs. */
 import { hostname } from 'node:os';
 import { type AgreementReport, keySegment } from '../../src/api/client/index.ts';
-import { parseValue } from '../arguments.ts';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { type Json, note, oneLine, print, printJson, valueCell } from '../output.ts';
-import { change, printListing, type VotedOptions } from '../voted.ts';
+import { parseValue } from '../input/arguments.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { type Json, note, oneLine, print, printJson, valueCell } from '../output/output.ts';
+import { change, printListing, type VotedOptions } from '../access/voted.ts';
 
 /** Durations are in ms. */
 export interface QueueOptions extends VotedOptions {

@@ -1,11 +1,11 @@
 /** `hearsay restore`: builds a data directory from backup files, and says how to start the node. */
 import { restore, type RestoredSpaces } from '../../src/index.ts';
-import { bytesText, exactCountText, shellQuote } from '../format.ts';
-import { interruptible } from '../interruptible.ts';
-import { note, oneLine, print, printJson } from '../output.ts';
-import { ownCommand } from '../platform.ts';
-import { Progress } from '../progress.ts';
-import { counted } from '../spaces-text.ts';
+import { bytesText, exactCountText, shellQuote } from '../formats/format.ts';
+import { interruptible } from '../system/interruptible.ts';
+import { note, oneLine, print, printJson } from '../output/output.ts';
+import { ownCommand } from '../system/platform.ts';
+import { Progress } from '../output/progress.ts';
+import { counted } from '../formats/spaces-text.ts';
 
 export interface RestoreOptions {
   readonly dir: string;

@@ -9,12 +9,12 @@ import {
   readSchema,
   type SchemaChange,
 } from '../../src/app/collections/index.ts';
-import { connect } from '../client.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { note, oneLine, print, printJson, visible } from '../output.ts';
-import { Progress } from '../progress.ts';
-import { collectionsIn } from '../rules-file.ts';
-import { type NodeOptions, sourceOf } from '../source.ts';
+import { connect } from '../access/client.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { note, oneLine, print, printJson, visible } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import { collectionsIn } from '../input/rules-file.ts';
+import { type NodeOptions, sourceOf } from '../access/source.ts';
 
 export interface PushOptions extends NodeOptions {
   readonly anyPrefix?: boolean;

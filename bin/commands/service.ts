@@ -5,19 +5,19 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { URL_DEFAULT } from '../arguments.ts';
-import { parseNodeUrl } from '../client.ts';
-import { keyFileOf } from '../credentials.ts';
-import { askWithEitherScheme, isUnreachable } from '../either-scheme.ts';
-import { usageFailure } from '../failure.ts';
-import { shellQuote } from '../format.ts';
-import { isTerminal, note, oneLine, print, printJson } from '../output.ts';
-import { isLoopbackHost, ownCommand } from '../platform.ts';
+import { URL_DEFAULT } from '../input/arguments.ts';
+import { parseNodeUrl } from '../access/client.ts';
+import { keyFileOf } from '../access/credentials.ts';
+import { askWithEitherScheme, isUnreachable } from '../access/either-scheme.ts';
+import { usageFailure } from '../output/failure.ts';
+import { shellQuote } from '../formats/format.ts';
+import { isTerminal, note, oneLine, print, printJson } from '../output/output.ts';
+import { isLoopbackHost, ownCommand } from '../system/platform.ts';
 import { installCommands } from '../service/install.ts';
 import { inputsOf, readSetup, type Setup, setupOf } from '../service/setup.ts';
 import { type Service, unitOf } from '../service/unit.ts';
 import { userOf } from '../service/user.ts';
-import { filterFlags, type Flags, wordsOf } from '../typed-flags.ts';
+import { filterFlags, type Flags, wordsOf } from '../input/typed-flags.ts';
 import { settingsOf, type StartOptions } from './start.ts';
 
 export interface ServiceOptions {

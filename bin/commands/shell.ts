@@ -3,17 +3,17 @@
  * prompts for them, and an error ends only the command. Otherwise standard input is a script, which stops at its first
  * failure.
  */
-import { parseNodeUrl } from '../client.ts';
-import { EXIT, usageFailure } from '../failure.ts';
-import { note, oneLine } from '../output.ts';
-import { report } from '../report.ts';
+import { parseNodeUrl } from '../access/client.ts';
+import { EXIT, usageFailure } from '../output/failure.ts';
+import { note, oneLine } from '../output/output.ts';
+import { report } from '../output/report.ts';
 import { complete, someKeys, someSpaces } from '../shell/complete.ts';
 import { History } from '../shell/history.ts';
 import { type CreateProgram, type Outcome, Runner } from '../shell/runner.ts';
 import { CANCELLED, Terminal } from '../shell/terminal.ts';
 import { isUnfinished, type Line, parseLine } from '../shell/words.ts';
-import { dataOf, type Source, sourceOf, type SourceOptions } from '../source.ts';
-import { textLines } from '../text.ts';
+import { dataOf, type Source, sourceOf, type SourceOptions } from '../access/source.ts';
+import { textLines } from '../input/text.ts';
 
 export interface ShellOptions extends SourceOptions {
   readonly keepGoing?: boolean;

@@ -14,9 +14,9 @@ import {
   simulateSpaces,
   SPACES_PROFILES,
 } from '../../src/testing/index.ts';
-import { EXIT, usageFailure } from '../failure.ts';
-import { print, printJson } from '../output.ts';
-import { readText } from '../text-file.ts';
+import { EXIT, usageFailure } from '../output/failure.ts';
+import { print, printJson } from '../output/output.ts';
+import { readText } from '../input/text-file.ts';
 
 export interface SimulateOptions {
   readonly seed?: number;

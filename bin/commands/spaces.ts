@@ -1,14 +1,14 @@
 /** `hearsay spaces`: enables, lists, locates and deletes named spaces, and changes their number of copies. */
 import { ClientError, type Status } from '../../src/api/client/index.ts';
-import { connect } from '../client.ts';
-import { confirm } from '../confirm.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { bytesText, namerOf, shellQuote } from '../format.ts';
-import { isTerminal, note, print, printJson, table, visible } from '../output.ts';
-import { hasKeys, NO_KEYS, type NodeOptions, sourceOf } from '../source.ts';
-import { copiesText, counted } from '../spaces-text.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { connect } from '../access/client.ts';
+import { confirm } from '../input/confirm.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { bytesText, namerOf, shellQuote } from '../formats/format.ts';
+import { isTerminal, note, print, printJson, table, visible } from '../output/output.ts';
+import { hasKeys, NO_KEYS, type NodeOptions, sourceOf } from '../access/source.ts';
+import { copiesText, counted } from '../formats/spaces-text.ts';
+import { warnOfWildcards } from '../input/wildcards.ts';
 import { statusWithSpaces } from './placement.ts';
 
 export interface EnableOptions extends NodeOptions {

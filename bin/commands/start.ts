@@ -11,21 +11,21 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Backend, open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
-import { PORT_DEFAULT } from '../arguments.ts';
-import { parseNodeUrl } from '../client.ts';
-import { harmless } from '../controls.ts';
-import { type Credentials, credentialsOf, endFounding, inviteLine, keyFileOf } from '../credentials.ts';
-import { EXIT, usageFailure } from '../failure.ts';
-import { shellQuote } from '../format.ts';
-import { createLogger, type LogLevel, type Logger } from '../logging.ts';
-import { type OidcFlags, oidcOf } from '../oidc-flags.ts';
-import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
-import { flagsKeptByNpm, isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
-import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
-import { authorizeIn, backendIn, rulesIn } from '../rules-file.ts';
+import { PORT_DEFAULT } from '../input/arguments.ts';
+import { parseNodeUrl } from '../access/client.ts';
+import { harmless } from '../output/controls.ts';
+import { type Credentials, credentialsOf, endFounding, inviteLine, keyFileOf } from '../access/credentials.ts';
+import { EXIT, usageFailure } from '../output/failure.ts';
+import { shellQuote } from '../formats/format.ts';
+import { createLogger, type LogLevel, type Logger } from '../output/logging.ts';
+import { type OidcFlags, oidcOf } from '../input/oidc-flags.ts';
+import { isTerminal, note, oneLine, paint, print, printJson } from '../output/output.ts';
+import { flagsKeptByNpm, isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../system/platform.ts';
+import { appUrlOf, inviteUrl, qrLines } from '../output/qr.ts';
+import { authorizeIn, backendIn, rulesIn } from '../input/rules-file.ts';
 import { saveSetup, setupOf } from '../service/setup.ts';
-import type { Flags } from '../typed-flags.ts';
-import { wildcardHint } from '../wildcards.ts';
+import type { Flags } from '../input/typed-flags.ts';
+import { wildcardHint } from '../input/wildcards.ts';
 
 export interface StartOptions extends OidcFlags {
   readonly dir: string;

@@ -8,13 +8,13 @@ import type { Link, Member, Status, Target, Usage } from '../../src/api/client/i
 import { backupsText } from '../../src/api/diagnosis/backups.ts';
 import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
 import { stockProblemsOf } from '../../src/api/diagnosis/stock.ts';
-import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
-import { FEED_HEAD, feedRows } from '../feeds-text.ts';
-import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
-import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
-import { spacesFacts, spacesProblemLines } from '../spaces-text.ts';
-import { warningLines } from '../warnings-text.ts';
+import { agreementFacts, agreementProblemsOf } from '../formats/agreement-text.ts';
+import { FEED_HEAD, feedRows } from '../formats/feeds-text.ts';
+import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../formats/format.ts';
+import { isTerminal, oneLine, paint, print, printJson, table } from '../output/output.ts';
+import { sourceOf, type NodeOptions } from '../access/source.ts';
+import { spacesFacts, spacesProblemLines } from '../formats/spaces-text.ts';
+import { warningLines } from '../formats/warnings-text.ts';
 
 /** The minimum number of rows per table, however small the screen. */
 const ROWS_MIN = 3;

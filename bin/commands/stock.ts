@@ -2,16 +2,16 @@
 import { keySegment, type StockReport, type StockShare } from '../../src/api/client/index.ts';
 import { holderName, isOutOfReach, MOVE_UNFINISHED, RECLAIM_RISK, stateText } from '../../src/api/diagnosis/stock.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
-import { confirm } from '../confirm.ts';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { shellQuote } from '../format.ts';
-import { PREFIX_MIN } from '../members.ts';
-import { type Json, note, oneLine, print, printJson, valueText } from '../output.ts';
-import { itemsOf, type PageOptions, rowsText } from '../records.ts';
-import { type NodeOptions, type Source, sourceOf } from '../source.ts';
-import { amountText, SHARE_HEAD, shareRow, sharesText, shortfallLines, stockPlace } from '../stock-text.ts';
-import { stockFieldsOf, typesAt } from '../types-at.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { confirm } from '../input/confirm.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { shellQuote } from '../formats/format.ts';
+import { PREFIX_MIN } from '../access/members.ts';
+import { type Json, note, oneLine, print, printJson, valueText } from '../output/output.ts';
+import { itemsOf, type PageOptions, rowsText } from '../formats/records.ts';
+import { type NodeOptions, type Source, sourceOf } from '../access/source.ts';
+import { amountText, SHARE_HEAD, shareRow, sharesText, shortfallLines, stockPlace } from '../formats/stock-text.ts';
+import { stockFieldsOf, typesAt } from '../access/types-at.ts';
+import { warnOfWildcards } from '../input/wildcards.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
 import { checkOtherTypes } from './other-types.ts';
 

@@ -9,12 +9,21 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Member, Status } from '../../src/api/client/index.ts';
-import { EXIT, Failure, failureOf } from '../failure.ts';
-import { bytesText, countText, equalText, lagText, membershipText, phiText, secondsText, sentence } from '../format.ts';
-import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output.ts';
+import { EXIT, Failure, failureOf } from '../output/failure.ts';
+import {
+  bytesText,
+  countText,
+  equalText,
+  lagText,
+  membershipText,
+  phiText,
+  secondsText,
+  sentence,
+} from '../formats/format.ts';
+import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output/output.ts';
 import { shellSession } from '../shell/session.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
-import { warningLines } from '../warnings-text.ts';
+import { sourceOf, type NodeOptions } from '../access/source.ts';
+import { warningLines } from '../formats/warnings-text.ts';
 import { clockTroubleOf, othersOf, problemsOf, syncText } from './status.ts';
 
 export interface TopOptions extends NodeOptions {

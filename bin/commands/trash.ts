@@ -1,10 +1,10 @@
 /** `hearsay trash`: lists, restores and purges the deleted rows of a collection. */
 import { TRASHED } from '../../src/api/text/internal-fields.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { type Json, note, oneLine, print, printJson, valueCell } from '../output.ts';
-import { rowsText } from '../records.ts';
-import { type NodeOptions, type Source, sourceOf } from '../source.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { type Json, note, oneLine, print, printJson, valueCell } from '../output/output.ts';
+import { rowsText } from '../formats/records.ts';
+import { type NodeOptions, type Source, sourceOf } from '../access/source.ts';
 import { collectionAt, collectionsFor } from './described-rows.ts';
 
 interface Row {

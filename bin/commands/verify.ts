@@ -1,12 +1,12 @@
 /** `hearsay verify`: reads all stored data, reports corruption, and can fetch intact copies from other members. */
 import type { VerifyFinding, VerifyProgress, VerifyReport } from '../../src/api/client/index.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { bytesText, exactCountText, sentence } from '../format.ts';
-import { print, printJson, valueCell } from '../output.ts';
-import { Progress } from '../progress.ts';
-import { checkHolder, noteLeafSpaces, sourceOf, type NodeOptions } from '../source.ts';
-import { counted } from '../spaces-text.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { bytesText, exactCountText, sentence } from '../formats/format.ts';
+import { print, printJson, valueCell } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import { checkHolder, noteLeafSpaces, sourceOf, type NodeOptions } from '../access/source.ts';
+import { counted } from '../formats/spaces-text.ts';
 
 export interface VerifyOptions extends NodeOptions {
   readonly dir?: string;

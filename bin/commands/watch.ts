@@ -1,13 +1,13 @@
 /** `hearsay watch`: prints changes under a prefix as they happen, and resumes after a broken connection. */
 import { ORDER } from '../../src/api/text/internal-fields.ts';
-import { dataOf, type NodeOptions } from '../source.ts';
+import { dataOf, type NodeOptions } from '../access/source.ts';
 import { toJson, type WatchItem } from '../../src/api/client/index.ts';
-import { connect } from '../client.ts';
-import { jsonText } from '../controls.ts';
-import { kindOf } from '../documents.ts';
-import { isOmitted } from '../internal-fields.ts';
-import { note, oneLine, paint, print, valueCell } from '../output.ts';
-import { warnOfWildcards } from '../wildcards.ts';
+import { connect } from '../access/client.ts';
+import { jsonText } from '../output/controls.ts';
+import { kindOf } from '../formats/documents.ts';
+import { isOmitted } from '../formats/internal-fields.ts';
+import { note, oneLine, paint, print, valueCell } from '../output/output.ts';
+import { warnOfWildcards } from '../input/wildcards.ts';
 
 export interface WatchOptions extends NodeOptions {
   readonly since?: string;

@@ -1,13 +1,13 @@
 /** The commands that write values to a running node. Except for `incr`, they print results only with `--json`. */
 import { fstatSync } from 'node:fs';
-import { parseValue, readInput } from '../arguments.ts';
-import { jsonText } from '../controls.ts';
-import { usageFailure } from '../failure.ts';
-import { exactCountText } from '../format.ts';
-import { keysFromInput } from '../keys.ts';
-import { type Json, note, print, printJson, valueText } from '../output.ts';
+import { parseValue, readInput } from '../input/arguments.ts';
+import { jsonText } from '../output/controls.ts';
+import { usageFailure } from '../output/failure.ts';
+import { exactCountText } from '../formats/format.ts';
+import { keysFromInput } from '../input/keys.ts';
+import { type Json, note, print, printJson, valueText } from '../output/output.ts';
 import { shellSession } from '../shell/session.ts';
-import { typesAt } from '../types-at.ts';
+import { typesAt } from '../access/types-at.ts';
 import { asFieldValues, LeftBehind } from './described-rows.ts';
 import { Misses, noteMissedKeys, type Removal } from './no-effect.ts';
 import { checkOtherTypes, refuseMixing } from './other-types.ts';

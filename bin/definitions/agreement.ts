@@ -1,11 +1,11 @@
 /** Definitions of the commands for agreed keys, locks and queues, and of those that manage agreement. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { parseCount, parseDuration, parseTimeout } from '../arguments.ts';
+import { parseCount, parseDuration, parseTimeout } from '../input/arguments.ts';
 import type { AgreedOptions } from '../commands/agreed.ts';
 import type { InitOptions, RecoverOptions } from '../commands/agreement.ts';
 import type { LockOptions } from '../commands/lock.ts';
 import type { QueueOptions } from '../commands/queue.ts';
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { addressCommand, examples, readOnlyCommand, nodeCommand, VALUES, withSpace } from './common.ts';
 
 const agreed = () => import('../commands/agreed.ts');

@@ -1,11 +1,11 @@
 /** Definitions of the cluster commands: membership, invitations, keys and tokens. */
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { type Command, Option } from 'commander';
-import { parseCount, parseDuration, parseTimeout } from '../arguments.ts';
+import { parseCount, parseDuration, parseTimeout } from '../input/arguments.ts';
 import type { InviteOptions, IssueOptions, RemoveOptions, TokenOptions } from '../commands/cluster.ts';
 import type { ReplaceOptions, RetireOptions, RotateOptions } from '../commands/key.ts';
 import type { LeaveOptions } from '../commands/leave.ts';
-import { usageFailure } from '../failure.ts';
+import { usageFailure } from '../output/failure.ts';
 import { examples, readOnlyCommand, nodeCommand, withDir } from './common.ts';
 
 const cluster = () => import('../commands/cluster.ts');

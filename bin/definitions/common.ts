@@ -1,8 +1,8 @@
 /** Options and help text that several command definitions share. */
 import { type Command, type CommandOptions, Option } from 'commander';
-import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../arguments.ts';
-import { usageFailure } from '../failure.ts';
-import { parseAt } from '../times.ts';
+import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../input/arguments.ts';
+import { usageFailure } from '../output/failure.ts';
+import { parseAt } from '../input/times.ts';
 
 export const TYPES = [
   'register',

@@ -1,6 +1,6 @@
 /** Definitions of the commands that read and write values. */
 import type { Command } from 'commander';
-import { parseCount, parseDuration } from '../arguments.ts';
+import { parseCount, parseDuration } from '../input/arguments.ts';
 import type { GetOptions, PlaceOptions } from '../commands/data.ts';
 import type { DeleteOptions, WriteOptions } from '../commands/write.ts';
 import {

@@ -1,7 +1,7 @@
 /** Definitions of `hearsay feed`. */
 import type { Command } from 'commander';
 import type { DeleteFeedOptions, ReadFeedOptions } from '../commands/feed.ts';
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { examples, nodeCommand } from './common.ts';
 
 const feed = () => import('../commands/feed.ts');

@@ -1,6 +1,6 @@
 /** Definitions of the commands for files. */
 import { type Command, InvalidArgumentError } from 'commander';
-import { parseCount, parseLevel, parseTimeout } from '../arguments.ts';
+import { parseCount, parseLevel, parseTimeout } from '../input/arguments.ts';
 import type { GetFileOptions, ListFilesOptions, PutFileOptions, QuorumOptions, Range } from '../commands/files.ts';
 import { examples, nodeCommand, readOnlyCommand, withSpace } from './common.ts';
 

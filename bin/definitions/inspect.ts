@@ -1,6 +1,6 @@
 /** Definitions of the read-only debugging commands. */
 import { Argument, type Command } from 'commander';
-import { collect, parseCount, parseDuration } from '../arguments.ts';
+import { collect, parseCount, parseDuration } from '../input/arguments.ts';
 import type { ClockOptions } from '../commands/clock.ts';
 import type { DiffOptions } from '../commands/diff.ts';
 import type { ExplainOptions } from '../commands/explain.ts';

@@ -1,6 +1,6 @@
 /** Definitions of the maintenance commands. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { collect, parseCount } from '../arguments.ts';
+import { collect, parseCount } from '../input/arguments.ts';
 import type { BackupOptions } from '../commands/backup.ts';
 import type { TakeOptions, UndeleteOptions } from '../commands/backups.ts';
 import type { CompactOptions } from '../commands/compact.ts';
@@ -9,7 +9,7 @@ import type { ExportOptions } from '../commands/export.ts';
 import type { ImportOptions } from '../commands/import.ts';
 import type { RestoreOptions } from '../commands/restore.ts';
 import type { VerifyOptions } from '../commands/verify.ts';
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { atOption, examples, readOnlyCommand, nodeCommand, withSpace } from './common.ts';
 
 /** `restore` checks the range. */

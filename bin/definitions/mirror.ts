@@ -1,6 +1,6 @@
 /** The definition of `mirror`. */
 import { type Command, Option } from 'commander';
-import { collect } from '../arguments.ts';
+import { collect } from '../input/arguments.ts';
 import type { MirrorCommandOptions } from '../commands/mirror.ts';
 import { addressCommand, examples } from './common.ts';
 

@@ -1,7 +1,7 @@
 /** Definitions of the read-only monitoring commands. */
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { type Command, Option } from 'commander';
-import { parseCount, parseInterval } from '../arguments.ts';
+import { parseCount, parseInterval } from '../input/arguments.ts';
 import type { ListOptions } from '../commands/data.ts';
 import type { HealthOptions } from '../commands/health.ts';
 import type { TopOptions } from '../commands/top.ts';

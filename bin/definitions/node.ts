@@ -9,7 +9,7 @@ import {
   parseWeight,
   parseSpace,
   PORT_DEFAULT,
-} from '../arguments.ts';
+} from '../input/arguments.ts';
 import type { Shell } from '../commands/completion.ts';
 import type { DemoOptions } from '../commands/demo.ts';
 import type { SimulateOptions } from '../commands/simulate.ts';

@@ -1,7 +1,7 @@
 /** Definitions of the commands for the published schema. */
 import type { Command } from 'commander';
 import type { PushOptions } from '../commands/schema.ts';
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { examples, nodeCommand, readOnlyCommand } from './common.ts';
 
 const schema = () => import('../commands/schema.ts');

@@ -1,8 +1,8 @@
 /** Definition of `service`, which also takes the options of `start`. */
 import { type Command, Option } from 'commander';
-import { URL_DEFAULT } from '../arguments.ts';
+import { URL_DEFAULT } from '../input/arguments.ts';
 import type { ServiceOptions } from '../commands/service.ts';
-import { ONE_START, recordFlags } from '../typed-flags.ts';
+import { ONE_START, recordFlags } from '../input/typed-flags.ts';
 import { examples } from './common.ts';
 
 export function defineService(program: Command): void {

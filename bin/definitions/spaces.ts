@@ -1,6 +1,6 @@
 /** Definitions of the commands for named spaces and their placement. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { parseCount, parseDuration, parseSpace, parseTimeout } from '../arguments.ts';
+import { parseCount, parseDuration, parseSpace, parseTimeout } from '../input/arguments.ts';
 import type { MoveOptions } from '../commands/move.ts';
 import type { PlacementOptions } from '../commands/placement.ts';
 import type {
@@ -10,7 +10,7 @@ import type {
   ListSpacesOptions,
   ReauthorizeOptions,
 } from '../commands/spaces.ts';
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { examples, readOnlyCommand, nodeCommand } from './common.ts';
 
 const spaces = () => import('../commands/spaces.ts');

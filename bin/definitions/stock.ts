@@ -1,6 +1,6 @@
 /** Definitions of the commands for stocks. */
 import type { Command } from 'commander';
-import { parseCount, parseTimeout } from '../arguments.ts';
+import { parseCount, parseTimeout } from '../input/arguments.ts';
 import type { PlaceOptions } from '../commands/data.ts';
 import type { ChangeOptions, ListOptions, ReclaimOptions } from '../commands/stock.ts';
 import { examples, nodeCommand, placeCommand, readOnlyCommand, withDir, withSpace, withW } from './common.ts';

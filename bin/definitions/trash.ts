@@ -1,6 +1,6 @@
 /** Definitions of the commands for the trash of a collection. */
 import type { Command } from 'commander';
-import type { NodeOptions } from '../source.ts';
+import type { NodeOptions } from '../access/source.ts';
 import { examples, nodeCommand, readOnlyCommand, withSpace } from './common.ts';
 
 const trash = () => import('../commands/trash.ts');

@@ -1,5 +1,5 @@
 /** Turns the columns that `--stock` and `--counter` name into stocks and counters. */
-import { usageFailure } from '../failure.ts';
+import { usageFailure } from '../output/failure.ts';
 import { type Cell, quoted, refusal, type Table, type TableOptions } from './table.ts';
 
 type AmountType = 'stock' | 'counter';

@@ -4,7 +4,7 @@
  * A column holds numbers if every cell reads back as typed, booleans if every cell is true or false, and otherwise text. One
  * `007` therefore keeps its whole column as text.
  */
-import { shellQuote } from '../format.ts';
+import { shellQuote } from '../formats/format.ts';
 import type { CsvRecord } from './layout.ts';
 import { CellError, quoted } from './table.ts';
 

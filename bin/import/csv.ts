@@ -1,6 +1,6 @@
 /** Converts CSV records to rows. A column has one type (column-types.ts), but a file that `hearsay export` wrote has one per cell (cells.ts). */
 import type { Value } from '../../src/index.ts';
-import { usageFailure } from '../failure.ts';
+import { usageFailure } from '../output/failure.ts';
 import { type Column, KEY_HEADER } from '../../src/api/text/cells.ts';
 import { amountTypesOf } from './amounts.ts';
 import { columnOf, textOf, valueOf } from './cells.ts';

@@ -1,12 +1,12 @@
 /**
  * Decodes a file that a spreadsheet or another program saved.
  *
- * Unlike bin/text.ts, this accepts Windows-1252, which Excel writes by default in Western countries. Legacy encodings
+ * Unlike bin/input/text.ts, this accepts Windows-1252, which Excel writes by default in Western countries. Legacy encodings
  * cannot be told apart with certainty, so it is assumed only if the result looks like Western text, and the command
  * reports the assumption.
  */
-import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { decodeText, encodingOf, type TextEncoding } from '../text.ts';
+import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { decodeText, encodingOf, type TextEncoding } from '../input/text.ts';
 import { quoted } from './table.ts';
 
 export interface Decoded {

@@ -1,10 +1,10 @@
 /** Opens the input of `hearsay import`, and tells hearsay's own format from others by its first line. */
 import { createReadStream } from 'node:fs';
-import { EXIT, Failure } from '../failure.ts';
-import { shellQuote } from '../format.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { shellQuote } from '../formats/format.ts';
 import { refuseInputInShell } from '../shell/session.ts';
-import { unreadable } from '../text-file.ts';
-import { textLines } from '../text.ts';
+import { unreadable } from '../input/text-file.ts';
+import { textLines } from '../input/text.ts';
 import { unicodeOf } from './decode.ts';
 import { isExportItem } from './json.ts';
 import { isKeyName } from './keys.ts';

@@ -4,7 +4,7 @@
  * The cells of several columns are joined with colons. Inside a cell, `%`, `:` and `/` are then escaped as in a URL, so
  * different cells never give the same id: `apron` and `S/M` give `apron:S%2FM`.
  */
-import { shellQuote } from '../format.ts';
+import { shellQuote } from '../formats/format.ts';
 import { listOf, quoted, refusal, type TableOptions } from './table.ts';
 
 type Wanted = TableOptions['key'];

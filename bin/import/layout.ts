@@ -5,7 +5,7 @@
  * that separates it from other names. Lines above the header are a title if they have fewer cells than the header.
  */
 import { CsvError, parse } from 'csv-parse/sync';
-import { usageFailure } from '../failure.ts';
+import { usageFailure } from '../output/failure.ts';
 import { KEY_HEADER } from '../../src/api/text/cells.ts';
 import { isKeyName } from './keys.ts';
 import { COLUMNS_MAX, quoted, refusal, ROWS_MAX, type TableOptions, tooMany } from './table.ts';

@@ -1,5 +1,5 @@
 /**
- * Reads the stocks in an export by an earlier release, which lists their flags and counters (crdts/stock-path.ts). Those
+ * Reads the stocks in an export by an earlier release, which lists their flags and counters (crdts/stocks/stock-path.ts). Those
  * name the replicas of another cluster, so only the amounts are imported. An amount is known once all lines are read.
  */
 

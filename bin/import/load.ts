@@ -1,10 +1,10 @@
 /** Imports a CSV or JSON file: checks all of it, then writes its rows or, with `--dry-run`, shows them. */
 import { type Json, toJson } from '../../src/api/client/index.ts';
 import type { Value } from '../../src/index.ts';
-import { harmless, jsonText } from '../controls.ts';
-import { usageFailure } from '../failure.ts';
-import { cutLine, note, oneLine, print, printJson } from '../output.ts';
-import { type NodeOptions, sourceOf } from '../source.ts';
+import { harmless, jsonText } from '../output/controls.ts';
+import { usageFailure } from '../output/failure.ts';
+import { cutLine, note, oneLine, print, printJson } from '../output/output.ts';
+import { type NodeOptions, sourceOf } from '../access/source.ts';
 import { withAmounts } from './amounts.ts';
 import { unshownWarnings } from './collection/unshown.ts';
 import { csvTable } from './csv.ts';

@@ -1,8 +1,8 @@
 /** Reports the files that an import has skipped, because it has only their descriptions. */
 import type { ImportResult } from '../../src/index.ts';
-import { jsonText } from '../controls.ts';
-import { note } from '../output.ts';
-import { counted } from '../spaces-text.ts';
+import { jsonText } from '../output/controls.ts';
+import { note } from '../output/output.ts';
+import { counted } from '../formats/spaces-text.ts';
 
 const KEYS_NAMED = 20;
 

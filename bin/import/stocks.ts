@@ -1,7 +1,7 @@
 /** Adds the options for stocks to the requests of one import, and reports what has happened to the stocks. */
-import { EXIT, failureOf } from '../failure.ts';
-import { note } from '../output.ts';
-import { counted } from '../spaces-text.ts';
+import { EXIT, failureOf } from '../output/failure.ts';
+import { note } from '../output/output.ts';
+import { counted } from '../formats/spaces-text.ts';
 
 export interface StockOptions {
   readonly stocktake?: boolean;

@@ -1,9 +1,9 @@
 /** The rows that the CSV and JSON readers produce, and the limits and checks that both share (docs/reference/FORMATS.md). */
 import { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX } from '../../src/api/text/sheet.ts';
 import type { ExportedItem, Value } from '../../src/index.ts';
-import { jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
-import { cutLine } from '../output.ts';
+import { jsonText } from '../output/controls.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { cutLine } from '../output/output.ts';
 
 export { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX };
 
@@ -184,7 +184,7 @@ export function checkRows(table: Table, prefix: string): Checked {
   return { rowCount: lines.size, warnings: [warning], collections };
 }
 
-/** Returns the size of a value as crdts/value.ts encodes it, or slightly more. Throws if it cannot be encoded. */
+/** Returns the size of a value as crdts/encoding/value.ts encodes it, or slightly more. Throws if it cannot be encoded. */
 function bytesOf(value: Value, line: number, depth = 0): number {
   if (typeof value === 'string') {
     if (/\p{Surrogate}/u.test(value))

@@ -4,10 +4,10 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import type { ImportResult } from '../../src/index.ts';
-import { failureOf } from '../failure.ts';
-import { note } from '../output.ts';
-import { Progress } from '../progress.ts';
-import type { Source } from '../source.ts';
+import { failureOf } from '../output/failure.ts';
+import { note } from '../output/output.ts';
+import { Progress } from '../output/progress.ts';
+import type { Source } from '../access/source.ts';
 import { itemsOf, type Part, requestsOf } from './requests.ts';
 import { Skipped } from './skipped.ts';
 import type { StockImport } from './stocks.ts';

@@ -1,9 +1,9 @@
 /** The shell commands that give a service's user its files, and install its unit. Nothing here runs them. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { usageFailure } from '../failure.ts';
-import { shellQuote } from '../format.ts';
-import { oneLine } from '../output.ts';
+import { usageFailure } from '../output/failure.ts';
+import { shellQuote } from '../formats/format.ts';
+import { oneLine } from '../output/output.ts';
 import { inputsOf } from './setup.ts';
 import type { Service } from './unit.ts';
 import { closedAbove, may, type User } from './user.ts';

@@ -4,9 +4,9 @@
  */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { usageFailure } from '../failure.ts';
-import { oneLine } from '../output.ts';
-import { filterFlags, type Flags, ONE_START } from '../typed-flags.ts';
+import { usageFailure } from '../output/failure.ts';
+import { oneLine } from '../output/output.ts';
+import { filterFlags, type Flags, ONE_START } from '../input/typed-flags.ts';
 
 export interface Setup {
   /** The options of `start`, with absolute paths and without `--dir`. */

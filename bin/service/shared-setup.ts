@@ -3,9 +3,9 @@
  * app, checks no rules and takes no backups.
  */
 import type { Status } from '../../src/api/client/index.ts';
-import { shellQuote } from '../format.ts';
-import { note, oneLine } from '../output.ts';
-import { filterFlags, type Flags, wordsOf } from '../typed-flags.ts';
+import { shellQuote } from '../formats/format.ts';
+import { note, oneLine } from '../output/output.ts';
+import { filterFlags, type Flags, wordsOf } from '../input/typed-flags.ts';
 import { inputsOf, readSetup, type Setup } from './setup.ts';
 
 export interface SharedSetup {

@@ -5,9 +5,9 @@
  * as from `LoadCredential=`, would miss its renewal. And the sandbox protects only the system's own directories: a list
  * of writable paths is resolved at the start, when the backup disk may be missing.
  */
-import { usageFailure } from '../failure.ts';
-import { oneLine } from '../output.ts';
-import { wordsOf } from '../typed-flags.ts';
+import { usageFailure } from '../output/failure.ts';
+import { oneLine } from '../output/output.ts';
+import { wordsOf } from '../input/typed-flags.ts';
 import { inputsOf, type Setup } from './setup.ts';
 import type { User } from './user.ts';
 

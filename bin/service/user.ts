@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { usageFailure } from '../failure.ts';
-import { oneLine } from '../output.ts';
+import { usageFailure } from '../output/failure.ts';
+import { oneLine } from '../output/output.ts';
 
 export interface User {
   readonly name: string;

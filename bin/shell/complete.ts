@@ -1,7 +1,7 @@
 /** Tab completion of commands, options, their choices, keys and spaces. The command tree says which of them fits. */
 import type { Command, Option } from 'commander';
 import type { Client, RemoteSpace } from '../../src/api/client/index.ts';
-import { isSteering } from '../controls.ts';
+import { isSteering } from '../output/controls.ts';
 import { escaped, parseLine } from './words.ts';
 
 /** `space` is the one that the line names, if any. */

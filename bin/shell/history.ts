@@ -5,8 +5,8 @@
 import { appendFileSync, chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { isSteering } from '../controls.ts';
-import { note } from '../output.ts';
+import { isSteering } from '../output/controls.ts';
+import { note } from '../output/output.ts';
 
 export const HISTORY_LINES_MAX = 1_000;
 const LINE_CHARS_MAX = 4_096;

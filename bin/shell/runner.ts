@@ -6,10 +6,10 @@ import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { constants } from 'node:os';
 import type { Command } from 'commander';
-import { EXIT, usageFailure } from '../failure.ts';
-import { stopSignals } from '../platform.ts';
-import { report } from '../report.ts';
-import type { SourceOptions } from '../source.ts';
+import { EXIT, usageFailure } from '../output/failure.ts';
+import { stopSignals } from '../system/platform.ts';
+import { report } from '../output/report.ts';
+import type { SourceOptions } from '../access/source.ts';
 import { refuseInputInShell, type Session, setShellSession } from './session.ts';
 
 export type CreateProgram = (isJson: boolean) => Command;

@@ -4,7 +4,7 @@
  */
 import type { Agent } from 'node:http';
 import type { Client } from '../../src/api/client/index.ts';
-import { usageFailure } from '../failure.ts';
+import { usageFailure } from '../output/failure.ts';
 
 export interface Session {
   /** The arguments of the running command. */

@@ -1,9 +1,9 @@
 /**
  * The payloads of a counter (counter.ts): a live dot has the totals of one chain, and a tombstone lists chains.
  */
-import { Reader, Writer } from '../bytes.ts';
-import type { Actor } from '../dot.ts';
-import type { Entry } from '../record.ts';
+import { Reader, Writer } from '../encoding/bytes.ts';
+import type { Actor } from '../causality/dot.ts';
+import type { Entry } from '../records/record.ts';
 
 /** The sum of all additions and the sum of all subtractions. */
 export interface Totals {

@@ -8,9 +8,9 @@
  * A member that does not know about documents sees such a record as a register with concurrent values, and forwards it
  * unchanged. The payload is that of a register whose value is a byte array.
  */
-import type { Edit } from '../records.ts';
-import type { Path } from '../path.ts';
-import { NO_BYTES, ofKind } from '../record.ts';
+import type { Edit } from '../records/records.ts';
+import type { Path } from '../encoding/path.ts';
+import { NO_BYTES, ofKind } from '../records/record.ts';
 import { encodeValue } from './register.ts';
 
 /** Throws `ValueTooLarge`. */

@@ -11,9 +11,9 @@
  * A link has the format of a reset tombstone. It names its own chain with totals of 0, so it is kept as long as that
  * dot. Its other items name chains that begin at 0, which do not exist. Earlier releases therefore just add the amount.
  */
-import type { Actor, Dot } from '../dot.ts';
-import { type Entry, ofKind } from '../record.ts';
-import { Reader } from '../bytes.ts';
+import type { Actor, Dot } from '../causality/dot.ts';
+import { type Entry, ofKind } from '../records/record.ts';
+import { Reader } from '../encoding/bytes.ts';
 import { type Chain, chainKey, chainOf, greatest, markOf, readMark } from './chains.ts';
 
 /** `total` is an index into `SIGNS`. The span has the units above `from`, up to `to`. */

@@ -24,14 +24,14 @@
  * Sources: Shapiro et al. (2011), §3.1 (PN-counter). Reset tombstones are our addition, checked by the counter model
  * (docs/internals/decisions/0004).
  */
-import { Reader, refuseUnless } from '../bytes.ts';
-import { Clock } from '../clock.ts';
-import type { Actor } from '../dot.ts';
-import type { Edit } from '../records.ts';
-import { HearsayError } from '../error.ts';
-import type { Path } from '../path.ts';
-import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../record.ts';
-import { rankOf, RESTORED } from '../timestamp.ts';
+import { Reader, refuseUnless } from '../encoding/bytes.ts';
+import { Clock } from '../causality/clock.ts';
+import type { Actor } from '../causality/dot.ts';
+import type { Edit } from '../records/records.ts';
+import { HearsayError } from '../errors/error.ts';
+import type { Path } from '../encoding/path.ts';
+import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../records/record.ts';
+import { rankOf, RESTORED } from '../causality/timestamp.ts';
 import { bodyOf, type Chain, chainOf, greatest, markOf, readMark, readTotals } from './chains.ts';
 import { isLink, spansOf, sumOf } from './counter-links.ts';
 

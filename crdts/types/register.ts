@@ -12,12 +12,12 @@
  * Source: Shapiro et al., *A comprehensive study of convergent and commutative replicated data types* (2011), §3.2 (MV-
  * and LWW-register).
  */
-import { Reader, refuseUnless, toByteString, Writer } from '../bytes.ts';
-import type { Edit } from '../records.ts';
-import type { Path } from '../path.ts';
-import { EMPTY_RECORD, type Entry, isExpired, liveEntries, NO_BYTES, ofKind } from '../record.ts';
-import { checkSize, readValue, type Value, writeValue } from '../value.ts';
-import { isEntered, rankOf, RESTORED } from '../timestamp.ts';
+import { Reader, refuseUnless, toByteString, Writer } from '../encoding/bytes.ts';
+import type { Edit } from '../records/records.ts';
+import type { Path } from '../encoding/path.ts';
+import { EMPTY_RECORD, type Entry, isExpired, liveEntries, NO_BYTES, ofKind } from '../records/record.ts';
+import { checkSize, readValue, type Value, writeValue } from '../encoding/value.ts';
+import { isEntered, rankOf, RESTORED } from '../causality/timestamp.ts';
 
 const writer = new Writer();
 

@@ -13,9 +13,9 @@
  *
  * Source: Bieniusa et al., *An optimized conflict-free replicated set* (2012); Shapiro et al. (2011), §3.3.
  */
-import type { Edit } from '../records.ts';
-import type { Path } from '../path.ts';
-import { type Entry, liveEntries, NO_BYTES } from '../record.ts';
+import type { Edit } from '../records/records.ts';
+import type { Path } from '../encoding/path.ts';
+import { type Entry, liveEntries, NO_BYTES } from '../records/record.ts';
 import { overwrite, removeRecord } from './register.ts';
 
 const OFF = Uint8Array.of(0);

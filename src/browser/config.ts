@@ -1,5 +1,5 @@
 /** Validates the options of `open` in a browser. An option that a browser cannot support is rejected by name. */
-import { HearsayError } from '../../crdts/error.ts';
+import { HearsayError } from '../../crdts/errors/error.ts';
 import { checkHeld } from '../core/cluster/grants.ts';
 import { check, hasMethods } from '../platform/system/checks.ts';
 import { checkName, checkOptionNames, checkShared, type Config, type OpenOptions } from '../runtime/options/options.ts';

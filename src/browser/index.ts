@@ -5,7 +5,7 @@
 /*! hearsay, MIT License */
 import { notInBrowser } from './config.ts';
 
-export { HearsayError } from '../../crdts/error.ts';
+export { HearsayError } from '../../crdts/errors/error.ts';
 export { open } from './open.ts';
 
 const impossible = (name: string, why: string) => (): never => {

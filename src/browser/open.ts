@@ -19,17 +19,17 @@ import type { SealSelf } from '../platform/transport/seal-dialer.ts';
 import type { SignIn } from '../runtime/leaves/sign-in.ts';
 import type { Config, OpenOptions } from '../runtime/options/options.ts';
 import { checkOptions, notInBrowser } from './config.ts';
-import { inspectorOf } from './inspector.ts';
-import { keptToken } from './kept-token.ts';
-import type { OpenStore } from './leader-term.ts';
-import { PageNetwork } from './network.ts';
-import type * as Seal from './seal.ts';
-import { sha256 } from './sha256.ts';
-import { dialInTheOpen, dialSocket } from './socket.ts';
-import { type LoadedSpaces, type SpacesHome, spacesOnDemand } from './spaces-of-tab.ts';
-import { pageAgreement } from './stand-ins.ts';
-import { TabCoordinator } from './tab-coordinator.ts';
-import { TabStore } from './tab-store.ts';
+import { inspectorOf } from './store/inspector.ts';
+import { keptToken } from './sign-in/kept-token.ts';
+import type { OpenStore } from './leader/leader-term.ts';
+import { PageNetwork } from './platform/network.ts';
+import type * as Seal from './sign-in/seal.ts';
+import { sha256 } from './platform/sha256.ts';
+import { dialInTheOpen, dialSocket } from './platform/socket.ts';
+import { type LoadedSpaces, type SpacesHome, spacesOnDemand } from './spaces/spaces-of-tab.ts';
+import { pageAgreement } from './store/stand-ins.ts';
+import { TabCoordinator } from './tabs/tab-coordinator.ts';
+import { TabStore } from './store/tab-store.ts';
 import { statingVersion } from '../platform/transport/app-version.ts';
 
 /**
@@ -52,11 +52,11 @@ export function open(options: OpenOptions): Promise<Store> {
 export async function openOn(page: Platform, options: OpenOptions): Promise<Store> {
   const { name, fetchToken } = checkOptions(options, null);
   const { join, interests, space } = options;
-  const spaces = space === undefined ? null : await import('./space.ts');
+  const spaces = space === undefined ? null : await import('./spaces/space.ts');
   const token = options.token ?? (await invited(name, join));
   const { config, seal } = await configured({ ...options, token });
   const { storage } = config;
-  const platform = config.journal ? { ...page, makeRole: (await import('./journal.ts')).roleWithJournal } : page;
+  const platform = config.journal ? { ...page, makeRole: (await import('./store/journal.ts')).roleWithJournal } : page;
   const user = config.user ?? config.token?.claims.user;
   // JSON omits a function.
   const own = JSON.stringify({ token, renews: fetchToken && true, user, join: join?.length === 0 ? undefined : join });
@@ -91,7 +91,7 @@ export async function openOn(page: Platform, options: OpenOptions): Promise<Stor
       config: { ...config, fetchToken: seal && renews && relay ? relay(seal) : fetchToken },
       storage: kept,
       platform: { ...platform, warn },
-      leafSpace: isBound ? await (await import('./space.ts')).leafSpaceOf(config.space, kept) : null,
+      leafSpace: isBound ? await (await import('./spaces/space.ts')).leafSpaceOf(config.space, kept) : null,
       SignIn: seal?.SignIn,
       primitives: seal?.browserPrimitives,
       equip: (local, signIn) => {
@@ -165,7 +165,7 @@ function featuresOf(
 /** If the code that redeems an invitation cannot be loaded, the link stays for the next attempt. */
 async function invited(name: string, join: OpenOptions['join']): Promise<string | undefined> {
   if (!globalThis.location?.hash?.includes('invite=')) return undefined;
-  return (await import('./seal.ts').catch(() => {}))?.invitedToken(name, join);
+  return (await import('./sign-in/seal.ts').catch(() => {}))?.invitedToken(name, join);
 }
 
 interface Configured {
@@ -179,7 +179,7 @@ async function configured(options: OpenOptions, renews = false): Promise<Configu
   const { name, fetchToken, user } = checkOptions(options, null);
   const text = fetchToken ? undefined : (options.token ?? keptToken(name));
   // Loaded on demand: only a page with a token needs these 20 kB.
-  const seal = (text ?? fetchToken ?? user) === undefined && !renews ? null : await import('./seal.ts');
+  const seal = (text ?? fetchToken ?? user) === undefined && !renews ? null : await import('./sign-in/seal.ts');
   return {
     config: checkOptions(options, seal === null || text === undefined ? null : seal.tokenOf(text)),
     seal,
@@ -226,6 +226,6 @@ function servicesOf(seal: typeof Seal | null): StoreServices {
     exporter: () => async () => {
       throw notInBrowser('metrics()', 'Use status().');
     },
-    destroy: async (...parts) => (await import('./seal.ts')).destroyStore(...parts),
+    destroy: async (...parts) => (await import('./sign-in/seal.ts')).destroyStore(...parts),
   };
 }

@@ -1,8 +1,8 @@
 /** Makes a replica's store old without running its leaves. */
-import { Clock } from '../../crdts/clock.ts';
-import { type Actor, actorFrom } from '../../crdts/dot.ts';
-import { keyPrefix, typed } from '../../crdts/path.ts';
-import type { SentRecord } from '../../crdts/record.ts';
+import { Clock } from '../../crdts/causality/clock.ts';
+import { type Actor, actorFrom } from '../../crdts/causality/dot.ts';
+import { keyPrefix, typed } from '../../crdts/encoding/path.ts';
+import type { SentRecord } from '../../crdts/records/record.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import { MEMBER_STATUSES } from '../../src/core/cluster/membership.ts';
 import { encodeRuns, pathOfNode } from '../../src/core/cluster/node-record.ts';

@@ -4,11 +4,11 @@
  */
 import fc from 'fast-check';
 import { expect } from 'vitest';
-import { Writer } from '../../crdts/bytes.ts';
-import { Clock } from '../../crdts/clock.ts';
-import { type Actor, actorFrom, formatActor } from '../../crdts/dot.ts';
-import { HearsayError } from '../../crdts/error.ts';
-import type { Value } from '../../crdts/value.ts';
+import { Writer } from '../../crdts/encoding/bytes.ts';
+import { Clock } from '../../crdts/causality/clock.ts';
+import { type Actor, actorFrom, formatActor } from '../../crdts/causality/dot.ts';
+import { HearsayError } from '../../crdts/errors/error.ts';
+import type { Value } from '../../crdts/encoding/value.ts';
 
 /** A few actors with awkward bytes: zeros, 0xff, text, and two adjacent ids. */
 export const ACTORS: readonly Actor[] = [

@@ -1,6 +1,6 @@
 /** Access to a store's dot index, to inspect or corrupt it. */
-import { DotIndex } from '../../crdts/dot-index.ts';
-import type { OrderedStore } from '../../crdts/store.ts';
+import { DotIndex } from '../../crdts/engine/dot-index.ts';
+import type { OrderedStore } from '../../crdts/ordered/store.ts';
 
 export const dotIndexOf = (store: OrderedStore): DotIndex => new DotIndex(store, (letter) => `${letter}\0\0`);
 

@@ -1,6 +1,6 @@
 /** A storage whose commits can be held back, counted and made to fail. */
-import { HearsayError } from '../../crdts/error.ts';
-import type { Key, RangeOptions } from '../../crdts/store.ts';
+import { HearsayError } from '../../crdts/errors/error.ts';
+import type { Key, RangeOptions } from '../../crdts/ordered/store.ts';
 import type { Snapshot, Storage } from '../../src/platform/storage/contract.ts';
 import { memoryStorage } from '../../src/platform/storage/memory.ts';
 

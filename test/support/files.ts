@@ -1,6 +1,6 @@
 /** What the tests of `hearsay/files` share: seeded contents, clusters, and a view of what a member stores. */
 import { createCipheriv, createHash } from 'node:crypto';
-import { SYSTEM } from '../../crdts/path.ts';
+import { SYSTEM } from '../../crdts/encoding/path.ts';
 import type { ExportedItem, OpenOptions, Space, Store } from '../../src/index.ts';
 import type { WritingHost } from '../../src/api/store/space/store-host.ts';
 import { type Proxy, startProxy } from './proxy.ts';

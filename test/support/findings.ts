@@ -1,6 +1,6 @@
 /** Verifies a storage that no store has open. */
-import { Engine } from '../../crdts/engine.ts';
-import type { OrderedStore } from '../../crdts/store.ts';
+import { Engine } from '../../crdts/engine/engine.ts';
+import type { OrderedStore } from '../../crdts/ordered/store.ts';
 import { type Finding, verify } from '../../src/core/inspect/verify.ts';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
 import { sha256 } from '../../src/platform/system/hash.ts';

@@ -1,9 +1,9 @@
 /** A member, a second member, and a scripted peer of the first that sends whatever records a test makes up. */
-import { Writer } from '../../crdts/bytes.ts';
-import { Clock } from '../../crdts/clock.ts';
-import { type Actor, actorFrom } from '../../crdts/dot.ts';
-import type { Path } from '../../crdts/path.ts';
-import { type Entry, NO_BYTES, type SentRecord, writeRecords } from '../../crdts/record.ts';
+import { Writer } from '../../crdts/encoding/bytes.ts';
+import { Clock } from '../../crdts/causality/clock.ts';
+import { type Actor, actorFrom } from '../../crdts/causality/dot.ts';
+import type { Path } from '../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, type SentRecord, writeRecords } from '../../crdts/records/record.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import type { Role } from '../../src/core/protocol/terms.ts';
 import type { ReplicaOptions } from '../../src/core/replica/contract.ts';

@@ -4,14 +4,14 @@
  */
 import { createServer, type IncomingMessage, request as httpRequest, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
-import { actorFrom } from '../../crdts/dot.ts';
-import { Engine } from '../../crdts/engine.ts';
-import { HearsayError } from '../../crdts/error.ts';
-import { Handles, isPresent } from '../../crdts/handles.ts';
-import { MemoryStore } from '../../crdts/memory.ts';
-import { endOfPrefix, type Path, parsePath } from '../../crdts/path.ts';
-import { Positions } from '../../crdts/positions.ts';
-import { HybridTime } from '../../crdts/timestamp.ts';
+import { actorFrom } from '../../crdts/causality/dot.ts';
+import { Engine } from '../../crdts/engine/engine.ts';
+import { HearsayError } from '../../crdts/errors/error.ts';
+import { Handles, isPresent } from '../../crdts/handles/handles.ts';
+import { MemoryStore } from '../../crdts/ordered/memory.ts';
+import { endOfPrefix, type Path, parsePath } from '../../crdts/encoding/path.ts';
+import { Positions } from '../../crdts/lists/positions.ts';
+import { HybridTime } from '../../crdts/causality/timestamp.ts';
 import { type Api, type ApiOptions, createApi } from '../../src/api/http/api.ts';
 import type { WatchChange, WatchItem } from '../../src/api/types/data.ts';
 import type { StoreStatus } from '../../src/api/types/status.ts';

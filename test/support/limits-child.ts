@@ -4,9 +4,9 @@
  * per message, with its name and the reason why the link was closed.
  */
 import type { Role } from '../../src/core/protocol/terms.ts';
-import { Writer } from '../../crdts/bytes.ts';
-import { Clock } from '../../crdts/clock.ts';
-import type { Actor } from '../../crdts/dot.ts';
+import { Writer } from '../../crdts/encoding/bytes.ts';
+import { Clock } from '../../crdts/causality/clock.ts';
+import type { Actor } from '../../crdts/causality/dot.ts';
 import type { Message } from '../../src/core/protocol/messages.ts';
 import { CLOCK_BYTES_MAX, encodeClock } from '../../src/core/sync/wire-clock.ts';
 import { ScriptedPeer } from './scripted-peer.ts';

@@ -1,5 +1,5 @@
 /** Reads what `hearsay/live` shows of a store. */
-import { Handles } from '../../crdts/handles.ts';
+import { Handles } from '../../crdts/handles/handles.ts';
 import type { Store } from '../../src/index.ts';
 import { sourceOf } from '../../src/app/live/source.ts';
 

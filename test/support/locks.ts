@@ -1,4 +1,4 @@
-/** The part of Web Locks that tabs use (src/browser/election.ts). Node has none before version 24. */
+/** The part of Web Locks that tabs use (src/browser/tabs/election.ts). Node has none before version 24. */
 type Granted = (lock: { readonly name: string } | null) => Promise<void> | undefined;
 
 interface Options {

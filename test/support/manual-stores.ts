@@ -2,11 +2,11 @@
  * In-memory stores that support `hearsay/live` and sync only when the test says so. A sync brings everything at once,
  * so their source shows the store as it is. A batch that throws is not rolled back.
  */
-import { actorFrom } from '../../crdts/dot.ts';
-import { type Host, removalsUnder } from '../../crdts/host.ts';
-import type { Path } from '../../crdts/path.ts';
-import type { Entry } from '../../crdts/record.ts';
-import type { Edit } from '../../crdts/records.ts';
+import { actorFrom } from '../../crdts/causality/dot.ts';
+import { type Host, removalsUnder } from '../../crdts/handles/host.ts';
+import type { Path } from '../../crdts/encoding/path.ts';
+import type { Entry } from '../../crdts/records/record.ts';
+import type { Edit } from '../../crdts/records/records.ts';
 import { Replica } from '../../crdts/replica.ts';
 import type { StepListener, WriteListener } from '../../src/app/live/source.ts';
 import type { Write } from '../../src/runtime/node/write.ts';

@@ -2,7 +2,7 @@
  * An in-process network, for tests and for several stores in one program. Messages are copied and delivered
  * asynchronously, in order. Code that works here therefore does not depend on shared objects or synchronous delivery.
  */
-import { HearsayError } from '../../crdts/error.ts';
+import { HearsayError } from '../../crdts/errors/error.ts';
 import {
   BUFFER_BYTES_MAX,
   type Connection,

@@ -5,7 +5,7 @@
  * An operation *replaces* another if its replica had seen that one (its `past`). The operations at a path that are not
  * replaced are the *survivors*, and each type defines their meaning. The model is deliberately slow and obvious.
  */
-import type { Value } from '../../crdts/value.ts';
+import type { Value } from '../../crdts/encoding/value.ts';
 
 export type Leaf = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins';
 

@@ -43,14 +43,20 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a ghost of mine is kept, whatever the peer covers',
     failure: 'CounterNotExact',
     patches: [
-      patch('crdts/record.ts', "(dot) => dot.kind === 'ghost' || isTheirs(dot) ||", '(dot) => isTheirs(dot) ||'),
+      patch(
+        'crdts/records/record.ts',
+        "(dot) => dot.kind === 'ghost' || isTheirs(dot) ||",
+        '(dot) => isTheirs(dot) ||',
+      ),
     ],
   },
   {
     rule: 'ghost-join',
     without: 'a ghost is added when my clock lacks it, though my coverage has it',
     failure: 'CameBack',
-    patches: [patch('crdts/record.ts', "!(dot.kind === 'ghost' ? myClock : myCoverage).has", '!myCoverage.has')],
+    patches: [
+      patch('crdts/records/record.ts', "!(dot.kind === 'ghost' ? myClock : myCoverage).has", '!myCoverage.has'),
+    ],
   },
   {
     rule: 'exact-push',
@@ -58,7 +64,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'EqualClocks',
     patches: [
       patch(
-        'crdts/engine.ts',
+        'crdts/engine/engine.ts',
         "      for (const { kind, actor, n } of entries) if (kind !== 'omitted') this.learn(actor, n, n);\n    }\n  }",
         "      for (const { kind, actor, n } of entries) if (kind !== 'omitted') this.learn(actor, n, n);\n    }\n    ahead.clone().forEach((actor, from, to) => this.learn(actor, from, to));\n  }",
       ),
@@ -68,14 +74,18 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'residue',
     without: 'what else is covered stays as residue',
     failure: 'CauseNotShown',
-    patches: [patch('crdts/record-contexts.ts', 'if (more === null || more.isEmpty) return own', 'return own')],
+    patches: [patch('crdts/engine/record-contexts.ts', 'if (more === null || more.isEmpty) return own', 'return own')],
   },
   {
     rule: 'residue',
     without: 'what a record covered before is kept when more comes',
     failure: 'CauseNotShown',
     patches: [
-      patch('crdts/record-contexts.ts', 'own.contains(more) ? causalContext : sumOf(more, this.lacking(own))', 'more'),
+      patch(
+        'crdts/engine/record-contexts.ts',
+        'own.contains(more) ? causalContext : sumOf(more, this.lacking(own))',
+        'more',
+      ),
     ],
   },
   {
@@ -96,9 +106,9 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'an omitted dot is never added, nor learned',
     failure: 'EqualClocks',
     patches: [
-      patch('crdts/record.ts', "dot.kind !== 'omitted' && ", ''),
+      patch('crdts/records/record.ts', "dot.kind !== 'omitted' && ", ''),
       patch(
-        'crdts/engine.ts',
+        'crdts/engine/engine.ts',
         "if (kind !== 'omitted') this.learn(actor, n, n);",
         'if (kind.length > 0) this.learn(actor, n, n);',
       ),
@@ -443,7 +453,7 @@ export const MUTANTS: readonly Mutant[] = [
         'const actor = actorFrom(this.#options.randomBytes(8));',
         'const actor = actorFrom(unhex(this.#node).slice(0, 8));',
       ),
-      patch('crdts/records.ts', 'if (this.clock.max(actor) !== 0)', 'if (actor === null)'),
+      patch('crdts/records/records.ts', 'if (this.clock.max(actor) !== 0)', 'if (actor === null)'),
     ],
   },
   {
@@ -525,7 +535,11 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a replica that lost a record still knows what other records replaced',
     failure: 'CameBack',
     patches: [
-      patch('crdts/engine.ts', 'indexed.contains(held) && isWholeLoss(lost) ? this.clock.minus(lost) : held', 'held'),
+      patch(
+        'crdts/engine/engine.ts',
+        'indexed.contains(held) && isWholeLoss(lost) ? this.clock.minus(lost) : held',
+        'held',
+      ),
     ],
     profile: 'rot',
   },
@@ -856,7 +870,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     patches: [
       patch(
-        'crdts/engine.ts',
+        'crdts/engine/engine.ts',
         'const clock = earlier === null ? this.clock : union(this.clock, earlier);',
         'const { clock } = this;',
       ),
@@ -869,7 +883,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     patches: [
       patch(
-        'crdts/engine.ts',
+        'crdts/engine/engine.ts',
         'return earlier === null ? own : sumOf(own, this.#contexts.lackingOutside(row, earlier));',
         'return own;',
       ),
@@ -994,7 +1008,11 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a view keeps the earlier version of a record',
     failure: 'CauseNotShown',
     patches: [
-      patch('crdts/records.ts', 'this.changing?.(path);', 'if (before.entries.length === 0) this.changing?.(path);'),
+      patch(
+        'crdts/records/records.ts',
+        'this.changing?.(path);',
+        'if (before.entries.length === 0) this.changing?.(path);',
+      ),
     ],
   },
   {
@@ -1312,7 +1330,7 @@ export const MUTANTS: readonly Mutant[] = [
     profile: 'stocks',
     patches: [
       patch(
-        'crdts/stock.ts',
+        'crdts/stocks/stock.ts',
         'this.#spendable(amount).take(writer, amount)',
         'this.#ledger.take(this.#ledger.holders.find((each) => this.#ledger.shareOf(each) >= amount) ?? writer, amount)',
       ),
@@ -1323,14 +1341,14 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a take lowers the share by its amount',
     failure: 'StockNotExact',
     profile: 'stocks',
-    patches: [patch('crdts/stock.ts', 'takeHappened(writer, amount)', 'takeHappened(writer, 1)')],
+    patches: [patch('crdts/stocks/stock.ts', 'takeHappened(writer, amount)', 'takeHappened(writer, 1)')],
   },
   {
     rule: 'stock-share',
     without: 'a take that has already happened needs none',
     failure: 'SaleRefused',
     profile: 'stocks',
-    patches: [patch('crdts/stock.ts', 'this.#take(amount, hasHappened === true)', 'this.#take(amount, false)')],
+    patches: [patch('crdts/stocks/stock.ts', 'this.#take(amount, hasHappened === true)', 'this.#take(amount, false)')],
   },
   {
     rule: 'stock-give',

@@ -1,5 +1,5 @@
 /** Lists the whole membership table, which the product itself never needs to do. */
-import { endOfPrefix } from '../../crdts/path.ts';
+import { endOfPrefix } from '../../crdts/encoding/path.ts';
 import { type NodeRecord, NODES } from '../../src/core/cluster/node-record.ts';
 import type { Replica } from '../../src/core/replica/replica.ts';
 

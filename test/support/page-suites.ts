@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { startTests } from 'vitest/internal/browser';
-import { dialSocket } from '../../src/browser/socket.ts';
+import { dialSocket } from '../../src/browser/platform/socket.ts';
 import type { Connection } from '../../src/platform/transport/contract.ts';
 import { type OpenTransport, transportContract } from './transport.contract.ts';
 import { SEED } from './effort.ts';

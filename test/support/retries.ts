@@ -3,10 +3,10 @@
  * The replicas and `Operations` are real. Members are cut off, crash, leave, are removed or restored, and stay away for
  * longer than an id lives. Order `i` adds 4^i, so a wrong sum names its order.
  */
-import type { Edit } from '../../crdts/engine.ts';
-import { Handles } from '../../crdts/handles.ts';
-import { endOfPrefix } from '../../crdts/path.ts';
-import { hasLiveEntry } from '../../crdts/record.ts';
+import type { Edit } from '../../crdts/engine/engine.ts';
+import { Handles } from '../../crdts/handles/handles.ts';
+import { endOfPrefix } from '../../crdts/encoding/path.ts';
+import { hasLiveEntry } from '../../crdts/records/record.ts';
 import { MEMBER_ATTEMPTS, type RequestDigest } from '../../src/core/quorum/attempt-notes.ts';
 import { Operations } from '../../src/core/quorum/operations.ts';
 import type { Replica } from '../../src/core/replica/replica.ts';

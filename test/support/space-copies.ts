@@ -3,9 +3,9 @@
  * the links itself, so it exercises the replicas without `Spaces`.
  */
 import { createHash } from 'node:crypto';
-import type { Actor, Dot } from '../../crdts/dot.ts';
-import type { Edit } from '../../crdts/engine.ts';
-import { SortedMap } from '../../crdts/sorted-map.ts';
+import type { Actor, Dot } from '../../crdts/causality/dot.ts';
+import type { Edit } from '../../crdts/engine/engine.ts';
+import { SortedMap } from '../../crdts/ordered/sorted-map.ts';
 import type { Grant } from '../../src/core/cluster/grants.ts';
 import { decodeFrame } from '../../src/core/protocol/codec.ts';
 import type { CopyCount, HolderState } from '../../src/core/protocol/spaces.ts';

@@ -1,6 +1,6 @@
 /** The fixture of a member with spaces, and of its backups. make-fixtures.ts includes it in each release. */
-import { Engine } from '../../crdts/engine.ts';
-import { MemoryStore } from '../../crdts/memory.ts';
+import { Engine } from '../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../crdts/ordered/memory.ts';
 import { type BackupSince, BackupWriter } from '../../src/runtime/backup/format.ts';
 import { piecesOfMember } from '../../src/runtime/backup/spaces-backup.ts';
 import { writeList, writeSettings } from '../../src/core/protocol/spaces.ts';

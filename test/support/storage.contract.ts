@@ -5,9 +5,9 @@
  */
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
-import { fromByteString, toByteString } from '../../crdts/bytes.ts';
-import { HearsayError } from '../../crdts/error.ts';
-import { KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../crdts/store.ts';
+import { fromByteString, toByteString } from '../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../crdts/errors/error.ts';
+import { KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../crdts/ordered/store.ts';
 import type { Snapshot, Storage } from '../../src/platform/storage/contract.ts';
 import { codeOf } from './arbitraries.ts';
 

@@ -2,8 +2,8 @@
  * An in-memory store that enforces the storage contract, and counts accesses. It is as strict as a disk: writes
  * invalidate open iterators, and keys must be bytes.
  */
-import { MemoryStore } from '../../crdts/memory.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
+import { MemoryStore } from '../../crdts/ordered/memory.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../crdts/ordered/store.ts';
 
 const isBytes = (key: Key): boolean => /^[\0-\xff]*$/.test(key);
 

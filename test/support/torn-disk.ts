@@ -2,8 +2,8 @@
  * Simulates a power loss on a disk with log files and LMDB. Each sector that was not fsynced may or may not survive, in
  * any order.
  */
-import type { Key } from '../../crdts/store.ts';
-import { MemoryStore } from '../../crdts/memory.ts';
+import type { Key } from '../../crdts/ordered/store.ts';
+import { MemoryStore } from '../../crdts/ordered/memory.ts';
 import { storageFull } from '../../src/platform/storage/storage-errors.ts';
 import type { LogFiles } from '../../src/platform/storage/wal/log-files.ts';
 import type { CheckpointPosition } from '../../src/platform/storage/wal/log-frames.ts';

@@ -4,9 +4,9 @@
  */
 import type { Effect, LinkId, Now, Outcome, Role } from '../../src/core/protocol/terms.ts';
 import { createHash } from 'node:crypto';
-import { Handles } from '../../crdts/handles.ts';
-import { MemoryStore } from '../../crdts/memory.ts';
-import type { OrderedStore } from '../../crdts/store.ts';
+import { Handles } from '../../crdts/handles/handles.ts';
+import { MemoryStore } from '../../crdts/ordered/memory.ts';
+import type { OrderedStore } from '../../crdts/ordered/store.ts';
 import { decodeMessage } from '../../src/core/protocol/codec.ts';
 import type { Message } from '../../src/core/protocol/messages.ts';
 import type { Grant, Proven } from '../../src/core/cluster/grants.ts';

@@ -4,7 +4,7 @@
  * Work is the bytes that are read from or written to a `MemoryStore`, plus the elements that array searches and
  * filters visit, plus the entries put into maps.
  */
-import { MemoryStore } from '../../crdts/memory.ts';
+import { MemoryStore } from '../../crdts/ordered/memory.ts';
 
 type Method = (this: unknown, ...values: unknown[]) => unknown;
 

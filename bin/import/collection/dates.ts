@@ -4,7 +4,7 @@
  * `01.02.2027` has the day first wherever it is used. `01/02/2027` needs `--date-order`, or another cell that allows only
  * one order. A time of day needs a zone. A day alone is its midnight in UTC, as for `new Date('2027-02-01')`.
  */
-import { usageFailure } from '../../failure.ts';
+import { usageFailure } from '../../output/failure.ts';
 import { CellError, quoted } from '../table.ts';
 
 export interface DateOptions {

@@ -2,8 +2,8 @@
 import { KEY_HEADER } from '../../../src/api/text/cells.ts';
 import { type FileColumn, markedText } from '../../../src/api/text/collection-file.ts';
 import type { Value } from '../../../src/index.ts';
-import { jsonText } from '../../controls.ts';
-import { shellQuote } from '../../format.ts';
+import { jsonText } from '../../output/controls.ts';
+import { shellQuote } from '../../formats/format.ts';
 import { COMMA_STYLE, groupingIn } from '../column-types.ts';
 import { gridOf, keyCellsOf } from '../csv.ts';
 import { jsonTable } from '../json.ts';

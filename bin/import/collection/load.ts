@@ -8,11 +8,11 @@ import {
   type ImportCounts,
   noCounts,
 } from '../../../src/api/text/collection-file.ts';
-import { EXIT, Failure, failureOf, usageFailure } from '../../failure.ts';
-import { note, oneLine, printJson } from '../../output.ts';
-import { Progress } from '../../progress.ts';
-import { type Source, sourceOf } from '../../source.ts';
-import { counted } from '../../spaces-text.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../../output/failure.ts';
+import { note, oneLine, printJson } from '../../output/output.ts';
+import { Progress } from '../../output/progress.ts';
+import { type Source, sourceOf } from '../../access/source.ts';
+import { counted } from '../../formats/spaces-text.ts';
 import { decodeFile } from '../decode.ts';
 import { openInput, readAll } from '../input.ts';
 import { type CheckedTable, formatOf, type LoadOptions, preview } from '../load.ts';

@@ -2,7 +2,7 @@
 import { toJson } from '../../../src/api/client/index.ts';
 import type { ImportAnswer } from '../../../src/api/text/collection-file.ts';
 import type { Value } from '../../../src/index.ts';
-import type { Source } from '../../source.ts';
+import type { Source } from '../../access/source.ts';
 import { CELLS_A_REQUEST, CHARS_A_REQUEST } from '../requests.ts';
 import type { Row } from '../table.ts';
 

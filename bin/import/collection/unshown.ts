@@ -3,11 +3,11 @@
  * nothing, so the result is that of its validators, whichever types the import has guessed.
  */
 import type { FileColumn } from '../../../src/api/text/collection-file.ts';
-import { failureOf } from '../../failure.ts';
-import { shellQuote } from '../../format.ts';
-import { oneLine } from '../../output.ts';
-import type { Source } from '../../source.ts';
-import { counted } from '../../spaces-text.ts';
+import { failureOf } from '../../output/failure.ts';
+import { shellQuote } from '../../formats/format.ts';
+import { oneLine } from '../../output/output.ts';
+import type { Source } from '../../access/source.ts';
+import { counted } from '../../formats/spaces-text.ts';
 import { quoted, type Row, type Table } from '../table.ts';
 import { columnsFor } from './file.ts';
 import { batchesOf, postRows } from './requests.ts';

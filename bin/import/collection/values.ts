@@ -7,7 +7,7 @@
 import { fromJson, parseJson } from '../../../src/api/client/index.ts';
 import { type FileColumn, looksNumeric, markedText, VALUE_TAG } from '../../../src/api/text/collection-file.ts';
 import type { Value } from '../../../src/index.ts';
-import { shellQuote } from '../../format.ts';
+import { shellQuote } from '../../formats/format.ts';
 import { checkNotRounded, THOUSANDS } from '../column-types.ts';
 import { numberReader } from '../numbers.ts';
 import { CellError, type TableOptions } from '../table.ts';

@@ -1,6 +1,6 @@
 /** Sends several operations in one request, which the node applies atomically (src/api/http/routes/batch.ts). */
-import type { FieldEdit } from '../../../crdts/row-layout.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { toJson } from '../http/json.ts';
 import type { TypeName, Written } from '../types/responses.ts';
 import { ClientError } from './http.ts';

@@ -11,7 +11,7 @@
  * library, including bigints, dates and bytes. Errors are `ClientError`, with the codes in docs/reference/ERRORS.md. An
  * aborted call throws the reason of its signal.
  */
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { fromJson, type Json, toJson } from '../http/json.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
 import type { FeedOptions, OpenFeed } from '../../runtime/feed/contract.ts';

@@ -1,5 +1,5 @@
 /** Inserts rows through nodes of release 0.2.0, which reject `isDefault` before they write anything. */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 
 type Adapt = <Item extends object>(item: Item) => Item;
 

@@ -11,7 +11,7 @@
  * machine says nothing. So before a write, the client probes a node that has not responded in the last second. Only a
  * write that is sent just as its node fails ends in `OutcomeUnknown`.
  */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { ClientError, type Endpoint, isNotRun } from './http.ts';
 

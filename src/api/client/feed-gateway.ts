@@ -1,5 +1,5 @@
 /** Opens feed sessions through a member's HTTP API. Reconnecting and typed rows are the same code as on a member. */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { feedOpener } from '../../runtime/feed/consumer.ts';
 import type { Feed, FeedOptions, FeedSession, SessionOptions } from '../../runtime/feed/contract.ts';
 import { HttpFeedSession, isTemporary, TTL_MS } from './feed-session.ts';

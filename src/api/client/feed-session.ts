@@ -6,7 +6,7 @@
  *
  * Invariant: once that time has passed, the signal is aborted and no batch is returned, even one that has arrived.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import type { FeedChange, KeySet } from '../../core/feed/change.ts';
 import { abortWith, pause, unlessAborted } from '../../platform/system/abort.ts';

@@ -1,5 +1,5 @@
 /** `client.files`: the files of one space, over HTTP. docs/apps/FILES.md is the manual. */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { descriptionIn, FILE_BYTES_MAX, type FileDescription, fileTooLarge } from '../../core/protocol/files.ts';
 import type { Level, Page } from '../types/responses.ts';
 import { ClientError, truncated } from './http.ts';

@@ -4,7 +4,7 @@
  *
  * Invariant: a try is reported as not executed only if the node says so, or if no connection was made.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import { type Coordination, coordinate } from '../../runtime/coordination/coordination.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';

@@ -6,7 +6,7 @@
  * Invariants: every request ends in a response or an error. Response buffering is bounded. The token is sent only to
  * the configured node, and redirects are never followed.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import { onAbort } from '../../platform/system/on-abort.ts';
 import type { Json } from '../http/json.ts';

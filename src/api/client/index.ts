@@ -75,11 +75,11 @@ export type {
 } from '../../runtime/backup/history/contract.ts';
 export type { RemoteFeeds } from './feeds.ts';
 export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
-export type { Value } from '../../../crdts/value.ts';
+export type { Value } from '../../../crdts/encoding/value.ts';
 export type { Warning } from '../types/warnings.ts';
 export type { Finding } from '../diagnosis/diagnosis.ts';
 export type * from '../types/responses.ts';
-export type { Storable } from '../../../crdts/value.ts';
+export type { Storable } from '../../../crdts/encoding/value.ts';
 export {
   Client,
   type ClientOptions,
@@ -114,7 +114,7 @@ export {
   type TtlOption,
   type WriteOptions,
 } from './places.ts';
-export type { FieldEdit } from '../../../crdts/row-layout.ts';
+export type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 export type {
   ListedRow,
   RemoteRows,

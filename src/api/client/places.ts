@@ -1,11 +1,11 @@
 /**
- * Handles for values on a remote node. They mirror the library's handles (crdts/handles.ts), but each call is a
+ * Handles for values on a remote node. They mirror the library's handles (crdts/handles/handles.ts), but each call is a
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
-import type { TakeOptions } from '../../../crdts/stock.ts';
+import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
-import { itemsOfFields } from '../../../crdts/list-fields.ts';
-import type { Storable, Value } from '../../../crdts/value.ts';
+import { itemsOfFields } from '../../../crdts/lists/list-fields.ts';
+import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type { StockReport } from '../../core/inspect/stocks.ts';
 import type { Copies, Level, ListedField, Page, StoredDocument, Thing, TypeName, Written } from '../types/responses.ts';
 import { ClientError, encoded, type Query } from './http.ts';

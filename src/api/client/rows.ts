@@ -2,9 +2,9 @@
  * Maps with the types of their fields, and atomic writes of rows. It knows no schema: `collection(client, definition)`
  * of `hearsay/collections` adds that.
  */
-import { hasCode } from '../../../crdts/error.ts';
-import type { FieldEdit } from '../../../crdts/row-layout.ts';
-import type { Value } from '../../../crdts/value.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { type BatchOperation, type RowOperation, sendBatch } from './batch.ts';
 import { insertOnAnyRelease } from './earlier-rows.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';

@@ -1,5 +1,5 @@
 /** Reads the published schema of a space, for commands and the console. */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { Catalog } from '../../core/schema/catalog.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
 import type { PublishedCollection } from '../types/api-schema.ts';

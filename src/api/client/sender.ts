@@ -1,5 +1,5 @@
 /** Sends the requests of one space. All senders of a client share its choice of a node (failover.ts). */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { isJwt, SIGN_IN_PATH } from '../../platform/auth/jwt.ts';
 import type { IssuedToken } from '../types/responses.ts';
 import { Failover, type RequestKind } from './failover.ts';

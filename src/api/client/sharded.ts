@@ -5,7 +5,7 @@
  * Stored data depends on this rule, so it never changes. CRC-32 is in most standard libraries, so other clients can
  * follow it. The count is part of the name: a client with another count sees no keys, instead of some of them.
  */
-import { crc32 } from '../../../crdts/crc32.ts';
+import { crc32 } from '../../../crdts/encoding/crc32.ts';
 import { ClientError } from './http.ts';
 import { PlainRequests } from './requests.ts';
 import type { Sender } from './sender.ts';

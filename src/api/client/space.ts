@@ -1,7 +1,7 @@
 /** The data API of one space. `Client` has it for the default space, and `client.space(name)` for a named one. */
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
-import { hasCode } from '../../../crdts/error.ts';
-import type { Storable, Value } from '../../../crdts/value.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type {
   BucketDigests,
   ClockAnswer as Clock,

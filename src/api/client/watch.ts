@@ -11,7 +11,7 @@
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { abortWith, pause } from '../../platform/system/abort.ts';
 import { fromAnswer, type Json } from '../http/json.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { TypeName } from '../types/responses.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import { ClientError, parseObject, type Query } from './http.ts';

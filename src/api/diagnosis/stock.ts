@@ -75,7 +75,7 @@ export function stockProblemsOf({ stock }: Pick<Status, 'stock'>, quote: (text: 
   return problems;
 }
 
-/** The field of a stock's record (crdts/stock-path.ts), with the sign of a ledger line. */
+/** The field of a stock's record (crdts/stocks/stock-path.ts), with the sign of a ledger line. */
 const RECORD = /^~stock:\d+(?::[0-9a-f]+([-+<>!])[0-9a-f]*)?$/;
 
 /** Returns the place of the stock that a record belongs to, if any. */

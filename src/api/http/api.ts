@@ -13,7 +13,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Channel } from '../../core/spaces/contract.ts';
 import type { HttpMeter } from '../../platform/telemetry/http-meter.ts';
 import type { Span, Spans } from '../../platform/telemetry/spans.ts';

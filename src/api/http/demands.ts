@@ -15,7 +15,7 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { Refusal } from '../../core/quorum/operations.ts';
 import type { Level } from '../../core/protocol/terms.ts';
 import { awaitsIndex } from '../../core/replica/rules/reader.ts';

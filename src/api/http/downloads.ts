@@ -6,7 +6,7 @@
  * more rights than the token that created it: a download fails once that token is revoked or has expired.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { refusalOf, type TokenCheck } from '../../platform/auth/issuer.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import type { Caller } from './route.ts';

@@ -14,8 +14,8 @@
  * is a surprise, because 1541815603606036481 and 1541815603606036500 may be two different ids. All input therefore goes
  * through `parseJson`, which rejects an integer that would lose digits.
  */
-import { HearsayError, overLimit } from '../../../crdts/error.ts';
-import { DEPTH_MAX, type Value } from '../../../crdts/value.ts';
+import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
+import { DEPTH_MAX, type Value } from '../../../crdts/encoding/value.ts';
 import { fromBase64, toBase64 } from '../../platform/system/base64.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };

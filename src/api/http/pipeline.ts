@@ -11,7 +11,7 @@
  * expires or is revoked, and any request when `authorize` takes a right away.
  */
 import type { IncomingMessage } from 'node:http';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { spaceNotCovered } from '../../core/cluster/space-grants.ts';
 import { onAbort } from '../../platform/system/on-abort.ts';

@@ -8,7 +8,7 @@
  * holds the error's facts that are plain JSON values, and is omitted if there are none.
  */
 import { STATUS_CODES } from 'node:http';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { RowIssue } from '../../core/schema/row-input.ts';
 
 /** The expected error codes, explained in docs/reference/ERRORS.md. Any other code is a bug and gives 500. */

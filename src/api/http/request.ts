@@ -7,7 +7,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { finished } from 'node:stream';
-import { HearsayError, overLimit } from '../../../crdts/error.ts';
+import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { FairShare } from '../../core/cluster/fair-share.ts';
 import { checkNumbers, toJson } from './json.ts';
 import { mismatchOf, type Schema } from './schema.ts';

@@ -1,5 +1,5 @@
 /** The route table, and route lookup. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { documentOf } from './openapi.ts';
 import type { Target } from './request.ts';
 import { json, type Route } from './route.ts';

@@ -1,5 +1,5 @@
 /** The store type for application functions that should work with any kind of store. */
-import type { Handles } from '../../../crdts/handles.ts';
+import type { Handles } from '../../../crdts/handles/handles.ts';
 
 /**
  * The reads, writes and batches common to a store, a view, a session, the store inside a batch and the simulated store

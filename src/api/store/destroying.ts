@@ -1,6 +1,6 @@
 /** Carries out `Store.destroy`. A page loads it with its token, or on first use. */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { check } from '../../platform/system/checks.ts';
 import type { Node } from '../../runtime/node/node.ts';
 import type { Config } from '../../runtime/options/options.ts';

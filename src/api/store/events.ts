@@ -1,5 +1,5 @@
 /** The events of a store and of a space. */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { PresenceUpdate } from '../../core/protocol/terms.ts';
 import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';

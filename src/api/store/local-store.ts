@@ -2,7 +2,7 @@
  * A store that runs in this process. It owns the default space, the connections to other nodes, the listening port and the
  * leaf's token.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';

@@ -1,7 +1,7 @@
 /** Builds a store on Node, with disk storage, networking, and the features of its role. */
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { LEAF_SPACE_KEY, savedName } from '../../core/cluster/identity.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';
 import { Retention } from '../../core/feed/retention.ts';

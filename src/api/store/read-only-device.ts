@@ -1,6 +1,6 @@
 /** The named spaces in the directory of a leaf, for a read-only store. Each is a store of its own, opened on first use. */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import { spaceDirectory } from '../../platform/storage/lmdb/space-directories.ts';

@@ -1,5 +1,5 @@
 /** The spaces of a read-only store: the copies that its directory holds. Nothing is asked of other members. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { IDENTITY_KEY } from '../../core/cluster/identity.ts';
 import { checkSpaceName, spaceDeleted } from '../../core/cluster/space-name.ts';
 import type { ListSpacesOptions } from '../../runtime/spaces/operator.ts';

@@ -8,11 +8,11 @@
  * While the view is open, a node that writes to the directory cannot reuse freed space. Close it promptly.
  */
 import { randomBytes } from 'node:crypto';
-import { HearsayError } from '../../../crdts/error.ts';
-import { Handles, type Host } from '../../../crdts/handles.ts';
-import type { Lists } from '../../../crdts/list-counts.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { Handles, type Host } from '../../../crdts/handles/handles.ts';
+import type { Lists } from '../../../crdts/lists/list-counts.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { ShownRecords } from '../../core/replica/data/shown-records.ts';
 import { type BackupOptions, backupOf } from '../../runtime/backup/backup.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';

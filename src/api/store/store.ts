@@ -1,9 +1,9 @@
 /**
  * The store that `open` returns. It is the default space (space/space-api.ts), and adds what concerns the whole node: its
  * other spaces, its connections, membership and tokens. A backend carries out the calls: local-store.ts in this process, or
- * src/browser/tab-store.ts in whichever tab leads.
+ * src/browser/store/tab-store.ts in whichever tab leads.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Invitation } from '../../platform/auth/invitation.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';

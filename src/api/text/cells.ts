@@ -10,7 +10,7 @@
  * apostrophe precedes text that a spreadsheet would read as a formula or a number, or that import would read as JSON.
  * The header `~key` marks a file that follows these rules.
  */
-import type { TypeName } from '../../../crdts/path.ts';
+import type { TypeName } from '../../../crdts/encoding/path.ts';
 import { escaped, isSteering, jsonText } from './controls.ts';
 
 export const KEY_HEADER = '~key';

@@ -1,5 +1,5 @@
 /** The bookkeeping fields of a row, which commands and the console leave out of text for people. */
-import type * as layout from '../../../crdts/row-layout.ts';
+import type * as layout from '../../../crdts/rows/row-layout.ts';
 
 // This folder loads nothing of the library. The types keep the names equal.
 const EDITED: typeof layout.EDITED = '~edited';

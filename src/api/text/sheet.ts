@@ -2,7 +2,7 @@
  * Collects the items of an export into a CSV file with one row per key (cells.ts). The columns are known only after the
  * last item, so the rows are held in memory. The limits are those of import, so that every file can be imported again.
  */
-import type { DEADLINE_FIELD } from '../../../crdts/deadline-path.ts';
+import type { DEADLINE_FIELD } from '../../../crdts/deadlines/deadline-path.ts';
 import type { Json } from '../http/json.ts';
 import { cellOf, type Column, csvLine, headerOf, KEY_HEADER } from './cells.ts';
 
@@ -21,7 +21,7 @@ export interface SheetItem {
   readonly expiresMs?: number;
 }
 
-/** The fields that hold a chunk of a document (crdts/chunk-path.ts) or an item of a list (crdts/list-fields.ts). */
+/** The fields that hold a chunk of a document (crdts/documents/chunk-path.ts) or an item of a list (crdts/lists/list-fields.ts). */
 const INNER_FIELD = /^(?:~doc:|\|[A-Za-z]\S{8,}$)/;
 
 const DEADLINE: typeof DEADLINE_FIELD = '~key-ttl';

@@ -2,10 +2,10 @@
  * The part of a store that the HTTP API uses. This layer is below the store and must not import it. The store returned
  * by `open()` satisfies these interfaces structurally.
  */
-import type { Place, ScanOptions } from '../../../crdts/handles.ts';
-import type { Host, StockKeeper } from '../../../crdts/host.ts';
-import type { Path, TypeName } from '../../../crdts/path.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Place, ScanOptions } from '../../../crdts/handles/handles.ts';
+import type { Host, StockKeeper } from '../../../crdts/handles/host.ts';
+import type { Path, TypeName } from '../../../crdts/encoding/path.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import type {
   ElementOptions,

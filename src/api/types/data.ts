@@ -1,6 +1,6 @@
 /** The options and results of a space's reads that the store and the HTTP API share. */
-import type { TypeName } from '../../../crdts/path.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { TypeName } from '../../../crdts/encoding/path.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 
 export interface Copies {
   /** The number of values and tombstones under the key. */

@@ -3,7 +3,7 @@
  * library's types. A field is declared again where a node of another version may omit it or send other values.
  */
 import type { ProviderStatus } from '../../runtime/leaves/oidc/options.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { Level as StoreLevel, LinkStatus, PeerReport } from '../../core/protocol/terms.ts';
 import type { ListedToken as StoreToken } from '../../core/cluster/tokens.ts';
 import type { Topology as StoreTopology } from '../../core/inspect/topology.ts';

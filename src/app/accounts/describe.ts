@@ -1,12 +1,12 @@
 /** Describes records that were not saved in the app's terms: as changes to rows, documents and files. */
-import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/row-layout.ts';
-import { isStockField } from '../../../crdts/stock-path.ts';
-import type { Value } from '../../../crdts/value.ts';
+import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/rows/row-layout.ts';
+import { isStockField } from '../../../crdts/stocks/stock-path.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { Notice } from '../../core/cluster/notices.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import { check } from '../../platform/system/checks.ts';
-import { appInputOf } from '../collections/conversion.ts';
-import type { Definition } from '../collections/definition.ts';
+import { appInputOf } from '../collections/schema/conversion.ts';
+import type { Definition } from '../collections/schema/definition.ts';
 import {
   type Area,
   contains,
@@ -15,7 +15,7 @@ import {
   isSchema,
   rowKeysOf,
   type Schema,
-} from '../collections/schema.ts';
+} from '../collections/schema/schema.ts';
 
 /** A change to one row. */
 export interface UnsavedRow {
@@ -229,7 +229,7 @@ function addTo(
   return true;
 }
 
-/** By the sign of a ledger's line (crdts/stock-path.ts). */
+/** By the sign of a ledger's line (crdts/stocks/stock-path.ts). */
 const STOCK_OPS: Readonly<Record<string, 'add' | 'take'>> = { '+': 'add', '-': 'take' };
 
 /** The change of a counter, a stock or a set. */

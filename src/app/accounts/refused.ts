@@ -1,10 +1,10 @@
 /** The writes of this leaf that members have refused, as live values: by action, and by record. */
 import { decodeValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { batchOf, type Notice } from '../../core/cluster/notices.ts';
-import type { Definition } from '../collections/definition.ts';
-import { ORPHAN_FILE_REASON } from '../collections/relations.ts';
-import type { Schema } from '../collections/schema.ts';
+import type { Definition } from '../collections/schema/definition.ts';
+import { ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
+import type { Schema } from '../collections/schema/schema.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';

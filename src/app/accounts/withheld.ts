@@ -1,7 +1,7 @@
 /** The writes that a leaf cannot send because its token has stopped allowing them, as a live value. */
-import type { Value } from '../../../crdts/value.ts';
-import type { Definition } from '../collections/definition.ts';
-import type { Schema } from '../collections/schema.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
+import type { Definition } from '../collections/schema/definition.ts';
+import type { Schema } from '../collections/schema/schema.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
 import { hostOf, type Source, sourceOf } from '../live/source.ts';

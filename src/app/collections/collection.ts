@@ -1,8 +1,8 @@
 /** A collection in a store: the typed reads and writes that an app uses. definition.ts describes how rows are stored. */
-import { HearsayError } from '../../../crdts/error.ts';
-import { removalsUnder } from '../../../crdts/host.ts';
-import { endOfName, type Path } from '../../../crdts/path.ts';
-import type { Edit } from '../../../crdts/records.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { removalsUnder } from '../../../crdts/handles/host.ts';
+import { endOfName, type Path } from '../../../crdts/encoding/path.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 import {
   EDITED_SUFFIX,
   editOf,
@@ -15,8 +15,8 @@ import {
   refuseTakes,
   type StockEdit,
   suffixOf,
-} from '../../../crdts/row-layout.ts';
-import { StockHandle } from '../../../crdts/stock.ts';
+} from '../../../crdts/rows/row-layout.ts';
+import { StockHandle } from '../../../crdts/stocks/stock.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
@@ -27,24 +27,32 @@ import { overLeftovers } from '../../core/replica/outcomes/lost-rows.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
-import { liveCount, liveSum } from './aggregates.ts';
-import { liveProblems, onChange, type RowChange } from './changes.ts';
-import { type Conflicts, liveConflicts, resolveEdits } from './conflicts.ts';
-import { checkEdits } from './constraints.ts';
-import type { Definition } from './definition.ts';
-import { idToInsert, insertEdits, registerOf, storedIn, type Target, updateEdits, withCleared } from './edits.ts';
-import type { Editable, Fields, Input, NumberName, Patch, Row, StockName, UniqueName } from './fields.ts';
-import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from './include.ts';
-import { Includes } from './includes.ts';
+import { liveCount, liveSum } from './queries/aggregates.ts';
+import { liveProblems, onChange, type RowChange } from './reading/changes.ts';
+import { type Conflicts, liveConflicts, resolveEdits } from './reading/conflicts.ts';
+import { checkEdits } from './relations/constraints.ts';
+import type { Definition } from './schema/definition.ts';
+import {
+  idToInsert,
+  insertEdits,
+  registerOf,
+  storedIn,
+  type Target,
+  updateEdits,
+  withCleared,
+} from './writing/edits.ts';
+import type { Editable, Fields, Input, NumberName, Patch, Row, StockName, UniqueName } from './schema/fields.ts';
+import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from './queries/include.ts';
+import { Includes } from './queries/includes.ts';
 import type { Indexes } from './indexes/finder.ts';
-import { editableOf } from './inputs.ts';
-import { liveLoadedRows, type LoadedRows } from './loaded-rows.ts';
-import { type ManualOrder, type Placement, unordered } from './order.ts';
-import type { Page } from './page-cursor.ts';
+import { editableOf } from './writing/inputs.ts';
+import { liveLoadedRows, type LoadedRows } from './queries/loaded-rows.ts';
+import { type ManualOrder, type Placement, unordered } from './writing/order.ts';
+import type { Page } from './queries/page-cursor.ts';
 import { type Parts, partsOf } from './parts.ts';
-import { LiveQuery, type Query, Sorted } from './query.ts';
-import { deleteRow } from './row-delete.ts';
-import { keyOfQuery } from './query-key.ts';
+import { LiveQuery, type Query, Sorted } from './queries/query.ts';
+import { deleteRow } from './writing/row-delete.ts';
+import { keyOfQuery } from './queries/query-key.ts';
 import {
   type CountOptions,
   type PageOptions,
@@ -55,14 +63,14 @@ import {
   type QueryOptions,
   type QueryPlan,
   whereIn,
-} from './query-plan.ts';
-import { Readings } from './readings.ts';
-import { isRemote, type Remote, RemoteCollection } from './remote-collection.ts';
-import type { Problem, TrashedRow } from './rows.ts';
-import type { Table } from './table.ts';
-import { checkIdIsFree, liveTrash, purgeRow, restoreRow, trashRow } from './trash.ts';
-import { warnOfUndefined } from './undefined-filter.ts';
-import { type Duplicate, holdersOf, liveDuplicates } from './unique.ts';
+} from './queries/query-plan.ts';
+import { Readings } from './reading/readings.ts';
+import { isRemote, type Remote, RemoteCollection } from './remote/remote-collection.ts';
+import type { Problem, TrashedRow } from './reading/rows.ts';
+import type { Table } from './reading/table.ts';
+import { checkIdIsFree, liveTrash, purgeRow, restoreRow, trashRow } from './writing/trash.ts';
+import { warnOfUndefined } from './queries/undefined-filter.ts';
+import { type Duplicate, holdersOf, liveDuplicates } from './relations/unique.ts';
 
 const collections = new WeakMap<object, WeakMap<Definition, object>>();
 

@@ -1,16 +1,16 @@
 /** `hearsay/collections`: typed rows with live queries. See docs/apps/COLLECTIONS.md. */
 export type { PublishedCollection } from '../../api/types/api-schema.ts';
 export type { MissingSpace } from '../live/space-state.ts';
-export { queryAcross, type RowInSpace, type RowsAcross } from './across.ts';
-export { backfill, type BackfillOptions, type BackfillProgress, type Fills } from './backfill.ts';
-export type { RowChange } from './changes.ts';
+export { queryAcross, type RowInSpace, type RowsAcross } from './queries/across.ts';
+export { backfill, type BackfillOptions, type BackfillProgress, type Fills } from './writing/backfill.ts';
+export type { RowChange } from './reading/changes.ts';
 export { type Collection, collection } from './collection.ts';
-export type { TrashOptions } from './column.ts';
-export type { Range } from './conditions.ts';
-export type { Conflicts } from './conflicts.ts';
-export { converted, type ConvertedOptions } from './conversion.ts';
-export { type DecodedRow, decodeRow } from './decode-row.ts';
-export { defineCollection, type Definition, type DefinitionOptions, type RowOf } from './definition.ts';
+export type { TrashOptions } from './schema/column.ts';
+export type { Range } from './queries/conditions.ts';
+export type { Conflicts } from './reading/conflicts.ts';
+export { converted, type ConvertedOptions } from './schema/conversion.ts';
+export { type DecodedRow, decodeRow } from './reading/decode-row.ts';
+export { defineCollection, type Definition, type DefinitionOptions, type RowOf } from './schema/definition.ts';
 export {
   type AsInput,
   asInput,
@@ -28,15 +28,23 @@ export {
   stock,
   storedAs,
   unique,
-} from './fields.ts';
-export { type Filter, has, isEmpty, type Match, not, oneOf, startsWith } from './filter.ts';
-export { childCount, children, type Include, type Including, type Inclusion, parent, type RowWith } from './include.ts';
-export type { Placement } from './order.ts';
-export type { Page } from './page-cursor.ts';
-export type { Query } from './query.ts';
-export type { CountOptions, PageOptions, QueryOptions } from './query-plan.ts';
-export { type ReadRows, readRows, type ReadRowsOptions, type RowFilter } from './read-rows.ts';
-export type { RemoteCollection } from './remote-collection.ts';
+} from './schema/fields.ts';
+export { type Filter, has, isEmpty, type Match, not, oneOf, startsWith } from './queries/filter.ts';
+export {
+  childCount,
+  children,
+  type Include,
+  type Including,
+  type Inclusion,
+  parent,
+  type RowWith,
+} from './queries/include.ts';
+export type { Placement } from './writing/order.ts';
+export type { Page } from './queries/page-cursor.ts';
+export type { Query } from './queries/query.ts';
+export type { CountOptions, PageOptions, QueryOptions } from './queries/query-plan.ts';
+export { type ReadRows, readRows, type ReadRowsOptions, type RowFilter } from './rules/read-rows.ts';
+export type { RemoteCollection } from './remote/remote-collection.ts';
 export {
   type Changed,
   type RowDelete,
@@ -47,10 +55,16 @@ export {
   rowRules,
   type RowRulesOptions,
   type RowUpdate,
-} from './row-rules.ts';
-export type { Problem, TrashedRow } from './rows.ts';
-export { schemaRule, type SchemaRuleOptions } from './rule.ts';
-export { defineSchema, type Schema, type SchemaEntries, type SchemaEntry, type SchemaOptions } from './schema.ts';
+} from './rules/row-rules.ts';
+export type { Problem, TrashedRow } from './reading/rows.ts';
+export { schemaRule, type SchemaRuleOptions } from './rules/rule.ts';
+export {
+  defineSchema,
+  type Schema,
+  type SchemaEntries,
+  type SchemaEntry,
+  type SchemaOptions,
+} from './schema/schema.ts';
 export {
   checkSchema,
   type CheckSchemaOptions,
@@ -67,6 +81,6 @@ export {
   type KeyRule,
   type RulesOf,
   type RulesOptions,
-} from './schema-rules.ts';
-export type { Duplicate } from './unique.ts';
-export type { Issue } from './validation.ts';
+} from './rules/schema-rules.ts';
+export type { Duplicate } from './relations/unique.ts';
+export type { Issue } from './schema/validation.ts';

@@ -2,17 +2,17 @@
  * The rows that TanStack DB shows while a mutation is under way. Like all rows, they show the outputs of validators.
  * A mutation carries only that row to its handler, so the inputs wait here until they are written.
  */
-import { ID, isId } from '../../../crdts/row-layout.ts';
+import { ID, isId } from '../../../crdts/rows/row-layout.ts';
 import type { Collection } from './collection.ts';
-import type { Column } from './column.ts';
-import { appInputOf } from './conversion.ts';
-import { registerOf } from './edits.ts';
-import { isSame, keyOf, type Parts } from './equality.ts';
-import { asInput, type Fields } from './fields.ts';
+import type { Column } from './schema/column.ts';
+import { appInputOf } from './schema/conversion.ts';
+import { registerOf } from './writing/edits.ts';
+import { isSame, keyOf, type Parts } from './schema/equality.ts';
+import { asInput, type Fields } from './schema/fields.ts';
 import { newId } from '../../platform/system/row-ids.ts';
-import { inputFor } from './inputs.ts';
-import { type Issue, type Reading, readingOf } from './validation.ts';
-import type { ValidationResult } from './validator.ts';
+import { inputFor } from './writing/inputs.ts';
+import { type Issue, type Reading, readingOf } from './schema/validation.ts';
+import type { ValidationResult } from './schema/validator.ts';
 
 interface Transaction {
   readonly state: string;

@@ -2,18 +2,18 @@
 import type { Hub } from '../live/hub.ts';
 import { hostOf } from '../live/source.ts';
 import { WeakCache } from '../live/weak-cache.ts';
-import type { Definition } from './definition.ts';
+import type { Definition } from './schema/definition.ts';
 import { Indexes } from './indexes/finder.ts';
-import { ManualOrder } from './order.ts';
-import { OrphanDocuments } from './orphan-documents.ts';
-import { OrphanFiles } from './orphan-files.ts';
-import { OrphanRows } from './orphan-rows.ts';
-import { Orphans } from './orphans.ts';
-import { parentsOf } from './parents.ts';
-import { isCascading } from './relations.ts';
+import { ManualOrder } from './writing/order.ts';
+import { OrphanDocuments } from './orphans/orphan-documents.ts';
+import { OrphanFiles } from './orphans/orphan-files.ts';
+import { OrphanRows } from './orphans/orphan-rows.ts';
+import { Orphans } from './orphans/orphans.ts';
+import { parentsOf } from './relations/parents.ts';
+import { isCascading } from './relations/relations.ts';
 import { outlineOf } from './schema-description/outline.ts';
-import { Table } from './table.ts';
-import { UnsentMoves } from './unsent-moves.ts';
+import { Table } from './reading/table.ts';
+import { UnsentMoves } from './orphans/unsent-moves.ts';
 
 export interface Parts {
   readonly table: Table;

@@ -10,16 +10,16 @@
  * commits, and a collection with a mutation under way takes its commit only when that mutation is durable.
  */
 import type { CollectionConfig, PendingMutation } from '@tanstack/db';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { hostOf, type Source, sourceOf } from '../live/source.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { collection } from './collection.ts';
-import type { Definition } from './definition.ts';
-import { keyOf, type Parts } from './equality.ts';
-import { type Fields, type Input, type Patch, type Row, schemaOf } from './fields.ts';
+import type { Definition } from './schema/definition.ts';
+import { keyOf, type Parts } from './schema/equality.ts';
+import { type Fields, type Input, type Patch, type Row, schemaOf } from './schema/fields.ts';
 import { OptimisticRows } from './optimistic-rows.ts';
-import type { Validator, ValidationResult } from './validator.ts';
+import type { Validator, ValidationResult } from './schema/validator.ts';
 
 type Mutation = Pick<PendingMutation, 'type' | 'key' | 'original' | 'modified' | 'changes'> & {
   readonly collection: { readonly id: string; readonly config: { readonly sync: object } };

@@ -12,7 +12,7 @@
  * without that change.
  */
 import * as Automerge from '@automerge/automerge';
-import { concat, Reader } from '../../../crdts/bytes.ts';
+import { concat, Reader } from '../../../crdts/encoding/bytes.ts';
 import type { DocumentRefusal, Library, Rest } from './library.ts';
 
 /** A block is 4 magic bytes, a checksum of 4, a type, a length (LEB128) and that many bytes. */

@@ -9,8 +9,8 @@
  * conflicts.
  */
 import * as Automerge from '@automerge/automerge';
-import { DocumentLog } from '../../../crdts/document-log.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { DocumentLog } from '../../../crdts/documents/document-log.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { Emitter } from '../../api/store/emitter.ts';
 import { AutomergeLibrary, loadAll } from './automerge-library.ts';
 import { Keeper } from './keeper.ts';

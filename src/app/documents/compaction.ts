@@ -1,9 +1,9 @@
 /**
- * A document is stored as *chunks* of changes (crdts/document-log.ts), and this file chooses which of them to merge. As
+ * A document is stored as *chunks* of changes (crdts/documents/document-log.ts), and this file chooses which of them to merge. As
  * in a log-structured merge tree, small chunks are merged once there are many, so each byte is rewritten only a few
  * times in the life of a document. When much of the stored content has been deleted, all chunks are replaced at once.
  */
-import type { Chunk } from '../../../crdts/document-log.ts';
+import type { Chunk } from '../../../crdts/documents/document-log.ts';
 
 /** The number of chunks that starts a merge. Each costs about 100 bytes, and some microseconds when the document is opened. */
 export const CHUNKS_MAX = 32;

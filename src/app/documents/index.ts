@@ -4,4 +4,4 @@
  */
 export { Keeper } from './keeper.ts';
 export type { DocumentRefusal, DocumentStore, Library, Rest } from './library.ts';
-export { type Chunk, type ChunksOptions, DocumentLog } from '../../../crdts/document-log.ts';
+export { type Chunk, type ChunksOptions, DocumentLog } from '../../../crdts/documents/document-log.ts';

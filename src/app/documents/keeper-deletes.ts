@@ -5,7 +5,7 @@
  * log may lack earlier changes, and the in-memory document is *detached*: its next write is the whole document, with a
  * new marker. A document stored by a release without markers is detached too.
  */
-import type { DocumentLog } from '../../../crdts/document-log.ts';
+import type { DocumentLog } from '../../../crdts/documents/document-log.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { KeeperReader } from './keeper-reader.ts';

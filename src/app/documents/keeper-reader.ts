@@ -1,5 +1,5 @@
 /** Gives a document's library the chunks of its log, and knows which of them the library has. A part of keeper.ts. */
-import type { Chunk, DocumentLog } from '../../../crdts/document-log.ts';
+import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { bytesOf } from './compaction.ts';
 import type { KeeperRefusals } from './keeper-refusals.ts';

@@ -8,10 +8,10 @@
  * A lost right has the same effect if it withholds a chunk. A change that the store rejects for lack of a right is not
  * in the log, so the keeper carries on. It keeps a copy among the withheld writes until a later attempt succeeds.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { Refusals } from '../../api/store/space/refusals.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';

@@ -2,8 +2,8 @@
  * Writes a document's local changes to its log, compacts the log, and knows whether everything is saved. A part of
  * keeper.ts. A change stays here until it is durable or handed back.
  */
-import type { Marker } from '../../../crdts/chunk-path.ts';
-import type { Chunk, DocumentLog } from '../../../crdts/document-log.ts';
+import type { Marker } from '../../../crdts/documents/chunk-path.ts';
+import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';

@@ -1,6 +1,6 @@
 /**
  * A `Keeper` synchronises an in-memory document (Yjs, Automerge, …) with its *log* in the store. The log holds the
- * document's changes as *chunks* of bytes (crdts/document-log.ts).
+ * document's changes as *chunks* of bytes (crdts/documents/document-log.ts).
  *
  *     a local change ──▶ a new chunk, in a microtask ──▶ now and then, chunks are merged (compaction.ts)
  *     a new chunk in the log, from any writer ──▶ the document's library applies it
@@ -18,7 +18,7 @@
  * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other
  * busy.
  */
-import { DocumentLog } from '../../../crdts/document-log.ts';
+import { DocumentLog } from '../../../crdts/documents/document-log.ts';
 import { soon } from '../../platform/system/timers.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { Watch } from '../../api/store/space/watch.ts';

@@ -1,5 +1,5 @@
 /** What a `Keeper` needs from a document library, and from the store. */
-import type { Handles } from '../../../crdts/handles.ts';
+import type { Handles } from '../../../crdts/handles/handles.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
 

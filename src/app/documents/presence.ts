@@ -15,11 +15,11 @@
  * message as a *probe*. A participant that receives any message when its own repeat is overdue sends its state. It is
  * removed only if it leaves the probes unanswered.
  */
-import { fromByteString, toByteString } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { keyPrefix } from '../../../crdts/path.ts';
+import { fromByteString, toByteString } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { keyPrefix } from '../../../crdts/encoding/path.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
-import type { Storable, Value } from '../../../crdts/value.ts';
+import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import { PRESENCE_BYTES_MAX } from '../../core/protocol/messages.ts';

@@ -4,13 +4,13 @@
  * used after it had stopped saving. A draft is the whole document. Chunks that a lost right has withheld count too.
  * A draft that is due to a lost right is stored as a withheld write.
  */
-import { Writer } from '../../../crdts/bytes.ts';
-import { kindOfField } from '../../../crdts/chunk-path.ts';
-import { chunksAmong, DocumentLog } from '../../../crdts/document-log.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import { fieldPrefix, keyPrefix, typed } from '../../../crdts/path.ts';
-import { NO_BYTES, writeStoredRecord } from '../../../crdts/record.ts';
-import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
+import { Writer } from '../../../crdts/encoding/bytes.ts';
+import { kindOfField } from '../../../crdts/documents/chunk-path.ts';
+import { chunksAmong, DocumentLog } from '../../../crdts/documents/document-log.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { fieldPrefix, keyPrefix, typed } from '../../../crdts/encoding/path.ts';
+import { NO_BYTES, writeStoredRecord } from '../../../crdts/records/record.ts';
+import { dotOfKey, keyOfDot } from '../../../crdts/records/records.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { holdsAll } from '../../core/cluster/prefixes.ts';
 import { idOf } from '../../core/cluster/notices.ts';

@@ -6,7 +6,7 @@
  * content then has equal ids, and Yjs keeps one copy.
  */
 import * as Y from 'yjs';
-import { crc32 } from '../../../crdts/crc32.ts';
+import { crc32 } from '../../../crdts/encoding/crc32.ts';
 
 /** `fill` is called once, with a scratch document. */
 export function seedUpdate(fill: (doc: Y.Doc) => void): Uint8Array {

@@ -1,8 +1,8 @@
 /** `hearsay/expiry`: lets a whole key expire, with its counters and the fields that are added later. */
-import { HearsayError } from '../../../crdts/error.ts';
-import { ExpiringKey } from '../../../crdts/expiring-key.ts';
-import type { Handles } from '../../../crdts/handles.ts';
-import { keyPrefix } from '../../../crdts/path.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { ExpiringKey } from '../../../crdts/deadlines/expiring-key.ts';
+import type { Handles } from '../../../crdts/handles/handles.ts';
+import { keyPrefix } from '../../../crdts/encoding/path.ts';
 
 export type { ExpiringKey };
 

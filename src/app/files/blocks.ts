@@ -2,8 +2,8 @@
  * Contents in memory. A *block* is a run of chunks of about 1 MB: the unit that is read from a Blob, verified, kept in
  * IndexedDB and given to a stream. A transfer holds one or two blocks at a time.
  */
-import { concat } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { concat } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { CHUNK_BYTES, HASH_BYTES } from '../../core/protocol/files.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import type { FilesFeature } from '../../api/store/features/feature.ts';

@@ -4,7 +4,7 @@
  * It shares the network with the sync link, so it keeps only as many chunks in flight as the network delivers in about
  * a second. Otherwise they would fill the routers' queues, and small writes would wait behind them.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { decodeFileMessage, encodeFileMessage } from '../../core/protocol/file-messages.ts';
 import {
   FILES_QUERY,

@@ -1,5 +1,5 @@
 /** Reads a file block by block, from a page's database or else from a member. Only verified bytes are yielded. */
-import { concat } from '../../../crdts/bytes.ts';
+import { concat } from '../../../crdts/encoding/bytes.ts';
 import { CHUNK_BYTES, chunkCountOf, type FileDescription, HASH_BYTES } from '../../core/protocol/files.ts';
 import { BLOCK_BYTES, BLOCK_CHUNKS, blockCountOf, corrupt, type Hasher } from './blocks.ts';
 import type { Members, Wait } from './members.ts';

@@ -5,7 +5,7 @@
  *     a leaf in Node    transfers contents during each call, and keeps nothing (as does a page with a memory store)
  *     a page            stores into its outbox and uploads later; reads through its cache
  */
-import { HearsayError, overLimit } from '../../../crdts/error.ts';
+import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import { soon } from '../../platform/system/timers.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';

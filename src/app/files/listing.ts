@@ -1,5 +1,5 @@
 /** Combines the descriptions in the store with the files that wait in a page's outbox. */
-import { keyPrefix, typed } from '../../../crdts/path.ts';
+import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import { registerConflicts } from '../../../crdts/types/register.ts';
 import { Cursor, hubOf } from '../live/hub.ts';
 import { type Follow, type Live, LiveValue } from '../live/live.ts';

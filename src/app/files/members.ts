@@ -2,7 +2,7 @@
  * Chooses the member for a transfer, and retries. A member uses itself. A leaf tries, in turn, the members that its
  * store is connected to. Each tab of a page opens its own connections, so contents never pass between tabs.
  */
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { unhex } from '../../core/protocol/terms.ts';
 import type { FileAnswer } from '../../core/protocol/files.ts';
 import type { AskMember, FilesFeature } from '../../api/store/features/feature.ts';

@@ -12,7 +12,7 @@
  *
  * This file holds the transactions. uploader.ts decides when to upload.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { CANCELLED_IDS_MAX, type FileDescription, REPLACES_MAX } from '../../core/protocol/files.ts';
 import { hasAllBlocks, noteUse } from './cache.ts';
 import { blocksNamed, HASH_LIST, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';

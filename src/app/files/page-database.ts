@@ -10,7 +10,7 @@
  *
  * Invariant: blocks exist only while `uploads` or `cached` has an entry with their name.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 
 const TABLES = ['uploads', 'cached', 'blocks'] as const;

@@ -9,8 +9,8 @@
  * because of it, so the history writes the description back. Somebody else may have deleted the file meanwhile, so
  * the leaf remembers the file (src/app/live/written-back.ts) until a member has said whether it has the contents.
  */
-import { hasCode } from '../../../crdts/error.ts';
-import { keyPrefix, typed } from '../../../crdts/path.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import { live } from '../live/values.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
 import { type FileKeeper, type Losers, removalOfFiles } from '../live/undo-files.ts';

@@ -1,6 +1,6 @@
 /** Sends a file to a member, which then writes its description. */
-import { concat } from '../../../crdts/bytes.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { concat } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { pause } from '../../platform/system/abort.ts';
 import {
   CHUNK_BYTES,

@@ -4,7 +4,7 @@
  * Every tab runs one. A tab claims an entry before it uploads it, and takes over when another tab's claim runs out. Two
  * tabs may still upload the same file, as after one was frozen. That is harmless, because requests are idempotent.
  */
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { spaceDeleted } from '../../core/cluster/space-name.ts';
 import { share } from '../live/sharing.ts';

@@ -2,7 +2,7 @@
  * Decides when a view may show the store as it is (consistent-view.ts).
  *
  * A received record keeps, as *causal context*, the events that its writer and its sender had seen and this replica
- * lacks (crdts/engine.ts). Those include its causes and the rest of its batch. A store without causal context therefore
+ * lacks (crdts/engine/engine.ts). Those include its causes and the rest of its batch. A store without causal context therefore
  * has whole batches and every cause. While it has some, the view waits:
  *
  *     whole ──causal context──▶ waiting ──no progress──▶ loading ──no progress──▶ whole; the missing dots are abandoned
@@ -15,8 +15,8 @@
  * Progress is measured against the dots that were missing when the wait began. So a long catch-up keeps the view
  * waiting, but traffic that keeps adding causal context does not.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Engine } from '../../../crdts/engine.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
 
 /**
  * A wait ends after a period of this length without progress. Less: a slow connection shows half a batch more often.

@@ -16,12 +16,12 @@
  *
  * Limitation: the view waits as a whole. One record that lacks a cause also delays unrelated ones.
  */
-import type { Actor } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { isRemovedWith, removalOf } from '../../../crdts/host.ts';
-import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../crdts/record.ts';
-import { SortedMap } from '../../../crdts/sorted-map.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { isRemovedWith, removalOf } from '../../../crdts/handles/host.ts';
+import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
+import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { isProvisional } from '../../api/store/space/provisional.ts';
 import { CauseWait, type Knowledge } from './cause-wait.ts';

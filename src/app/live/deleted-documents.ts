@@ -7,12 +7,12 @@
  *
  * A document is restored whole or not at all, and never into one that has other content: the library would merge the two.
  */
-import { toByteString } from '../../../crdts/bytes.ts';
-import { documentOf, isMarker } from '../../../crdts/chunk-path.ts';
-import type { Host } from '../../../crdts/handles.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../crdts/record.ts';
-import type { Edit } from '../../../crdts/records.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
+import { documentOf, isMarker } from '../../../crdts/documents/chunk-path.ts';
+import type { Host } from '../../../crdts/handles/handles.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 import { replaceChunks } from '../../../crdts/types/chunks.ts';
 import { removeRecord } from '../../../crdts/types/register.ts';
 

@@ -2,15 +2,15 @@
  * When a key's deadline passes, all its records read differently although none has changed. So do they when a late extension brings
  * the key back. This file adds those records to the paths of a step.
  */
-import { deadlinePath, isDeadlinePath } from '../../../crdts/deadline-path.ts';
-import { isHidden } from '../../../crdts/hidden.ts';
-import { endOfPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../crdts/path.ts';
+import { deadlinePath, isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import { isHidden } from '../../../crdts/deadlines/hidden.ts';
+import { endOfPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../crdts/encoding/path.ts';
 import type { Base } from './consistent-view.ts';
 
 /** Beyond this many paths or keys, live values are read again whole. */
 const PATHS_MAX = 10_000;
 
-/** Only the flag and the key's own register decide whether a key has expired (crdts/deadline.ts). */
+/** Only the flag and the key's own register decide whether a key has expired (crdts/deadlines/deadline.ts). */
 const decidesExpiry = (path: Path): boolean => isDeadlinePath(path) || path === keyPrefixOf(path) + TYPE_BYTES.register;
 
 export class ExpiredKeys {

@@ -1,5 +1,5 @@
 /**
- * Lets a leaf recognize the files that it has attached to a row (src/app/collections/orphan-files.ts). A member writes
+ * Lets a leaf recognize the files that it has attached to a row (src/app/collections/orphans/orphan-files.ts). A member writes
  * each description, so its dot does not name the leaf. The id of the file does:
  *
  *     24 random digits, then 8 for the CRC-32 of: those digits, the leaf's node id, and the key of the row
@@ -8,9 +8,9 @@
  * each file, and all its tabs and runs get the same answer. Any other id matches by a chance of 2^-32. A match grants
  * no right.
  */
-import { crc32 } from '../../../crdts/crc32.ts';
-import { hasCode } from '../../../crdts/error.ts';
-import { ID } from '../../../crdts/row-layout.ts';
+import { crc32 } from '../../../crdts/encoding/crc32.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { ID } from '../../../crdts/rows/row-layout.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
 import { digits } from '../../core/cluster/notices.ts';

@@ -4,8 +4,8 @@
  *
  * Invariant: every value knows of a step before any listener runs, so a listener never sees two values disagree.
  */
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { PrefixIndex } from '../../core/sync/prefix-index.ts';
 import { reportErrors } from './live.ts';
 import { type Source, sourceOf } from './source.ts';

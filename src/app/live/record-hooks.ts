@@ -2,9 +2,9 @@
  * Connects a view to the records of a store. Where the store is open, the engine announces each change. A follower tab
  * has no engine that writes, so its mirror announces each stored key that is about to change.
  */
-import { Reader } from '../../../crdts/bytes.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import type { KeyHook } from '../../api/store/space/context.ts';
 
 export interface RecordListener {
@@ -14,9 +14,9 @@ export interface RecordListener {
   readonly loading: () => void;
 }
 
-/** A stored key starts with a letter and a shard number. See crdts/key-layout.ts. */
+/** A stored key starts with a letter and a shard number. See crdts/engine/key-layout.ts. */
 const SPACE_BYTES = 3;
-/** The keys of a large counter end in a letter and an actor. See crdts/large-counters.ts. */
+/** The keys of a large counter end in a letter and an actor. See crdts/engine/large-counters.ts. */
 const COUNTER_SUFFIX_BYTES = 9;
 
 /** Returns a function that removes the hooks. */

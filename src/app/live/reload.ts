@@ -2,7 +2,7 @@
  * Reloads a page into the newest version of its app. `location.reload()` alone may show the old version again: a service
  * worker answers from its cache, and looks for an update only afterwards.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Store } from '../../api/store/store.ts';
 import { hostOf } from './source.ts';
 

@@ -1,8 +1,8 @@
 /**
  * Tells the rows of collections from plain maps. Both are stored alike, so each collection declares its name when it is
- * first used in a store. src/app/collections/definition.ts describes how a row is stored.
+ * first used in a store. src/app/collections/schema/definition.ts describes how a row is stored.
  */
-import { endOfName, nameAt, type Path } from '../../../crdts/path.ts';
+import { endOfName, nameAt, type Path } from '../../../crdts/encoding/path.ts';
 import type { Source } from './source.ts';
 
 const names = new WeakMap<Source, Set<string>>();

@@ -10,11 +10,11 @@
  * A write rule runs in the middle of that work, and must see the batches that were joined just before. So inside a rule,
  * reads bypass the view.
  */
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
-import { type Entry, expiryOf } from '../../../crdts/record.ts';
-import type { RowRecords } from '../../../crdts/row-access.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { endOfPrefix, keyRange, type Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf } from '../../../crdts/records/record.ts';
+import type { RowRecords } from '../../../crdts/rows/row-access.ts';
 import { isSummary } from '../../../crdts/types/counter.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { UNSYNCED_KEY } from '../../core/cluster/identity.ts';
@@ -50,7 +50,7 @@ export const hostOf = (owner: object): WritingHost => (owner as { host: WritingH
 
 /** Returns the source of a store, or of one of its views or handles. Throws `InvalidOption` for anything else. */
 export function sourceOf(owner: object): Source {
-  // The handles of an expiring key have a host of their own (crdts/deadline-host.ts).
+  // The handles of an expiring key have a host of their own (crdts/deadlines/deadline-host.ts).
   const host: (WritingHost & { plainHost?: WritingHost }) | undefined = hostOf(owner ?? {});
   const context: SpaceContext | undefined = (host?.plainHost ?? host)?.context;
   if (context?.space === undefined)

@@ -2,7 +2,7 @@
  * Whether the live values of an open space show all of it. `isLoading` alone does not say so: it also ends when there is
  * nothing left to wait for, as on a device that is offline and has never synced the space.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import { type Live, LiveValue } from './live.ts';
 import { hostOf } from './source.ts';

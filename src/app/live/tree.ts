@@ -2,17 +2,17 @@
  * A snapshot of the records under a prefix, as a tree that mirrors their paths. An update reads only the changed
  * records, and rebuilds only the containers above them.
  */
-import { readStored } from '../../../crdts/corruption.ts';
-import { isPresent } from '../../../crdts/host.ts';
-import { valueOfFields } from '../../../crdts/list-fields.ts';
-import { endOfName, nameAt, parsePath, type Path, type TypeName, typeNameOf } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { firstIndex } from '../../../crdts/search.ts';
-import { Ledger, type LedgerSource } from '../../../crdts/stock-ledger.ts';
-import { STOCK, stockPrefix } from '../../../crdts/stock-path.ts';
+import { readStored } from '../../../crdts/errors/corruption.ts';
+import { isPresent } from '../../../crdts/handles/host.ts';
+import { valueOfFields } from '../../../crdts/lists/list-fields.ts';
+import { endOfName, nameAt, parsePath, type Path, type TypeName, typeNameOf } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { firstIndex } from '../../../crdts/ordered/search.ts';
+import { Ledger, type LedgerSource } from '../../../crdts/stocks/stock-ledger.ts';
+import { STOCK, stockPrefix } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { share } from './sharing.ts';
 
 export type Records = readonly (readonly [Path, readonly Entry[]])[];

@@ -5,10 +5,10 @@
  *
  * A step has a file change if `files.put` or `files.delete` reports one, or if any write removes a description.
  */
-import { removalOf } from '../../../crdts/host.ts';
-import { endOfName, keyPrefix, nameAt, type Path, typed, typeOf } from '../../../crdts/path.ts';
-import { type Entry, liveEntries, namesOf, ofKind } from '../../../crdts/record.ts';
-import type { Edit } from '../../../crdts/records.ts';
+import { removalOf } from '../../../crdts/handles/host.ts';
+import { endOfName, keyPrefix, nameAt, type Path, typed, typeOf } from '../../../crdts/encoding/path.ts';
+import { type Entry, liveEntries, namesOf, ofKind } from '../../../crdts/records/record.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 import { replaceChunks } from '../../../crdts/types/chunks.ts';
 import {
   addValue,

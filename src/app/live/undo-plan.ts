@@ -12,18 +12,18 @@
  * A step that changed the amount of a stock is reverted whole or not at all. Otherwise an order could stay while its
  * items return to the stock. So is the redo of a cascade, or a task could stay and lose its comments.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { isPresent, removalOf } from '../../../crdts/host.ts';
-import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
-import { fieldPrefix, nameAt, type Path, typeOf } from '../../../crdts/path.ts';
-import { isPosition } from '../../../crdts/positions.ts';
-import { type Entry, ofKind } from '../../../crdts/record.ts';
-import type { Edit } from '../../../crdts/records.ts';
-import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../crdts/restore.ts';
-import { EDITED_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
-import { generationAt } from '../../../crdts/stock-records.ts';
-import { isEntered, justBefore } from '../../../crdts/timestamp.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { isPresent, removalOf } from '../../../crdts/handles/host.ts';
+import { AT, ITEM, TO } from '../../../crdts/lists/list-fields.ts';
+import { fieldPrefix, nameAt, type Path, typeOf } from '../../../crdts/encoding/path.ts';
+import { isPosition } from '../../../crdts/lists/positions.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
+import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../crdts/records/restore.ts';
+import { EDITED_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { generationAt } from '../../../crdts/stocks/stock-records.ts';
+import { isEntered, justBefore } from '../../../crdts/causality/timestamp.ts';
 import { addToCounter, counterValue, isCounterPresent, isSummary } from '../../../crdts/types/counter.ts';
 import { decodeValue, registerValue, rivals, setRegister, writeTombstone } from '../../../crdts/types/register.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
@@ -235,7 +235,7 @@ export class Plan {
       isSame(value, visible(path, entries, this.#nowMs)) &&
       (foreign.length > 0 || isAlike(path, before, entries, this.#nowMs));
     if (isThere) return { value, edits: [] };
-    // It is written as `restore` writes it, so that it is handed back if it meets a purge (../collections/trash.ts).
+    // It is written as `restore` writes it, so that it is handed back if it meets a purge (../collections/writing/trash.ts).
     if (isOutOfTrash(path, value)) return { value, edits: [setRegister(path, false, 0)] };
     return this.#writing(path, value, foreign.length > 0 ? foreign : before);
   }

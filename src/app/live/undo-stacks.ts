@@ -9,8 +9,8 @@
  *
  * Batches that only a refusal would make relevant are *spare*. A leaf forgets them first at a limit.
  */
-import type { Dot } from '../../../crdts/dot.ts';
-import { nameAt, type Path } from '../../../crdts/path.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { nameAt, type Path } from '../../../crdts/encoding/path.ts';
 import { type Batch, bytesOf, changesOf, hasEffect, isEffective, type Step, typesOn, unrefused } from './undo-step.ts';
 import { isCounter, isReset, type Lookups, newTrace, type Trace, type Writer } from './undo-trace.ts';
 

@@ -4,9 +4,9 @@
  *
  * The description of a file is no value to a step. It reads as absent, and undo-files.ts brings the file back.
  */
-import { isPresent } from '../../../crdts/host.ts';
-import { type Path, typeOf } from '../../../crdts/path.ts';
-import { type Entry, expiryOf, liveEntries } from '../../../crdts/record.ts';
+import { isPresent } from '../../../crdts/handles/host.ts';
+import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, liveEntries } from '../../../crdts/records/record.ts';
 import { isCounterPresent } from '../../../crdts/types/counter.ts';
 import { byPrecedence, decodeValue, rivals } from '../../../crdts/types/register.ts';
 import type { DeletedDocument } from './deleted-documents.ts';

@@ -11,11 +11,11 @@
  *
  * A refused change is taken out of those that followed it: after 0 → 1 (refused), the change 1 → 2 becomes 0 → 2.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import { type Path, typeOf } from '../../../crdts/path.ts';
-import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../crdts/record.ts';
-import { DEFAULT, isEntered, rankOf } from '../../../crdts/timestamp.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
+import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
+import { DEFAULT, isEntered, rankOf } from '../../../crdts/causality/timestamp.ts';
 import {
   type Chain,
   chainOf,
@@ -171,7 +171,7 @@ export abstract class Trace {
     return this.changes.slice(this.changes.indexOf(change) + 1);
   }
 
-  /** Restores may share a timestamp. Unlike a copy, one may come from a leaf, and follows a tombstone (crdts/origin.ts). */
+  /** Restores may share a timestamp. Unlike a copy, one may come from a leaf, and follows a tombstone (crdts/records/origin.ts). */
   protected mayBeCopy(entry: Entry, entries: readonly Entry[]): boolean {
     const previous = { actor: entry.actor, n: entry.n - 1 };
     const isRestore = ofKind(entries, 'ghost').some((each) => isSameDot(each, previous) && !isCorrection(each));

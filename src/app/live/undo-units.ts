@@ -2,8 +2,8 @@
  * Finds the rows of collections and the items of lists that a batch has touched. They are *units*: an undo must not
  * leave one half there (undo-plan.ts).
  */
-import { isPresent } from '../../../crdts/host.ts';
-import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
+import { isPresent } from '../../../crdts/handles/host.ts';
+import { AT, ITEM, TO } from '../../../crdts/lists/list-fields.ts';
 import {
   endOfName,
   endOfPrefix,
@@ -13,10 +13,10 @@ import {
   type Path,
   typed,
   typeOf,
-} from '../../../crdts/path.ts';
-import { isPosition } from '../../../crdts/positions.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../crdts/row-layout.ts';
+} from '../../../crdts/encoding/path.ts';
+import { isPosition } from '../../../crdts/lists/positions.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import { rowAt } from './row-keys.ts';
 import { hostOf, type Source } from './source.ts';
 
@@ -97,7 +97,7 @@ export function* fieldsOf(path: Path): Generator<readonly [map: Path, field: str
     yield [path.slice(0, end + 1), nameAt(path, end + 1)];
 }
 
-/** Says which list, if any, keeps its moves in the record at `path` (crdts/list.ts). */
+/** Says which list, if any, keeps its moves in the record at `path` (crdts/lists/list.ts). */
 export function moveAt(path: Path): { readonly list: Path; readonly kind: string; readonly name: string } | undefined {
   const [outer, inner] = [...fieldsOf(path)].slice(-2);
   if (outer === undefined || inner === undefined || (outer[1] !== TO && outer[1] !== AT)) return undefined;

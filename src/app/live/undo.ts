@@ -10,13 +10,13 @@
  *
  * The history is in memory and ends with the page. Edits inside documents are not recorded: editors undo those.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import { documentsAt } from '../../../crdts/chunk-path.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { endOfPrefix, keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
-import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../crdts/record.ts';
-import { isLedgerPath } from '../../../crdts/stock-path.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { endOfPrefix, keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../crdts/records/record.ts';
+import { isLedgerPath } from '../../../crdts/stocks/stock-path.ts';
 import { NODES, recordOf } from '../../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import { check, checkNames, isCount } from '../../platform/system/checks.ts';

@@ -1,12 +1,19 @@
 /** Live values of handles and of key prefixes. */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { CounterHandle, FlagHandle, List, MapHandle, RegisterHandle, SetHandle } from '../../../crdts/handles.ts';
-import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
-import { endOfName, endOfPrefix, keysPrefix, type Path, type TypeName } from '../../../crdts/path.ts';
-import { isPosition } from '../../../crdts/positions.ts';
-import type { StockHandle } from '../../../crdts/stock.ts';
-import { stockPrefix } from '../../../crdts/stock-path.ts';
-import type { Storable, Value } from '../../../crdts/value.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type {
+  CounterHandle,
+  FlagHandle,
+  List,
+  MapHandle,
+  RegisterHandle,
+  SetHandle,
+} from '../../../crdts/handles/handles.ts';
+import { AT, ITEM, TO } from '../../../crdts/lists/list-fields.ts';
+import { endOfName, endOfPrefix, keysPrefix, type Path, type TypeName } from '../../../crdts/encoding/path.ts';
+import { isPosition } from '../../../crdts/lists/positions.ts';
+import type { StockHandle } from '../../../crdts/stocks/stock.ts';
+import { stockPrefix } from '../../../crdts/stocks/stock-path.ts';
+import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { Cursor, type Hub, hubOf } from './hub.ts';

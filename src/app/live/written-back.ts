@@ -5,7 +5,7 @@
  *
  * Each is stored as a refusal that is not listed (src/core/replica/outcomes/stored-refusals.ts), and gets a listed one if it is lost.
  */
-import { NO_BYTES } from '../../../crdts/record.ts';
+import { NO_BYTES } from '../../../crdts/records/record.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import { digits } from '../../core/cluster/notices.ts';
 import { descriptionIn, type FileDescription } from '../../core/protocol/files.ts';

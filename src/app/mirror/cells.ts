@@ -5,7 +5,7 @@
  * stay different and a reader can restore the value. A key has at most 1 KiB, in which NUL takes two bytes. Escaping at most
  * doubles that, so a space and a key always fit the 2,704 bytes of an index entry.
  */
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { toJson } from '../../api/http/json.ts';
 
 export const COLUMN_TYPES = [

@@ -7,7 +7,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Client } from 'pg';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { unlessAborted } from '../../platform/system/abort.ts';
 import { explained, unavailable } from './errors.ts';
 import { invalidOption } from './options.ts';

@@ -1,5 +1,5 @@
 /** What the errors of Postgres, of a pooler and of `pg` mean for the mirror. No error quotes the URL. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 
 export const NO_DATABASE = '3D000';
 export const LOCK_TIMEOUT = '55P03';

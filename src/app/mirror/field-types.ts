@@ -2,9 +2,9 @@
  * Finds the column type of a field before any row exists. Standard Schema has no way to ask for a type, so this tries in
  * turn: the validator's Standard JSON Schema, its outputs for sample values, and its default.
  */
-import { inForm } from '../collections/conversion.ts';
-import type { Column } from '../collections/definition.ts';
-import { readingOf } from '../collections/validation.ts';
+import { inForm } from '../collections/schema/conversion.ts';
+import type { Column } from '../collections/schema/definition.ts';
+import { readingOf } from '../collections/schema/validation.ts';
 import { type ColumnType, jsonText, typeOfValue } from './cells.ts';
 
 interface JsonSchema {

@@ -5,7 +5,7 @@
  * It asks once a second, each time with the current position. One batch is planned while the one before is written, so at
  * most two are in memory.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { abortWith, pause, unlessAborted } from '../../platform/system/abort.ts';
 import { SETUP_ERRORS } from '../../runtime/feed/consumer.ts';

@@ -1,10 +1,10 @@
 /** Reads from the state of a key whether it is a row that refers to others or may be referred to. It does no I/O. */
-import type { TypeName } from '../../../crdts/path.ts';
-import { ID, isId, isTrashMark, TRASHED } from '../../../crdts/row-layout.ts';
+import type { TypeName } from '../../../crdts/encoding/path.ts';
+import { ID, isId, isTrashMark, TRASHED } from '../../../crdts/rows/row-layout.ts';
 import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
-import type { Definition } from '../collections/definition.ts';
-import { own } from '../collections/equality.ts';
-import { isCascading } from '../collections/relations.ts';
+import type { Definition } from '../collections/schema/definition.ts';
+import { own } from '../collections/schema/equality.ts';
+import { isCascading } from '../collections/relations/relations.ts';
 import { escaped } from './cells.ts';
 import { patternOf } from './names.ts';
 

@@ -1,10 +1,10 @@
 /** Converts the state of one key to rows: at most one each in its collection's table, `other_keys` and `mirror_problems`. */
-import type { TypeName } from '../../../crdts/path.ts';
-import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/row-layout.ts';
+import type { TypeName } from '../../../crdts/encoding/path.ts';
+import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/rows/row-layout.ts';
 import type { KeyDeleted, KeySet, KeyUnreadable } from '../../core/feed/change.ts';
-import { decodeRow } from '../collections/decode-row.ts';
-import { isPlain, own } from '../collections/equality.ts';
-import { describe } from '../collections/validation.ts';
+import { decodeRow } from '../collections/reading/decode-row.ts';
+import { isPlain, own } from '../collections/schema/equality.ts';
+import { describe } from '../collections/schema/validation.ts';
 import type { Table } from './catalog.ts';
 import { type Cell, cellOf, type ColumnType, escaped, jsonText, typeOfValue } from './cells.ts';
 import type { Collections, Mirrored } from './collections.ts';

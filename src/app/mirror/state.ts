@@ -5,7 +5,7 @@
  * A process that was paused while another one took over therefore cannot write.
  */
 import { randomUUID } from 'node:crypto';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type Catalog, labelOf, mayBeTruncated, readCatalog, type Table } from './catalog.ts';
 import type { Database } from './database.ts';
 import { conflict } from './errors.ts';

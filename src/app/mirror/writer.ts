@@ -2,7 +2,7 @@
  * Writes each plan and its position in one transaction, and checks that nobody else has replaced what it wrote. If Postgres
  * refuses a row, the transaction runs again, carefully (row-writer.ts). Calls run one after another.
  */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { type Catalog, isUnchanged, readCatalog, type Table, writeLabels } from './catalog.ts';
 import type { Mirrored } from './collections.ts';
 import { Collisions } from './collisions.ts';

@@ -12,13 +12,13 @@
  *
  * Any other write of this tab to the field, such as an undo, ends the draft at once.
  */
-import { HearsayError } from '../../../crdts/error.ts';
-import { suffixOf } from '../../../crdts/row-layout.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { suffixOf } from '../../../crdts/rows/row-layout.ts';
 import { type RefusedWrite, refusedWrites, withheldWrites } from '../accounts/index.ts';
-import type { Column } from '../collections/definition.ts';
-import { isSame, keyOf } from '../collections/equality.ts';
+import type { Column } from '../collections/schema/definition.ts';
+import { isSame, keyOf } from '../collections/schema/equality.ts';
 import { asInput, type Collection, type Fields, type Issue } from '../collections/index.ts';
-import { inputFor } from '../collections/inputs.ts';
+import { inputFor } from '../collections/writing/inputs.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { sourceOf } from '../live/source.ts';
 import type { AppStore } from '../../api/store/app-store.ts';

@@ -1,8 +1,15 @@
 /** The hooks for stored data and the status. Each is a live value passed to `useLive`. */
 import { useEffect, useState } from 'react';
-import type { CounterHandle, FlagHandle, List, MapHandle, RegisterHandle, SetHandle } from '../../../crdts/handles.ts';
-import type { StockHandle } from '../../../crdts/stock.ts';
-import type { Storable, Value } from '../../../crdts/value.ts';
+import type {
+  CounterHandle,
+  FlagHandle,
+  List,
+  MapHandle,
+  RegisterHandle,
+  SetHandle,
+} from '../../../crdts/handles/handles.ts';
+import type { StockHandle } from '../../../crdts/stocks/stock.ts';
+import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import {
   type Collection,
   collection,
@@ -12,8 +19,8 @@ import {
   type QueryOptions,
   type Row,
 } from '../collections/index.ts';
-import type { NumberName } from '../collections/fields.ts';
-import type { Include, Including, Nothing, RowWith } from '../collections/include.ts';
+import type { NumberName } from '../collections/schema/fields.ts';
+import type { Include, Including, Nothing, RowWith } from '../collections/queries/include.ts';
 import { live, type LiveItem, type LiveKey, type LiveStatus, liveStatus } from '../live/index.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';

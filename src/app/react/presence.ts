@@ -3,9 +3,9 @@
  * itself among the others. It joins when the first of them mounts and leaves with the last.
  */
 import { useEffect, useRef, useSyncExternalStore, useCallback } from 'react';
-import { toByteString } from '../../../crdts/bytes.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
-import type { Storable, Value } from '../../../crdts/value.ts';
+import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import { type Others, type Presence, presence } from '../documents/presence.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';

@@ -15,7 +15,7 @@ import {
   useMemo,
   useState,
 } from 'react';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { type Closable, Opener } from './opener.ts';

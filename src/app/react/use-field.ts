@@ -1,9 +1,9 @@
 /** Binds an input to one field of a row. draft.ts decides what the input shows. */
 import { useMemo } from 'react';
-import { inForm } from '../collections/conversion.ts';
-import type { Column } from '../collections/definition.ts';
+import { inForm } from '../collections/schema/conversion.ts';
+import type { Column } from '../collections/schema/definition.ts';
 import { type Collection, collection, type Definition, type Editable, type Fields } from '../collections/index.ts';
-import { isValid, readingOf } from '../collections/validation.ts';
+import { isValid, readingOf } from '../collections/schema/validation.ts';
 import { Draft } from './draft.ts';
 import { useData } from './provider.ts';
 import { useLive } from './use-live.ts';

@@ -4,10 +4,10 @@
  */
 import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import type { Definition, Fields, QueryOptions } from '../collections/index.ts';
-import type { Include, Including, Nothing, RowWith } from '../collections/include.ts';
-import type { LoadedRows } from '../collections/loaded-rows.ts';
-import { keyOfQuery } from '../collections/query-key.ts';
-import { invalidOption } from '../collections/sorting.ts';
+import type { Include, Including, Nothing, RowWith } from '../collections/queries/include.ts';
+import type { LoadedRows } from '../collections/queries/loaded-rows.ts';
+import { keyOfQuery } from '../collections/queries/query-key.ts';
+import { invalidOption } from '../collections/queries/sorting.ts';
 import type { Live } from '../live/index.ts';
 import { useCollection } from './hooks.ts';
 import { useLive } from './use-live.ts';

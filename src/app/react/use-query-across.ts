@@ -1,10 +1,10 @@
 /** One query over a list of spaces, which the hook opens and closes itself. */
 import { useEffect, useInsertionEffect, useMemo } from 'react';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import { type Definition, type Fields, queryAcross, type QueryOptions, type RowsAcross } from '../collections/index.ts';
-import type { Include, Including, Nothing, RowWith } from '../collections/include.ts';
-import { compareRaw, invalidOption } from '../collections/sorting.ts';
+import type { Include, Including, Nothing, RowWith } from '../collections/queries/include.ts';
+import { compareRaw, invalidOption } from '../collections/queries/sorting.ts';
 import { failedSpace, type MissingSpace } from '../live/space-state.ts';
 import { LISTED_SPACES_MAX, OpenSpaces } from './open-spaces.ts';
 import { CAN_HIDE, useStore } from './provider.ts';

@@ -24,7 +24,7 @@ import {
   type UserConfig,
   type ViteDevServer,
 } from 'vite';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isForeignPage } from '../../api/http/server/browsers.ts';
 import { withIdentify } from '../../runtime/leaves/oidc/options.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';

@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { Connect, ViteDevServer } from 'vite';
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { isForeignPage } from '../../api/http/server/browsers.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';

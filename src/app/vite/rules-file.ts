@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import * as vite from 'vite';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Backend } from '../../api/store/app-backend.ts';
 import { type AnyRule, isRule } from '../../core/replica/rules/rule.ts';
 import type { Identify } from '../../runtime/leaves/oidc/options.ts';

@@ -2,7 +2,7 @@
  * A named space as the list of spaces sees it, in the store's leader. While it is loaded, this tab's copy stands for
  * election. So no tab commits a write to a space whose entry in the list says that everything is saved.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import type { Loaded } from '../../api/store/device/shelf.ts';
 import { NOTHING, totalOf } from '../../api/store/device/tally.ts';
@@ -10,7 +10,7 @@ import type { Tally } from '../../api/types/device.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { answered } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
-import { viewsOf } from '../stored.ts';
+import { viewsOf } from '../storage/stored.ts';
 import type { TabCopies } from './tab-copies.ts';
 import type { TabCopy } from './tab-copy.ts';
 import { Uploads } from './uploads.ts';

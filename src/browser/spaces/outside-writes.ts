@@ -4,12 +4,12 @@
  * - A tab has closed, and left writes in `localStorage` (rescue.ts).
  * - `open({ space })` has made the database, in any release, or has written to it (written-mark.ts).
  */
-import { storedKeys } from '../rescue.ts';
-import { nameInSpace, spacesAmong } from '../space-names.ts';
-import { setOwner } from '../space-owner.ts';
-import type { SpacesHome } from '../spaces-of-tab.ts';
-import { readStored, storedSpaces } from '../stored.ts';
-import { writtenKeyOf } from '../written-mark.ts';
+import { storedKeys } from '../storage/rescue.ts';
+import { nameInSpace, spacesAmong } from './space-names.ts';
+import { setOwner } from './space-owner.ts';
+import type { SpacesHome } from './spaces-of-tab.ts';
+import { readStored, storedSpaces } from '../storage/stored.ts';
+import { writtenKeyOf } from './written-mark.ts';
 
 export class OutsideWrites {
   readonly #name: string;

@@ -7,7 +7,7 @@
  * A tab asks the store's leader to load a space, and then follows it like a store. When the leader changes, the tab asks
  * the next one. Its reads and writes go on meanwhile.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
 import type { LeafDial } from '../../api/store/features/feature.ts';
 import { SpaceHandle } from '../../api/store/features/space-handle.ts';
@@ -19,17 +19,17 @@ import { storeClosed } from '../../platform/storage/refusals.ts';
 import { checkWait } from '../../platform/system/checks.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { Config } from '../../runtime/options/options.ts';
-import { guardViews } from '../erase.ts';
-import { type FeaturesOf, type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from '../spaces-of-tab.ts';
-import type { TabCoordinator } from '../tab-coordinator.ts';
-import { errorOf, isOfRole, serializeError, type SerializedError } from '../tabs.ts';
+import { guardViews } from '../storage/erase.ts';
+import { type FeaturesOf, type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from './spaces-of-tab.ts';
+import type { TabCoordinator } from '../tabs/tab-coordinator.ts';
+import { errorOf, isOfRole, serializeError, type SerializedError } from '../tabs/tabs.ts';
 import { tallyIn } from './led-copy.ts';
 import { SpacesLeader } from './spaces-leader.ts';
 import { TabCopies } from './tab-copies.ts';
 import type { TabCopy } from './tab-copy.ts';
-import { flushUnlessStalled } from '../stalled-flush.ts';
-import type { SpaceWork, TabWork } from '../tab-work.ts';
-import { StallLimit } from '../stall-limit.ts';
+import { flushUnlessStalled } from '../storage/stalled-flush.ts';
+import type { SpaceWork, TabWork } from '../status/tab-work.ts';
+import { StallLimit } from '../storage/stall-limit.ts';
 
 type Method = 'open' | 'keep' | 'list' | 'drop' | 'saved';
 

@@ -3,7 +3,7 @@
  * only while it has the space loaded. It stands in the ordinary election (election.ts), because a tab that has opened the
  * space with `open({ space })` may lead it too. The store's leader then follows that tab, which has its own connection.
  */
-import { Election, type ElectionParts, type Electing } from '../election.ts';
+import { Election, type ElectionParts, type Electing } from '../tabs/election.ts';
 
 /** As in election.ts. A leader sends its frames only to tabs that have asked for it. */
 const ASK_MS = 400;

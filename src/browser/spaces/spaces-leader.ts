@@ -6,7 +6,7 @@
  * tab that stays silent. Browsers delay the timers of a hidden tab, but not its messages. A tab that was only stalled
  * answers later, and opens its spaces again.
  */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import { DeviceSpaces } from '../../api/store/device/device-spaces.ts';
 import { NOTHING } from '../../api/store/device/tally.ts';
@@ -15,16 +15,16 @@ import type { DeviceSpace, DropOptions } from '../../api/types/device.ts';
 import { idle } from '../../platform/system/timers.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import { SharedNetwork } from '../../runtime/spaces/leaves/shared-network.ts';
-import { eraseSpace } from '../erase.ts';
-import { nameInSpace } from '../space-names.ts';
-import type { SpacesHome } from '../spaces-of-tab.ts';
-import { bytesOf, readStored } from '../stored.ts';
+import { eraseSpace } from '../storage/erase.ts';
+import { nameInSpace } from './space-names.ts';
+import type { SpacesHome } from './spaces-of-tab.ts';
+import { bytesOf, readStored } from '../storage/stored.ts';
 import { LedCopy } from './led-copy.ts';
 import { OutsideWrites } from './outside-writes.ts';
 import type { TabCopies } from './tab-copies.ts';
 import { Uploads } from './uploads.ts';
-import type { TabWork } from '../tab-work.ts';
-import { setWrittenMark } from '../written-mark.ts';
+import type { TabWork } from '../status/tab-work.ts';
+import { setWrittenMark } from './written-mark.ts';
 
 export const ROLL_CALL_MS = 10_000;
 /** A tab that has missed this many roll calls in a row is gone. */

@@ -1,7 +1,7 @@
 /** The copies of named spaces that one tab has. There is one usable copy per name, shared by all its users. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isComposing } from '../../api/store/space/drafting.ts';
-import type { MovingHost } from '../moving-host.ts';
+import type { MovingHost } from '../store/moving-host.ts';
 import { TabCopy, type TabCopyParts } from './tab-copy.ts';
 
 export class TabCopies implements Iterable<TabCopy> {

@@ -2,7 +2,7 @@
  * One tab's copy of a named space. The tabs share it as they share a store, with the same database and channels as
  * `open({ space })`. The app's handles use it, and in the store's leader so does the list of spaces (led-copy.ts).
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type ConnectedSpace, connectSpace, type DeviceHome, inSpace } from '../../api/store/device/connected-space.ts';
 import type { SpaceFeatures } from '../../api/store/features/feature.ts';
 import { closedError, type SharedCopy } from '../../api/store/features/space-handle.ts';
@@ -10,12 +10,12 @@ import type { SpaceContext } from '../../api/store/space/context.ts';
 import { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { StoreId } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import { checkPrefixes, type Config } from '../../runtime/options/options.ts';
-import type { OpenStore, TabConfig } from '../leader-term.ts';
-import type { LedStore } from '../leading.ts';
-import * as seal from '../seal.ts';
-import { nameInSpace } from '../space-names.ts';
-import { TabCoordinator } from '../tab-coordinator.ts';
-import { TabSpace } from '../tab-space.ts';
+import type { OpenStore, TabConfig } from '../leader/leader-term.ts';
+import type { LedStore } from '../leader/leading.ts';
+import * as seal from '../sign-in/seal.ts';
+import { nameInSpace } from './space-names.ts';
+import { TabCoordinator } from '../tabs/tab-coordinator.ts';
+import { TabSpace } from '../store/tab-space.ts';
 import { SpaceElection } from './space-election.ts';
 
 export interface TabCopyParts {

@@ -1,7 +1,7 @@
 /** Views of the types that hold many records: sets, lists, maps and documents. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { ITEM } from '../../../crdts/list-fields.ts';
+import { ITEM } from '../../../crdts/lists/list-fields.ts';
 import { isInternalField } from '../../api/text/internal-fields.ts';
 import { type RemoteSpace, type Json, type Page, toJson } from '../../api/client/index.ts';
 import { fromAnswer } from '../../api/http/json.ts';

@@ -1,6 +1,6 @@
 /** The open value: its path, the actions that all types have, and the view of its type. */
 import type { FunctionComponent, VNode } from 'preact';
-import { isListField } from '../../../crdts/list-fields.ts';
+import { isListField } from '../../../crdts/lists/list-fields.ts';
 import { TRASHED } from '../../api/text/internal-fields.ts';
 import type { RemoteSpace, Page } from '../../api/client/index.ts';
 import type { Catalog, DescribedCollection } from '../../core/schema/catalog.ts';

@@ -1,6 +1,6 @@
 /** The location of a value, its form in the URL, and the requests that address it. */
-import { isListField } from '../../../crdts/list-fields.ts';
-import { isStockField } from '../../../crdts/stock-path.ts';
+import { isListField } from '../../../crdts/lists/list-fields.ts';
+import { isStockField } from '../../../crdts/stocks/stock-path.ts';
 import { type RemoteSpace, keySegment, type SendOptions, type TypeName, type Value } from '../../api/client/index.ts';
 import type { Params } from '../router.ts';
 

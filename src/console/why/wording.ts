@@ -1,5 +1,5 @@
 /** What the Why page says about records and members, and which conflicts it offers to resolve. */
-import { AT, TO } from '../../../crdts/list-fields.ts';
+import { AT, TO } from '../../../crdts/lists/list-fields.ts';
 import type { ComparedMember, RecordPlace } from '../../core/inspect/reports.ts';
 import { isDocumentField } from '../data/place.ts';
 import { escaped } from '../data/text.ts';

@@ -9,8 +9,8 @@
  *     router, calls            the way to the leader, and the calls that take it
  *     view, view-feed          decided rows on every member
  */
-import { refuseUnless } from '../../../crdts/bytes.ts';
-import { hasCode } from '../../../crdts/error.ts';
+import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { isInSpace } from '../protocol/agreement-names.ts';
 import { VOTERS_MAX } from '../protocol/agreement.ts';
 import type { AgreedRow, AgreementRequest, RowKind, RowRange } from '../protocol/agreement.ts';

@@ -8,7 +8,7 @@
  *     frame:  LANE_BYTE, format, offset of its first byte, bytes received so far, a piece of the stream
  *     stream: (length in four bytes, message)*
  */
-import { concat, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { concat, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { LANE_BYTE } from './contract.ts';
 
 const FORMAT = 1;

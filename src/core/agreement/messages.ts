@@ -1,5 +1,5 @@
 /** The messages between members, and their encoding. docs/internals/AGREEMENT.md says when each is sent. */
-import { refuseUnless } from '../../../crdts/bytes.ts';
+import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import * as rows from '../protocol/agreement-codec.ts';
 import { CHANGES_MAX, VOTERS_MAX } from '../protocol/agreement.ts';
 import type { AgreementRequest, Answer, RowChange, RowKind } from '../protocol/agreement.ts';

@@ -3,7 +3,7 @@
  * leader, any member whose view is newer. A follower whose lane is congested is sent nothing, and later gets all that
  * it has missed in one message.
  */
-import { refuseUnless } from '../../../crdts/bytes.ts';
+import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import { TABLE_BYTES_MAX } from '../protocol/agreement.ts';
 import type { Member, Peer } from './member.ts';
 import { rowChanges } from './messages.ts';

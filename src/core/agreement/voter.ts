@@ -7,7 +7,7 @@
  *
  * Every member has a voter, but it writes nothing until its first promise. Whether its vote counts depends on the table.
  */
-import { refuseUnless } from '../../../crdts/bytes.ts';
+import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import { readTableChanges, writeTableChanges } from '../protocol/agreement-codec.ts';
 import { isInSpace } from '../protocol/agreement-names.ts';
 import { CHANGES_MAX, TABLE_BYTES_MAX } from '../protocol/agreement.ts';

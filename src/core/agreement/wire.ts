@@ -1,5 +1,5 @@
 /** Small codecs from which the agreement messages and stored records are built. Reading throws `Malformed`. */
-import { decodeUtf8, encodeUtf8, malformed, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8, malformed, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 
 export interface Codec<T> {
   readonly write: (writer: Writer, value: T) => void;

@@ -11,14 +11,14 @@
  * ⚑ author-sole: a dot has a user only if all its spans name that user, and the node that owns the actor. A span is
  * never shortened, because another member may be accepting dots under it.
  */
-import { fromByteString } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { crc32 } from '../../../crdts/crc32.ts';
-import { type Actor, type Dot, formatActor, NUMBERS_END } from '../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { hasCode } from '../../../crdts/error.ts';
-import { endOfPrefix, keyPrefixOf, type Path, SYSTEM } from '../../../crdts/path.ts';
-import { type Entry, ofKind, type SentRecord } from '../../../crdts/record.ts';
+import { fromByteString } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { crc32 } from '../../../crdts/encoding/crc32.ts';
+import { type Actor, type Dot, formatActor, NUMBERS_END } from '../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { endOfPrefix, keyPrefixOf, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Entry, ofKind, type SentRecord } from '../../../crdts/records/record.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 import type { Identity } from './identity.ts';
 import { pathOfNode, recordOf } from './node-record.ts';

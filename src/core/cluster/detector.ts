@@ -49,7 +49,7 @@
  * suspected repeatedly if its heartbeats are further apart than the others' `heartbeatS` + `pauseS`.
  */
 import type { Now, PeerState } from '../protocol/terms.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { HeartbeatWindow, zOf } from './phi.ts';
 
 /** Failure detector settings. Durations are in seconds. Use the same settings on every member. */

@@ -36,12 +36,12 @@
  * that dot to its clock, and so never gets the real event.
  */
 import type { Role } from '../protocol/terms.ts';
-import { Clock, type DotSet } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { keysPrefix, type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { Entry, SentRecord } from '../../../crdts/record.ts';
+import { Clock, type DotSet } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { keysPrefix, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { Entry, SentRecord } from '../../../crdts/records/record.ts';
 import { holdsAll, type Prefixes } from './prefixes.ts';
 import { type Identity } from './identity.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from './node-record.ts';

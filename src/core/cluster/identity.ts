@@ -16,13 +16,13 @@
  * before it sends anything.
  */
 import { type Role, hex, unhex } from '../protocol/terms.ts';
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { type Actor, actorFrom, type Dot } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { type Actor, actorFrom, type Dot } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
 import { Lineage } from './lineage.ts';
 import { isCurrent, isEstablished, MEMBER_STATUSES, type MemberEntry } from './membership.ts';
 import { encodeRuns, type NodeRecord, pathOfNode, REMOVALS, type Run } from './node-record.ts';
@@ -30,8 +30,8 @@ import { NodeTable } from './node-table.ts';
 import type { Prefixes } from './prefixes.ts';
 import { readMark } from '../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, setRegister } from '../../../crdts/types/register.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 
 /** The node id and actor under which a leaf writes. */
 export interface WriterId {

@@ -18,7 +18,7 @@
  *
  * Limitations: a cluster with spaces cannot move. A node of an earlier release follows only its founder.
  */
-import type { OrderedStore } from '../../../crdts/store.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import { GENERATION_MAX } from '../protocol/messages.ts';
 import { isCurrent } from './membership.ts';

@@ -4,10 +4,10 @@
  *
  * A record can come from any peer, so a malformed one is ignored and never thrown.
  */
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { NAME_CHARS_MAX } from '../protocol/messages.ts';
 import {

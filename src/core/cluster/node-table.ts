@@ -12,14 +12,14 @@
  * Older builds change records without updating the index. That also changes the clock, so the hash shows that the index
  * must be rebuilt. The index only points to records, which are always read and believed over it.
  */
-import type { Actor } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { hashBytes, isHashOf } from '../../../crdts/hashed-clock.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import { NO_BYTES, type StoredRecord } from '../../../crdts/record.ts';
-import { SortedMap } from '../../../crdts/sorted-map.ts';
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
-import { endOfKeys } from '../../../crdts/stored-map.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { hashBytes, isHashOf } from '../../../crdts/causality/hashed-clock.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import { NO_BYTES, type StoredRecord } from '../../../crdts/records/record.ts';
+import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { type NodeRecord, NODES, pathOfNode, recordOf, REMOVALS, runOf } from './node-record.ts';
 
 /** With more index entries than this, the index is stored. Reading that many records takes about 5 ms. */

@@ -8,12 +8,12 @@
  * An id is `<timestamp>-<actor>-<n>` of a refused event, in hexadecimal digits of fixed width. The events of a batch
  * share the first two.
  */
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { type Actor, type Dot, formatActor, parseActor } from '../../../crdts/dot.ts';
-import { type ParsedPath, type Path, SYSTEM } from '../../../crdts/path.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { type Actor, type Dot, formatActor, parseActor } from '../../../crdts/causality/dot.ts';
+import { type ParsedPath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 
 export const NOTICES: Path = `${SYSTEM}o\xfe`;
 

@@ -7,10 +7,10 @@
  * A user token (version 2) lives for a limited time, so a revocation that concerns only such tokens expires after the
  * last of them. The records therefore number at most one per user and one per token revoked in the last 31 days.
  */
-import { toByteString } from '../../../crdts/bytes.ts';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import { ofKind } from '../../../crdts/record.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { ofKind } from '../../../crdts/records/record.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 
 export const REVOKED: Path = `${SYSTEM}t`;

@@ -5,7 +5,7 @@
  *
  * The rights inside a space are an ordinary grant, so a space's replica enforces them as the default space's does.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { SpaceAccess } from '../protocol/space-preamble.ts';
 import { type Grant, writableOf } from './grants.ts';
 import { eitherOf } from './prefixes.ts';

@@ -1,6 +1,6 @@
 /** The names of spaces. A name appears in URLs, tokens, logs and storage keys, so it is short and printable. */
-import { encodeUtf8 } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 
 /** In UTF-8. A page of 200 directory rows must fit one message. */
 export const SPACE_NAME_BYTES_MAX = 200;

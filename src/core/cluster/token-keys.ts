@@ -8,8 +8,8 @@
  * Invariant: in doubt, a token has not ended. Concurrent notes add up, and a token without a note never counts as ended.
  * The records lie among those of the token list (tokens.ts), where earlier releases skip them as malformed.
  */
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 
 export const TOKEN_KEYS: Path = `${SYSTEM}Tk`;

@@ -10,10 +10,10 @@
  * because an expired token is refused in any case. User tokens are not listed, and their revocations expire
  * (revocations.ts).
  */
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
 import { decodeValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import type { Grant } from './grants.ts';
 import { REVOCATION_MS, REVOKED } from './revocations.ts';

@@ -6,9 +6,9 @@
  *
  * A used invitation has a record until a day after the invitation expires, so that no other member accepts it.
  */
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import { ofKind } from '../../../crdts/record.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { ofKind } from '../../../crdts/records/record.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 import type { Identity } from './identity.ts';
 

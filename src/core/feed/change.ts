@@ -1,6 +1,6 @@
 /** What a change feed delivers. This file has only types, so that the client's declarations can use them. */
-import type { TypeName } from '../../../crdts/path.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { TypeName } from '../../../crdts/encoding/path.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 
 /** Who made a write, and when. */
 export interface FeedWriter {

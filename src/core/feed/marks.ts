@@ -9,13 +9,13 @@
  * A *mark* says how far one space has been delivered. An older mark only causes repeats, so a record that is missing or
  * unreadable counts as none. A feed that starts again takes a new *generation*, and the records of the old one are removed.
  */
-import { decodeUtf8, encodeUtf8, fromByteString, Reader, toByteString, Writer } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { hasCode } from '../../../crdts/error.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import { decodeUtf8, encodeUtf8, fromByteString, Reader, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { readHash, writeHash } from '../protocol/spaces.ts';
 import { FEED_RECORDS } from '../replica/links/parking.ts';
 

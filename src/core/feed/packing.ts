@@ -1,9 +1,9 @@
 /**
- * Encodes the messages and positions of feeds. They are values (crdts/value.ts) without the limits on size and depth,
+ * Encodes the messages and positions of feeds. They are values (crdts/encoding/value.ts) without the limits on size and depth,
  * because the whole value of a key is made of many stored ones.
  */
-import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
-import { readValue, type Value, writeValue } from '../../../crdts/value.ts';
+import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
+import { readValue, type Value, writeValue } from '../../../crdts/encoding/value.ts';
 
 /** No value starts with these bytes. */
 const [ARRAY, OBJECT] = [0xfd, 0xfe];

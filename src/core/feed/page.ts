@@ -7,10 +7,10 @@
  * all keys in order. Its position is the clock at its start, so the walk after it finds what changed meanwhile.
  * replica/data/feed.ts does the same for a watch, record by record and in one process.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { endOfPrefix, keyPrefixOf, keyRange, nameAt, type Path } from '../../../crdts/path.ts';
-import { isTransferPath } from '../../../crdts/stock-path.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { endOfPrefix, keyPrefixOf, keyRange, nameAt, type Path } from '../../../crdts/encoding/path.ts';
+import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX, type WholeKey, wholeKeys } from '../inspect/listing.ts';
 import type { ClockBases } from '../sync/clock-bases.ts';
 import { isBelow } from '../sync/watermarks.ts';

@@ -2,8 +2,8 @@
  * Keeps the tombstones that a feed has yet to deliver. Without them, every delete that a consumer misses by a second
  * would make it list the whole space. This only saves work: a feed is correct whenever a tombstone is dropped (page.ts).
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Engine } from '../../../crdts/engine.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { IsUnread } from '../replica/contract.ts';
 import { covers, type Head, headsIn, markOf, pathOfMark, staleSinceMs, valueAt } from './marks.ts';
 

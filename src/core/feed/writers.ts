@@ -1,8 +1,8 @@
 /** Finds who made a write, from the records of the space alone. The space need not be loaded. */
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { authorsIn } from '../cluster/authors.ts';
 import { NodeTable } from '../cluster/node-table.ts';
 import { hasReissues, reissueAt } from '../replica/rules/notes.ts';

@@ -1,7 +1,7 @@
 /** Reports a replica's clock by actor, with the node behind each actor. */
-import { type Actor, formatActor } from '../../../crdts/dot.ts';
-import { type Clock, dotCountOf } from '../../../crdts/clock.ts';
-import { hashOf } from '../../../crdts/hashed-clock.ts';
+import { type Actor, formatActor } from '../../../crdts/causality/dot.ts';
+import { type Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import { hashOf } from '../../../crdts/causality/hashed-clock.ts';
 import type { ActorReport, ClockReport, PageOptions } from './reports.ts';
 import { actorOfToken, LIMIT_DEFAULT } from './place.ts';
 import { nameOf, type Subject } from './subject.ts';

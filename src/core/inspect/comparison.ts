@@ -5,8 +5,8 @@
  * Of the events that `from` has and `to` lacks, only those that this replica has too can be listed as records. The
  * others are counted. The clock of a member that is not connected is as old as the last contact with it.
  */
-import { Clock, dotCountOf } from '../../../crdts/clock.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { recordsWith } from './differences.ts';
 import type { ValueBudget } from './place.ts';
 import type { ComparedMember, Comparison, PageOptions } from './reports.ts';

@@ -1,7 +1,7 @@
 /** Counts the records and bytes in a range of paths, up to a limit. */
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
 import { readableRows } from './readable.ts';
 import type { Contents } from './reports.ts';
 

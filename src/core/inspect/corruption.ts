@@ -1,8 +1,8 @@
-import type { Engine } from '../../../crdts/engine.ts';
-import { checkRecord } from '../../../crdts/check.ts';
-import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
-import { keyOfDot } from '../../../crdts/records.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { checkRecord } from '../../../crdts/records/check.ts';
+import { parsePath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
+import { keyOfDot } from '../../../crdts/records/records.ts';
 
 export type Corruption =
   | 'record-unreadable'

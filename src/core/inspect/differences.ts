@@ -7,11 +7,11 @@
  * delete whose tombstone has been garbage-collected does not appear. The result sets `mayMissDeletes` if there may be
  * such deletes. The only way to find them is to compare the two replicas' contents (digests.ts).
  */
-import { Clock, dotCountOf } from '../../../crdts/clock.ts';
-import { readStored } from '../../../crdts/corruption.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import { readStored } from '../../../crdts/errors/corruption.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { plainNumber } from './reading.ts';
 import type { Differences, DifferingDot, DifferingRecord, PageOptions } from './reports.ts';

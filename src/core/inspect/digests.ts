@@ -10,8 +10,8 @@
  * checksums, because replicas remove them at different times.
  */
 import { hex } from '../protocol/terms.ts';
-import { PATHS_END } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { PATHS_END } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { bucketOf, Fingerprint, PATH_BUCKETS } from '../repair/fingerprint.ts';
 import type { BucketDigests, PageOptions, RecordDigest, RecordDigests } from './reports.ts';
 import { clockHash } from './clocks.ts';

@@ -1,7 +1,7 @@
 /** Reads the records behind a page of dots. Each record is read once, however many of the dots it holds. */
-import type { HeldDot } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry, StoredRecord } from '../../../crdts/record.ts';
+import type { HeldDot } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry, StoredRecord } from '../../../crdts/records/record.ts';
 import type { ValueBudget } from './place.ts';
 
 export interface ReadRecord {

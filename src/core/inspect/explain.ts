@@ -9,18 +9,18 @@
  * Results are paged, because a set of a million elements has a million records. Each page is limited in records and in
  * bytes. Of a record with very many dots, only the first are listed.
  */
-import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
-import { dotCountOf } from '../../../crdts/clock.ts';
-import { endOf } from '../../../crdts/deadline.ts';
-import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/dot.ts';
-import { endOfPrefix, type ParsedPath, type Path, parsePath, typed } from '../../../crdts/path.ts';
-import { EMPTY_RECORD, type Entry, expiryOf, isExpired, type StoredRecord } from '../../../crdts/record.ts';
-import { isLedgerPath, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import { dotCountOf } from '../../../crdts/causality/clock.ts';
+import { endOf } from '../../../crdts/deadlines/deadline.ts';
+import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/causality/dot.ts';
+import { endOfPrefix, type ParsedPath, type Path, parsePath, typed } from '../../../crdts/encoding/path.ts';
+import { EMPTY_RECORD, type Entry, expiryOf, isExpired, type StoredRecord } from '../../../crdts/records/record.ts';
+import { isLedgerPath, stockPrefix, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { chainOf } from '../../../crdts/types/counter.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
-import type { Value } from '../../../crdts/value.ts';
+import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { isMark } from '../sync/reset-tombstones.ts';
 import type { ExplainOptions, ExplainedDot, ExplainedRecord, Explanation } from './reports.ts';
 import { type DotOutcome, outcomesOf, marksOf, RULES } from './outcome.ts';

@@ -3,9 +3,9 @@
  * request scans a limited number of records and returns a cursor, even if it found nothing. `expiring` scans the expiry
  * index instead, soonest first. Each search is a generator that yields every few milliseconds.
  */
-import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
-import { PATHS_END } from '../../../crdts/engine.ts';
-import { isPresent } from '../../../crdts/handles.ts';
+import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import { PATHS_END } from '../../../crdts/engine/engine.ts';
+import { isPresent } from '../../../crdts/handles/handles.ts';
 import {
   endOfPrefix,
   keyRange,
@@ -14,12 +14,12 @@ import {
   type Path,
   parsePath,
   SYSTEM,
-} from '../../../crdts/path.ts';
-import { type Entry, expiryOf, liveEntries, type StoredRecord } from '../../../crdts/record.ts';
-import { stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
+} from '../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, liveEntries, type StoredRecord } from '../../../crdts/records/record.ts';
+import { stockPrefix, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { rivals } from '../../../crdts/types/register.ts';
 import { isOff } from '../../../crdts/types/toggle.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import type { FindOptions, Findable, Found, FoundRecord } from './reports.ts';
 import { bytesOf, contentsOf } from './contents.ts';

@@ -4,14 +4,14 @@
  * Only the member that accepts a batch sees it whole. It writes a *note* for each such take, with the other keys of the
  * batch. A note is a system record, so all holders have it and no leaf does. It decides nothing.
  */
-import { fromByteString } from '../../../crdts/bytes.ts';
-import { crc32 } from '../../../crdts/crc32.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { type Edit, type Engine, isCorruptionError } from '../../../crdts/engine.ts';
-import { endOfPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../crdts/record.ts';
-import { isHappened, placeOfStock, stockRecordAt } from '../../../crdts/stock-path.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { fromByteString } from '../../../crdts/encoding/bytes.ts';
+import { crc32 } from '../../../crdts/encoding/crc32.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { type Edit, type Engine, isCorruptionError } from '../../../crdts/engine/engine.ts';
+import { endOfPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
+import { isHappened, placeOfStock, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
+import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { digits } from '../cluster/notices.ts';

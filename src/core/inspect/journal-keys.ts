@@ -1,6 +1,6 @@
 /** Where the journal (journal.ts) is stored. A page without a journal needs only this, to erase an earlier one. */
-import type { OrderedStore } from '../../../crdts/store.ts';
-import { StoredMap } from '../../../crdts/stored-map.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
+import { StoredMap } from '../../../crdts/ordered/stored-map.ts';
 
 /** Entries removed per step when the journal is erased. */
 const PAGE = 1_000;

@@ -12,13 +12,19 @@
  *
  * Each entry stores the total size of all earlier entries, so enforcing the limits needs no separate counter on disk.
  */
-import { Reader, toByteString, Writer } from '../../../crdts/bytes.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import { type Engine, keyOfNumber, numberOfKey } from '../../../crdts/engine.ts';
-import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
-import { type Entry, ofKind, type StoredRecord, readStoredRecord, writeStoredRecord } from '../../../crdts/record.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
-import type { StoredMap } from '../../../crdts/stored-map.ts';
+import { Reader, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { type Engine, keyOfNumber, numberOfKey } from '../../../crdts/engine/engine.ts';
+import { parsePath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import {
+  type Entry,
+  ofKind,
+  type StoredRecord,
+  readStoredRecord,
+  writeStoredRecord,
+} from '../../../crdts/records/record.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
+import type { StoredMap } from '../../../crdts/ordered/stored-map.ts';
 import { chainBegin } from '../../../crdts/types/counter.ts';
 import { eraseJournal, journalMapsIn, KEYS_END } from './journal-keys.ts';
 

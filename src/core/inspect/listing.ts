@@ -7,9 +7,9 @@
  *
  * As with a store scan, concurrent writes may or may not be visible.
  */
-import type { Engine } from '../../../crdts/engine.ts';
-import { isPresent } from '../../../crdts/handles.ts';
-import { valueOfFields } from '../../../crdts/list-fields.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { isPresent } from '../../../crdts/handles/handles.ts';
+import { valueOfFields } from '../../../crdts/lists/list-fields.ts';
 import {
   elementPath,
   endOfName,
@@ -25,11 +25,11 @@ import {
   typed,
   type TypeName,
   typeNameOf,
-} from '../../../crdts/path.ts';
-import type { Entry, StoredRecord } from '../../../crdts/record.ts';
-import { Ledger } from '../../../crdts/stock-ledger.ts';
-import { isTransferPath, STOCK, stockRecordAt } from '../../../crdts/stock-path.ts';
-import type { Value } from '../../../crdts/value.ts';
+} from '../../../crdts/encoding/path.ts';
+import type { Entry, StoredRecord } from '../../../crdts/records/record.ts';
+import { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
+import { isTransferPath, STOCK, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type {
   ElementOptions,
   ElementPage,

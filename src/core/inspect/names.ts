@@ -2,7 +2,7 @@
  * Converts between paths and the names of keys and fields, also for corrupt paths. Watches and exports need this, so a
  * page loads it at once. The rest of place.ts loads with the inspector.
  */
-import { fromByteString } from '../../../crdts/bytes.ts';
+import { fromByteString } from '../../../crdts/encoding/bytes.ts';
 import {
   endOfName,
   fieldPrefix,
@@ -12,7 +12,7 @@ import {
   type Path,
   typed,
   typeOf,
-} from '../../../crdts/path.ts';
+} from '../../../crdts/encoding/path.ts';
 
 /** Returns the path prefix of everything under a key or a nested field. Throws `PathTooLong`, `InvalidValue`. */
 export function prefixOf(key: string, fields: readonly string[]): Path {

@@ -12,9 +12,9 @@
  *
  * All dots of a record are concurrent, because an event replaces the events it has seen.
  */
-import type { Actor } from '../../../crdts/dot.ts';
-import type { ParsedPath } from '../../../crdts/path.ts';
-import { type Entry, expiryOf, isExpired, liveEntries, ofKind } from '../../../crdts/record.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { ParsedPath } from '../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, isExpired, liveEntries, ofKind } from '../../../crdts/records/record.ts';
 import {
   type Chain,
   chainOf,
@@ -26,7 +26,7 @@ import {
 import { isLink } from '../../../crdts/types/counter-links.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
 import { isOff, isOn } from '../../../crdts/types/toggle.ts';
-import { DEFAULT, rankOf, RESTORED, wallMsOf } from '../../../crdts/timestamp.ts';
+import { DEFAULT, rankOf, RESTORED, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { Outcome } from './reports.ts';
 import { duration } from './subject.ts';
 

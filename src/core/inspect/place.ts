@@ -3,15 +3,15 @@
  * Also encodes page cursors as opaque text.
  */
 import { hex, unhex } from '../protocol/terms.ts';
-import { fromByteString, toByteString } from '../../../crdts/bytes.ts';
-import { readStored } from '../../../crdts/corruption.ts';
-import { type Actor, type Dot, formatDot, parseActor } from '../../../crdts/dot.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
-import { widthOf } from '../../../crdts/records.ts';
-import { placeOfStock } from '../../../crdts/stock-path.ts';
-import type { Value } from '../../../crdts/value.ts';
+import { fromByteString, toByteString } from '../../../crdts/encoding/bytes.ts';
+import { readStored } from '../../../crdts/errors/corruption.ts';
+import { type Actor, type Dot, formatDot, parseActor } from '../../../crdts/causality/dot.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
+import { widthOf } from '../../../crdts/records/records.ts';
+import { placeOfStock } from '../../../crdts/stocks/stock-path.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { MEMBER_ATTEMPTS } from '../quorum/attempt-notes.ts';
 import { NOTICES } from '../cluster/notices.ts';

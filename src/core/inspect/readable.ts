@@ -3,12 +3,12 @@
  * corrupt if its row decodes but its path or a value is invalid. For all-or-nothing reads use validated-rows.ts,
  * which throws at the first corrupt record.
  */
-import { DotIndex } from '../../../crdts/dot-index.ts';
-import { type Engine, isCorruptionError } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
+import { DotIndex } from '../../../crdts/engine/dot-index.ts';
+import { type Engine, isCorruptionError } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../crdts/ordered/store.ts';
 import { isLegible } from './corruption.ts';
 
 export interface ReadableRange {

@@ -1,10 +1,10 @@
 /** Computes a record's value by the rule of its type. */
-import type { ParsedPath } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import type { ParsedPath } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { counterValue, isCounterPresent } from '../../../crdts/types/counter.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 
 /**

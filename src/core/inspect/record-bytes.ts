@@ -2,8 +2,8 @@
  * The size of a record, as quotas and usage reports count it. Each live value counts with its path and its payload. The
  * description of a file also counts with the file's size. Tombstones do not count.
  */
-import { endOfName, type Path, typeOf } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import { endOfName, type Path, typeOf } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../protocol/files.ts';
 

@@ -2,8 +2,8 @@
  * The result types of the inspector: plain values that match the JSON in docs/reference/HTTP.md. They are separate from
  * the code that produces them because `hearsay/client` uses the types without loading that code.
  */
-import type { ParsedPath, TypeName } from '../../../crdts/path.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { ParsedPath, TypeName } from '../../../crdts/encoding/path.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 
 /** `stock` stands for all records of a stock, in `explain` and `find`. */
 export type RecordType = ParsedPath['type'] | 'stock' | 'system';

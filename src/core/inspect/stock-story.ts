@@ -1,14 +1,14 @@
 /**
- * Explains a stock as one value. Its ledger (crdts/stock-path.ts) becomes one account per holder:
+ * Explains a stock as one value. Its ledger (crdts/stocks/stock-path.ts) becomes one account per holder:
  *
  *     till    added 5, taken 1, given 2     share 2
  *     cellar  received 2, taken 3           share 0, overdrawn by 1
  */
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { Ledger } from '../../../crdts/stock-ledger.ts';
-import { type Line, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
+import { type Line, stockPrefix, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
+import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
 import { plainNumber } from './reading.ts';

@@ -1,7 +1,7 @@
 /** Lists stocks with their shares, for `inspect().stocks()`. It reads all records under the prefix to find them. */
-import { endOfPrefix, keyRange, type Path } from '../../../crdts/path.ts';
-import { Ledger } from '../../../crdts/stock-ledger.ts';
-import { isCarrier, placeOfStock, stockPrefix, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { endOfPrefix, keyRange, type Path } from '../../../crdts/encoding/path.ts';
+import { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
+import { isCarrier, placeOfStock, stockPrefix, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import type { Role } from '../protocol/terms.ts';
 import { type HappenedTake, latestTakes } from './happened-takes.ts';
 import { LIMIT_DEFAULT, pathOfToken, pathToken } from './place.ts';

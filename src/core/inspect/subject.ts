@@ -5,13 +5,13 @@
  * garbage collection rule (src/core/sync/tombstones.ts) and the clocks that peers have advertised. They duplicate no rule
  * and never write.
  */
-import type { Deadline } from '../../../crdts/deadline.ts';
+import type { Deadline } from '../../../crdts/deadlines/deadline.ts';
 import type { PeerReport } from '../protocol/terms.ts';
-import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { AHEAD_MAX_MS, type Timestamp, wallMsOf } from '../../../crdts/timestamp.ts';
+import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { AHEAD_MAX_MS, type Timestamp, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { Wait } from '../sync/tombstones.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
 import type { Identity } from '../cluster/identity.ts';

@@ -1,8 +1,8 @@
 /** All-or-nothing reads, for callers that need a whole value and must fail if part of it is corrupt. */
-import { corruptRecordError } from '../../../crdts/corruption.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
+import { corruptRecordError } from '../../../crdts/errors/corruption.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
 import { isLegible } from './corruption.ts';
 
 /** Like `engine.rows`. Throws `RecordDamaged`, also if a row decodes but its path or a value is invalid. */

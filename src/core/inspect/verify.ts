@@ -21,17 +21,17 @@
  */
 import { corruptionOf } from './corruption.ts';
 import { hex } from '../protocol/terms.ts';
-import { fromByteString } from '../../../crdts/bytes.ts';
-import { type Clock, clockOf } from '../../../crdts/clock.ts';
-import { type Dot, formatDot } from '../../../crdts/dot.ts';
-import { DotIndex } from '../../../crdts/dot-index.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { type Engine, keyOfNumber, numberOfKey, PATHS_END } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { type Entry, expiryOf, ofKind, type StoredRecord } from '../../../crdts/record.ts';
-import { dotOfKey, isWide, keyOfDot } from '../../../crdts/records.ts';
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
-import { endOfKeys } from '../../../crdts/stored-map.ts';
+import { fromByteString } from '../../../crdts/encoding/bytes.ts';
+import { type Clock, clockOf } from '../../../crdts/causality/clock.ts';
+import { type Dot, formatDot } from '../../../crdts/causality/dot.ts';
+import { DotIndex } from '../../../crdts/engine/dot-index.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { type Engine, keyOfNumber, numberOfKey, PATHS_END } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
+import { dotOfKey, isWide, keyOfDot } from '../../../crdts/records/records.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { COPY_NAME_KEY, IDENTITY_KEY } from '../cluster/identity.ts';
 import { CHECKSUMMED_KEYS, readChecksummed } from '../sync/checksummed.ts';

@@ -1,6 +1,6 @@
 /** Validates agreement operations, and says which permission each needs. Names are also checked when decoding. */
-import { encodeUtf8 } from '../../../crdts/bytes.ts';
-import { HearsayError, overLimit } from '../../../crdts/error.ts';
+import { encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { ATTEMPTS_MAX, NAME_BYTES_MAX, TTL_MS_MAX, TTL_MS_MIN, VALUE_BYTES_MAX } from './agreement.ts';
 import type { Operation, RowKind, RowRange } from './agreement.ts';
 

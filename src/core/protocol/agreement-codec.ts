@@ -3,8 +3,8 @@
  * part of the format: only append to them. Every `read…` function throws `Malformed` on invalid input, and returns
  * nothing that refers to the reader's buffer.
  */
-import { decodeUtf8, encodeUtf8, malformed, refuseUnless } from '../../../crdts/bytes.ts';
-import type { Reader, Writer } from '../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8, malformed, refuseUnless } from '../../../crdts/encoding/bytes.ts';
+import type { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
 import { checkOperation, isAscii, isNameText, isRequestId, ROW_KINDS } from './agreement-check.ts';
 import { plainName, spaceOf } from './agreement-names.ts';
 import { ATTEMPTS_MAX, CHANGES_MAX, NAME_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from './agreement.ts';

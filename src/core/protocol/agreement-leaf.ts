@@ -10,7 +10,7 @@
  * A leaf in a named space first sends `enter`, and waits for a second `hello`. All names are then those of the space.
  * An older member closes the connection instead.
  */
-import { decodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { decodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import {
   readAnswer,
   readFlag,

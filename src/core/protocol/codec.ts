@@ -10,8 +10,8 @@
  * tuple (older builds ignore it). Any other change needs a new protocol version.
  */
 import { Packr, Unpackr } from 'msgpackr/index-no-eval';
-import { malformed } from '../../../crdts/bytes.ts';
-import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { malformed } from '../../../crdts/encoding/bytes.ts';
+import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
 import { decompress } from './compression.ts';
 import { unreachable } from './unreachable.ts';
 import {

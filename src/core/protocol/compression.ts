@@ -17,7 +17,7 @@
  *
  * Rows of one shape repeat at one distance, and differ in a byte here and there. Such a step takes two bytes.
  */
-import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { FRAME_BYTES_MAX } from './messages.ts';
 
 /** The offsets of a section's first byte, and of the byte after its last. */

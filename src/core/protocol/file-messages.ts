@@ -2,7 +2,7 @@
  * Encodes the messages of the file protocol (files.ts). Each is the byte `F`, the length of a JSON header in two bytes,
  * the header, and a payload.
  */
-import { concat, malformed } from '../../../crdts/bytes.ts';
+import { concat, malformed } from '../../../crdts/encoding/bytes.ts';
 import type { FileHeader } from './files.ts';
 
 /** `F`. No sync message starts with it. */

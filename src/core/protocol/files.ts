@@ -14,7 +14,7 @@
  * Requests travel on a connection of their own, so they never queue ahead of sync messages. file-messages.ts has their
  * encoding. Every request is idempotent.
  */
-import { type HearsayError, overLimit } from '../../../crdts/error.ts';
+import { type HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import type { Level } from './terms.ts';
 
 /** The size limit of a file: 100 MiB. */

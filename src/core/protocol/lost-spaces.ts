@@ -9,7 +9,7 @@
  *
  * A second channel carries no message. The member closes it when the leaf should ask again.
  */
-import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 
 export const LOST_QUERY = 'lost=1';
 export const DOUBT_QUERY = 'lost=when';

@@ -120,7 +120,7 @@ export interface Ask {
   readonly type: 'ask';
   readonly shard: number;
   /**
-   * Null requests nothing, and empty requests everything. A tally (crdts/clock-sketch.ts) requests a sketch. Otherwise
+   * Null requests nothing, and empty requests everything. A tally (crdts/causality/clock-sketch.ts) requests a sketch. Otherwise
    * it holds a hash per bucket of actors, and requests the buckets that differ.
    */
   readonly clock: Uint8Array | null;

@@ -10,7 +10,7 @@
  * A member refuses by closing the connection. The leaf sends nothing else until it has the answer. A member that does
  * not know spaces says hello at once, and so never receives the leaf's data. Later versions may append fields.
  */
-import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { NODE_ID_BYTES } from './messages.ts';
 import { COPIES_MAX, type CopyCount, ENTRIES_MAX, type HolderList, readList, writeList } from './spaces.ts';
 import { hex, unhex } from './terms.ts';

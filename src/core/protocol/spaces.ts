@@ -8,7 +8,7 @@
  * A release with a fixed number of copies must not act on a changed number, or on zones. A message that depends on them
  * has `LATER` added to its type, so that such a release ignores it.
  */
-import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { NODE_ID_BYTES } from './messages.ts';
 import { hex, unhex } from './terms.ts';
 import { unreachable } from './unreachable.ts';

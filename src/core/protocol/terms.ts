@@ -1,8 +1,8 @@
 /**
  * Types that all modules share: time, roles and ids, requests, and the effects that a replica asks its host to perform.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Path } from '../../../crdts/path.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 
 /** A machine's monotonic clock and wall clock, passed in with every event. */
 export interface Now {

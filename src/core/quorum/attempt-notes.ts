@@ -8,14 +8,14 @@
  * The path has the id, the expiry time and the node, so the attempts of one id are neighbours in the order of time.
  * Earlier releases store and expire the notes without reading them.
  */
-import { fromByteString, Reader, refuseUnless, toByteString, Writer } from '../../../crdts/bytes.ts';
-import { unlessMalformed } from '../../../crdts/corruption.ts';
-import { crc32 } from '../../../crdts/crc32.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { PATH_BYTES_MAX, type Path, SYSTEM } from '../../../crdts/path.ts';
-import { ofKind, type StoredRecord } from '../../../crdts/record.ts';
-import { keyOfNumber } from '../../../crdts/records.ts';
-import type { Timestamp } from '../../../crdts/timestamp.ts';
+import { fromByteString, Reader, refuseUnless, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
+import { unlessMalformed } from '../../../crdts/errors/corruption.ts';
+import { crc32 } from '../../../crdts/encoding/crc32.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { PATH_BYTES_MAX, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
+import { keyOfNumber } from '../../../crdts/records/records.ts';
+import type { Timestamp } from '../../../crdts/causality/timestamp.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 

@@ -2,14 +2,14 @@
  * Records what the edits of one batch do, for its attempt note (attempt-notes.ts). An edit is a function of the record
  * that it finds, so its effect is known only while it is applied.
  */
-import { Reader } from '../../../crdts/bytes.ts';
-import type { Decision, Edit, Engine } from '../../../crdts/engine.ts';
-import { isCounterPath } from '../../../crdts/large-counters.ts';
-import { ITEM } from '../../../crdts/list-fields.ts';
-import { endOfName, endOfPrefix, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../crdts/path.ts';
-import { isPosition } from '../../../crdts/positions.ts';
-import { type Entry, NO_BYTES, without } from '../../../crdts/record.ts';
-import type { Timestamp } from '../../../crdts/timestamp.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import type { Decision, Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { isCounterPath } from '../../../crdts/engine/large-counters.ts';
+import { ITEM } from '../../../crdts/lists/list-fields.ts';
+import { endOfName, endOfPrefix, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../crdts/encoding/path.ts';
+import { isPosition } from '../../../crdts/lists/positions.ts';
+import { type Entry, NO_BYTES, without } from '../../../crdts/records/record.ts';
+import type { Timestamp } from '../../../crdts/causality/timestamp.ts';
 import { readTotals } from '../../../crdts/types/chains.ts';
 import { type Addition, digestOf, type Effects } from './attempt-notes.ts';
 
@@ -29,7 +29,7 @@ export class EffectRecorder {
   /** Returns an equivalent edit that reports here. Call it for all edits before the first is applied. */
   watch(edit: Edit): Edit {
     const { path, origin } = edit;
-    // An undo names what it restores, and so counts once by itself (crdts/restore.ts).
+    // An undo names what it restores, and so counts once by itself (crdts/records/restore.ts).
     if (path[0] === SYSTEM || typeof origin === 'object') return edit;
     const item = itemsAround(path).find((each) => !this.#engine.hasRecords(each, endOfPrefix(each)));
     return {

@@ -14,7 +14,7 @@
  *
  * Source: Gifford, *Weighted voting for replicated data* (1979). With R + W > N, every read overlaps every write.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Level } from '../protocol/terms.ts';
 
 export type { Level };

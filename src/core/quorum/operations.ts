@@ -15,16 +15,16 @@
  * A retry on a member that has not seen the first attempt writes again. Each attempt therefore leaves a note
  * (attempt-notes.ts), with which the members revert one of the two when they meet (replica/retries/duplicates.ts).
  */
-import { toByteString } from '../../../crdts/bytes.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { type Claim, FairShare, OWNER_USER } from '../cluster/fair-share.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import type { Identity } from '../cluster/identity.ts';
-import { type Entry, liveEntries } from '../../../crdts/record.ts';
-import type { Value } from '../../../crdts/value.ts';
+import { type Entry, liveEntries } from '../../../crdts/records/record.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 import {
   attemptIn,

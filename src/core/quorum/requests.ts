@@ -34,11 +34,11 @@
  * Source: DeCandia et al., *Dynamo* (2007), §4.5 (R, W, N) and §5 (read repair).
  */
 import type { Effect, Now, Outcome, PathRange, RequestId, WriteFailure } from '../protocol/terms.ts';
-import { Clock, clockOf } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { keyRange } from '../../../crdts/path.ts';
-import { NO_BYTES, type SentRecord } from '../../../crdts/record.ts';
+import { Clock, clockOf } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { keyRange } from '../../../crdts/encoding/path.ts';
+import { NO_BYTES, type SentRecord } from '../../../crdts/records/record.ts';
 import { readIds } from '../protocol/ids.ts';
 import { encodeClock } from '../sync/wire-clock.ts';
 import { bytesOf } from '../sync/answers.ts';

@@ -20,9 +20,9 @@
  * Source: Terry et al., *Session guarantees for weakly consistent replicated data* (1994).
  */
 import { hex, unhex } from '../protocol/terms.ts';
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
 
 /** The limit before text encoding, chosen so that a token fits in a header or a cookie. */

@@ -4,10 +4,10 @@
  * The digest is a hash for each of 64 buckets of actors, and the reply is the entries of the buckets that differ. That
  * costs a 64th of the clock per differing actor.
  */
-import { malformed } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import { hashOfActor } from '../../../crdts/hashed-clock.ts';
+import { malformed } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import { hashOfActor } from '../../../crdts/causality/hashed-clock.ts';
 
 const BUCKETS = 64;
 const HASH_BYTES = 8;

@@ -2,10 +2,10 @@
  * Collects the peers' versions of values during one repair (record-repair.ts), and applies those that are proven. Only
  * members compare contents, so a web page does not load this.
  */
-import { formatDot } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry, SentRecord } from '../../../crdts/record.ts';
+import { formatDot } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry, SentRecord } from '../../../crdts/records/record.ts';
 import type { Link } from '../sync/link.ts';
 import { Fingerprint } from './fingerprint.ts';
 import type { RecordRepair } from './record-repair.ts';

@@ -5,13 +5,19 @@
  * One side sends a *digest* of its clock, and the other replies with the shortest thing from which its own clock
  * follows:
  *
- * - To a tally, it replies with a sketch that is long enough for the estimated difference (crdts/clock-sketch.ts).
+ * - To a tally, it replies with a sketch that is long enough for the estimated difference (crdts/causality/clock-sketch.ts).
  * - A small clock, or one that differs almost everywhere, is sent whole.
  *
  * bucket-digest.ts serves the peers that know no sketches.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import { CELL_BYTES, estimateDifference, sketchOf, TALLY_BYTES, tallyOf } from '../../../crdts/clock-sketch.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import {
+  CELL_BYTES,
+  estimateDifference,
+  sketchOf,
+  TALLY_BYTES,
+  tallyOf,
+} from '../../../crdts/causality/clock-sketch.ts';
 import { bucketDigestOf, differingBuckets } from './bucket-digest.ts';
 
 /** The usual size of an actor's entry in a clock. */

@@ -10,8 +10,8 @@
  * Records with a time to live are excluded, because replicas remove expired records at different times. Whether a
  * record has a time to live depends only on its live dots, so a record may enter or leave the sum whenever it changes.
  */
-import { fromByteString, isSameBytes, Writer } from '../../../crdts/bytes.ts';
-import { EMPTY_RECORD, type Entry, expiryOf, type StoredRecord, without } from '../../../crdts/record.ts';
+import { fromByteString, isSameBytes, Writer } from '../../../crdts/encoding/bytes.ts';
+import { EMPTY_RECORD, type Entry, expiryOf, type StoredRecord, without } from '../../../crdts/records/record.ts';
 
 export const FINGERPRINT_BYTES = 16;
 

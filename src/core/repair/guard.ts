@@ -37,11 +37,11 @@
  * context that mentions the event is never pruned (`status` reports `hasResidue`). The comparison is still valid,
  * because the context reaches every member with its record, and there removes the same values that the event removed.
  */
-import type { Dot } from '../../../crdts/dot.ts';
-import { type HeldDot, PATHS_END } from '../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
-import { isWide } from '../../../crdts/records.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { type HeldDot, PATHS_END } from '../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
+import { isWide } from '../../../crdts/records/records.ts';
 import type { Core, Now } from '../sync/core.ts';
 import { Fingerprint } from './fingerprint.ts';
 

@@ -3,9 +3,9 @@
  * self-consistent, they exchange the sums of 256 buckets of paths, and each copies its records in the differing buckets
  * to the other. A copy only adds dots.
  */
-import { PATHS_END } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { SentRecord } from '../../../crdts/record.ts';
+import { PATHS_END } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { SentRecord } from '../../../crdts/records/record.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import type { Sender } from '../sync/sender.ts';

@@ -23,11 +23,11 @@
  * The state of a repair is stored beside the fingerprint until the repair ends. It must survive a restart, because
  * operators often restart a node that has a problem.
  */
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { type Entry, EMPTY_RECORD, type StoredRecord, without } from '../../../crdts/record.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, EMPTY_RECORD, type StoredRecord, without } from '../../../crdts/records/record.ts';
 import { Fingerprint, FINGERPRINT_BYTES } from './fingerprint.ts';
 
 export class RecordRepair {

@@ -7,11 +7,11 @@
  * An outgoing message is held back until the data that it describes is in a durable batch (src/core/sync/send-queue.ts). Peers
  * therefore never learn of data that is not durable.
  */
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
-import { WIDE_DOTS } from '../../../crdts/records.ts';
-import type { RowAccess } from '../../../crdts/row-access.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
+import { WIDE_DOTS } from '../../../crdts/records/records.ts';
+import type { RowAccess } from '../../../crdts/rows/row-access.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../crdts/ordered/store.ts';
 
 /** Changed paths recorded per batch. Beyond this, change feeds walk the dot index instead. */
 const CHANGED_PATHS_MAX = 100_000;

@@ -4,11 +4,11 @@
  * The fields are created from top to bottom. A component gets earlier ones as values, and later ones through closures.
  * What a component reports to several others goes through `ComponentEvents` (events.ts).
  */
-import { toByteString } from '../../../crdts/bytes.ts';
-import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { type Edit, Engine, type EngineObserver } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
+import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { type Edit, Engine, type EngineObserver } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { DETECTOR_PRESETS } from '../cluster/detector.ts';
 import { prefixesOf } from '../cluster/grants.ts';
 import { Identity } from '../cluster/identity.ts';

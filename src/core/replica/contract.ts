@@ -33,10 +33,10 @@ import type {
   Role,
   SyncState,
 } from '../protocol/terms.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { Grant, Proven } from '../cluster/grants.ts';
 import type { ListedToken, TokenEntry } from '../cluster/tokens.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
@@ -47,7 +47,7 @@ import type { JournalBounds } from '../inspect/journal.ts';
 import type { FeedPositions } from './data/feed.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Level } from '../quorum/levels.ts';
-import type { Clock } from '../../../crdts/clock.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { DataFile } from '../repair/guard.ts';
 import type { Expected } from './links/hello-exchange.ts';
 import type { RoleMaker } from './role.ts';

@@ -5,8 +5,8 @@
  *
  * An error in any of these steps closes the link, and affects nothing else.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { decodeFrame, type Frame } from '../protocol/codec.ts';
 import { readIds } from '../protocol/ids.ts';
 import type { Message } from '../protocol/messages.ts';

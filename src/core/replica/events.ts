@@ -6,13 +6,13 @@
  *     a link advances  → met → compared → ready → caught up → closed
  *     records arrive   → forwarding, and the timestamps of later writes
  */
-import { Clock, dotCountOf } from '../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import { isCorruptionError } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { StoredRecord, SentRecord } from '../../../crdts/record.ts';
-import { isEntered, wallMsOf } from '../../../crdts/timestamp.ts';
+import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { isCorruptionError } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
+import { isEntered, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { Hello } from '../protocol/messages.ts';
 import { isJoining } from '../sync/joining-round.ts';
 import type { Link } from '../sync/link.ts';

@@ -1,6 +1,6 @@
 /** The role of a leaf (role.ts). It serves nobody. It uploads its batches, keeps the refused ones, and reuses a writer id. */
-import type { Path } from '../../../crdts/path.ts';
-import type { SentRecord } from '../../../crdts/record.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { SentRecord } from '../../../crdts/records/record.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Journal } from '../inspect/journal.ts';
 import type { Answers } from '../sync/answers.ts';

@@ -3,10 +3,10 @@
  * It also serves connected leaves: it checks their rights, validates their input, judges their writes, finds the records
  * that they hold and those that were removed, and stores their writer ids for reuse.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord, SentRecord } from '../../../crdts/record.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
 import { Authors } from '../cluster/authors.ts';
 import { userNamedIn } from '../cluster/fair-share.ts';
 import type { LeafRights } from '../cluster/grants.ts';

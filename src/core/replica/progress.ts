@@ -5,7 +5,7 @@
  *     tick      when time has passed: links, requests, removals and consistency checks
  *     sweep     about once a second, within a tick: tombstones, clone detection and expiry
  */
-import { isCorruptionError } from '../../../crdts/engine.ts';
+import { isCorruptionError } from '../../../crdts/engine/engine.ts';
 import type { Now } from '../protocol/terms.ts';
 import type { Components } from './components.ts';
 import type { Peer } from './links/peer.ts';

@@ -12,11 +12,11 @@
  *     role.ts             what differs between a member and a leaf
  *     node-operations.ts  membership and tokens, which concern the node rather than one space
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { type Grant, permits, prefixesOf, type Proven } from '../cluster/grants.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';

@@ -4,9 +4,9 @@
  * The replica imports neither role; its creator passes one in (roles.ts, leaf-role.ts). A web page, which is always a
  * leaf, therefore does not load that code.
  */
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord, SentRecord } from '../../../crdts/record.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Tokens } from '../cluster/tokens.ts';
 import type { Journal, JournalBounds } from '../inspect/journal.ts';

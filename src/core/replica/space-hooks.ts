@@ -2,9 +2,9 @@
  * The interface through which a replica runs as one copy of a named space. src/core/spaces/space-replica.ts implements it,
  * and the replica's creator passes it in, so a program that opens no space does not load that code.
  */
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
 import type { Identity, IdentityOptions } from '../cluster/identity.ts';
 import type { Requests } from '../quorum/requests.ts';
 import type { Core, Now } from '../sync/core.ts';

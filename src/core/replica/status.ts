@@ -4,8 +4,8 @@
  * It only reads, so calling it never changes the replica's behaviour.
  */
 import { hex, type LinkStatus, type Now } from '../protocol/terms.ts';
-import { dotCountOf } from '../../../crdts/clock.ts';
-import { formatActor } from '../../../crdts/dot.ts';
+import { dotCountOf } from '../../../crdts/causality/clock.ts';
+import { formatActor } from '../../../crdts/causality/dot.ts';
 import { isCurrent, type MemberEntry } from '../cluster/membership.ts';
 import type { Journal } from '../inspect/journal.ts';
 import type { Subject } from '../inspect/subject.ts';
@@ -14,7 +14,7 @@ import type { Core } from '../sync/core.ts';
 import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import type { Tombstones, Other } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
-import { hashBytes } from '../../../crdts/hashed-clock.ts';
+import { hashBytes } from '../../../crdts/causality/hashed-clock.ts';
 import type { Contents } from './checks/contents.ts';
 import type { MemberReport, ReplicaMeasures, ReplicaStatus } from './contract.ts';
 import type { Counts } from './counts.ts';

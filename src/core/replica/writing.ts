@@ -7,15 +7,15 @@
  * normally new, which ensures that no dot is reused. The exception is a leaf, which may continue where an earlier actor
  * stopped (own-writer-id.ts).
  */
-import type { DotSet } from '../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { deletedNames } from '../../../crdts/deleted-names.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import { NO_BYTES, ofKind, pushed, without } from '../../../crdts/record.ts';
-import type { Run, TimedValue } from '../../../crdts/records.ts';
-import { HybridTime } from '../../../crdts/timestamp.ts';
-import { eventsOf } from '../../../crdts/origin.ts';
+import type { DotSet } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { deletedNames } from '../../../crdts/records/deleted-names.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { NO_BYTES, ofKind, pushed, without } from '../../../crdts/records/record.ts';
+import type { Run, TimedValue } from '../../../crdts/records/records.ts';
+import { HybridTime } from '../../../crdts/causality/timestamp.ts';
+import { eventsOf } from '../../../crdts/records/origin.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { History } from '../sync/upload/history.ts';

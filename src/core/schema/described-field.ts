@@ -1,5 +1,5 @@
 /** Reads and checks the values of one field: with the app's code if this process has it, and otherwise by its description. */
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { FieldCode, FieldDescription, Reading } from './description.ts';
 import { misfitOf } from './value-types.ts';
 

@@ -8,7 +8,7 @@
  *
  * This is a stored format (published.ts). Add only optional properties, because earlier releases ignore them.
  */
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 
 export const FIELD_TYPES = ['register', 'counter', 'stock', 'set'] as const;
 export const VALUE_KINDS = [

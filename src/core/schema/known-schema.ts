@@ -1,6 +1,6 @@
 /** What one member knows of the schema: the collections of its own rules, and then the published ones, the latest first. */
-import type { Engine } from '../../../crdts/engine.ts';
-import { hasCode } from '../../../crdts/error.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
 import type { KnownCollection } from './description.ts';
 import { collectionsIn, publishedEntry, SCHEMA_SOURCES, type SchemaSource } from './published.ts';

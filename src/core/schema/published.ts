@@ -5,10 +5,10 @@
  * The last write wins. During a rolling upgrade, the rules' record is therefore that of the member which started last. No
  * member writes it again in response, so two versions do not fight. Each member prefers its own rules anyway.
  */
-import { readStored } from '../../../crdts/corruption.ts';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import { readStored } from '../../../crdts/errors/corruption.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { decodeValue, removeRecord, rivals, setRegister } from '../../../crdts/types/register.ts';
 import type { CollectionDescription } from './description.ts';
 import { isCollectionDescription } from './well-formed.ts';

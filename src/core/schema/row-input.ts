@@ -7,9 +7,9 @@
  * A valid value is stored as it is. Any other is converted only if that loses nothing and has one meaning. A field that
  * the description lacks passes unchanged, because another version of the app may read it.
  */
-import { HearsayError } from '../../../crdts/error.ts';
-import { ID } from '../../../crdts/row-layout.ts';
-import type { Value } from '../../../crdts/value.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { ID } from '../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { DescribedCollection } from './catalog.ts';
 import type { DescribedField } from './described-field.ts';
 import type { ValueType } from './description.ts';

@@ -1,5 +1,5 @@
 /** Checks a value against the `ValueType` of a description, and names such a type for people. */
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { ValueKind, ValueType, Variant } from './description.ts';
 
 const KIND_NAMES: Readonly<Record<ValueKind, string>> = {

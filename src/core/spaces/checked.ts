@@ -4,9 +4,9 @@
  *
  * A stored value ends with the CRC-32 of its key and its other bytes.
  */
-import { concat, fromByteString, Reader, toByteString } from '../../../crdts/bytes.ts';
-import { crc32 } from '../../../crdts/crc32.ts';
-import type { Key } from '../../../crdts/store.ts';
+import { concat, fromByteString, Reader, toByteString } from '../../../crdts/encoding/bytes.ts';
+import { crc32 } from '../../../crdts/encoding/crc32.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
 import { keyOfNumber } from './keys.ts';
 
 const CHECKSUM_BYTES = 4;

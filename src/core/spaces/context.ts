@@ -3,8 +3,8 @@
  *
  * Whatever a member says about its directory or its holder lists must be durable first. `afterDurable` holds it back.
  */
-import { fromByteString } from '../../../crdts/bytes.ts';
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
+import { fromByteString } from '../../../crdts/encoding/bytes.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { shardOf } from '../cluster/placement.ts';
 import { SLOTS } from '../protocol/spaces.ts';
 import { hex, type Now } from '../protocol/terms.ts';

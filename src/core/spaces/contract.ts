@@ -12,9 +12,9 @@
  * call `SpacesOptions.wake`. The platform then calls `tick` once its current call has returned. So `Spaces` never calls
  * a copy from within that copy's own call, other than to read its state.
  */
-import type { Actor } from '../../../crdts/dot.ts';
-import type { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { MemberStatus } from '../cluster/membership.ts';
 import type { Effect, Now } from '../protocol/terms.ts';
 import type { Quorums } from './holder-list.ts';

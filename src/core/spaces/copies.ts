@@ -3,8 +3,8 @@
  * least recently used first. One that is used only once goes sooner (probation.ts). An unloaded space costs no memory
  * and no time.
  */
-import { toByteString } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { spaceDeleted } from '../cluster/space-name.ts';
 import type { ChannelMessage } from '../protocol/spaces.ts';
 import type { Pin } from './contract.ts';

@@ -4,9 +4,9 @@
  * Any replica can cause a commit of the shared store. The buffer keeps this copy's unfinished batch out of that commit.
  * It also lets a copy fail alone, because its half-applied writes can be dropped.
  */
-import type { RowAccess } from '../../../crdts/row-access.ts';
-import { SortedMap } from '../../../crdts/sorted-map.ts';
-import { checkKey, type Key, type OrderedStore, type RangeOptions } from '../../../crdts/store.ts';
+import type { RowAccess } from '../../../crdts/rows/row-access.ts';
+import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
+import { checkKey, type Key, type OrderedStore, type RangeOptions } from '../../../crdts/ordered/store.ts';
 import { endOf } from './keys.ts';
 
 type Entry = readonly [Key, Uint8Array];

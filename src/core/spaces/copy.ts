@@ -10,7 +10,7 @@
  * ⚑ same-list: a channel opens only between members with the same durable holder list, and closes when the list changes
  * on either side. So every message that the replica receives on it was sent under its current list.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { ChannelKind } from '../protocol/spaces.ts';
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Context } from './context.ts';

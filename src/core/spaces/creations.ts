@@ -8,8 +8,8 @@
  *
  * A leaf counts even if it may only read, because its node record would create the space.
  */
-import { HearsayError } from '../../../crdts/error.ts';
-import { NO_BYTES } from '../../../crdts/record.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { NO_BYTES } from '../../../crdts/records/record.ts';
 import type { Grant } from '../cluster/grants.ts';
 import type { Context } from './context.ts';
 import type { Directory } from './directory.ts';

@@ -6,9 +6,9 @@
  * Sums and copy numbers that are corrupt are recomputed.
  * An erased copy loses its row at once, and its keys in slices. Its number is never used again.
  */
-import { concat, decodeUtf8, encodeUtf8, type Reader } from '../../../crdts/bytes.ts';
-import { NO_BYTES } from '../../../crdts/record.ts';
-import type { Key } from '../../../crdts/store.ts';
+import { concat, decodeUtf8, encodeUtf8, type Reader } from '../../../crdts/encoding/bytes.ts';
+import { NO_BYTES } from '../../../crdts/records/record.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
 import { hashOf, readHash, type RowDigest, ROWS_MAX, SLOTS, writeHash } from '../protocol/spaces.ts';
 import { COPY_NAME_KEY } from '../cluster/identity.ts';
 import { checkedBytes, readChecked } from './checked.ts';

@@ -6,11 +6,11 @@
  * local key, written with the batch that causes it. A copy that has files and lacks the key is due at once: it was
  * restored from a backup, or written by an earlier release.
  */
-import { encodeUtf8, toByteString } from '../../../crdts/bytes.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
-import { endOfKeys } from '../../../crdts/stored-map.ts';
+import { encodeUtf8, toByteString } from '../../../crdts/encoding/bytes.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { FILE_CONTENTS, FILE_HEADERS } from '../replica/data/expiry.ts';
 import { describedBytesOf } from '../inspect/record-bytes.ts';
 

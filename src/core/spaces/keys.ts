@@ -18,8 +18,8 @@
  *     Pu user 0 name  this member has created the space for the user
  *     Pb              the name of a leaf's space; a leaf has none of the other keys
  */
-import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../crdts/bytes.ts';
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
+import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../crdts/encoding/bytes.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { LEAF_SPACE_KEY } from '../cluster/identity.ts';
 
 export const COPIES = 'S';

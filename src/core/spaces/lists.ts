@@ -6,7 +6,7 @@
  * ⚑ list-durable: a list is fsynced before it is sent or any message relies on it. Otherwise a member could
  * confirm a newcomer, restart, and take part in a quorum that leaves the newcomer out.
  */
-import { Reader } from '../../../crdts/bytes.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
 import {
   type CopyCount,
   ENTRIES_MAX,

@@ -1,5 +1,5 @@
 /** The operations that ask other members: enabling spaces, changing their copies, listing them, and deleting one. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import {
   type Answer,
   type CopyCount,

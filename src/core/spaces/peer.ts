@@ -4,7 +4,7 @@
  * Each replica assumes that it may have a whole window of data in flight, and a connection buffers only a few windows.
  * So all channels share one window here, and take turns. Control messages go first.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { OwedCredit, SendWindow } from '../protocol/credit.ts';
 import {
   type ChannelMessage,

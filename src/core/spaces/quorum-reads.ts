@@ -7,7 +7,7 @@
  * A guest copy that exists only because it was borrowed is erased when it is returned. Waiting for N holders to confirm
  * it (guests.ts) would pile up the whole cluster on this member while one holder is down.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type RowDigest, ROWS_MAX } from '../protocol/spaces.ts';
 import type { Done, Pin } from './contract.ts';
 import type { Copies, CopiesParts } from './copies.ts';

@@ -1,6 +1,6 @@
 /** Repairs what verify.ts has found in the directory, the holder lists and the settings of a running member. */
-import { Engine } from '../../../crdts/engine.ts';
-import type { Key } from '../../../crdts/store.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
 import type { Finding } from '../inspect/verify.ts';
 import { SLOTS } from '../protocol/spaces.ts';
 import { checkedBytes } from './checked.ts';

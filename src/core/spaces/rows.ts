@@ -3,9 +3,9 @@
  * one entry is corrupt or missing, the other stands in. If both are, the member reads the space as absent and fetches
  * it again. A corrupt row is never read as a deletion.
  */
-import { type Reader, Writer } from '../../../crdts/bytes.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
+import { type Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { readHash, type RowDigest, writeHash } from '../protocol/spaces.ts';
 import { readChecked } from './checked.ts';
 import { endOf, keyOfName, keyOfSlot, nameOfKey, ROWS, SLOT_ROWS } from './keys.ts';

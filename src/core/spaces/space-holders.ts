@@ -7,9 +7,9 @@
  *     sloppy write    as many copies, on any members
  *     read            R serving holders, or all listed ones
  */
-import { type Clock, gapsIn } from '../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
+import { type Clock, gapsIn } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Grant } from '../cluster/grants.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';

@@ -4,8 +4,8 @@
  *
  * A member's copy has the member's id and cluster. A leaf has its own store, and so keeps its own.
  */
-import type { Actor } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
 import { type ClusterClaim, Identity, type IdentityOptions } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { SpaceHost } from './space-holders.ts';

@@ -7,8 +7,8 @@
  *
  * A leaf has ordinary links, and keeps its ordinary timers.
  */
-import type { Path } from '../../../crdts/path.ts';
-import { expiryOf, type StoredRecord } from '../../../crdts/record.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { expiryOf, type StoredRecord } from '../../../crdts/records/record.ts';
 import type { Peer } from '../replica/links/peer.ts';
 import { causalContextToCome } from '../replica/members/seen.ts';
 import type { SpaceHooks, SpaceParts } from '../replica/space-hooks.ts';

@@ -10,8 +10,8 @@
  *     a space is opened       → copies.ts → copy.ts: channels to the holders
  *     time passes             → comparing.ts → fetching.ts; upkeep.ts
  */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { Grant } from '../cluster/grants.ts';
 import { checkSpaceName, isSpaceName } from '../cluster/space-name.ts';
 import type { Finding } from '../inspect/verify.ts';

@@ -1,6 +1,6 @@
 /** Computes the directory row of a copy from its stored keys, as its replica would after loading it. */
-import type { Engine } from '../../../crdts/engine.ts';
-import { hashBytes } from '../../../crdts/hashed-clock.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { hashBytes } from '../../../crdts/causality/hashed-clock.ts';
 import { FINGERPRINT_BYTES } from '../repair/fingerprint.ts';
 import { PendingRemovals } from '../replica/data/pending-removals.ts';
 import { digestOf } from './directory.ts';

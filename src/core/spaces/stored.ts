@@ -1,6 +1,6 @@
 /** The spaces in a store, for tools that run no member: backup, restore, salvage, verification and read-only views. */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../crdts/ordered/store.ts';
 import { shardOf } from '../cluster/placement.ts';
 import { type CopyCount, readList, readSettings, SLOTS } from '../protocol/spaces.ts';
 import { readChecked, withChecksum } from './checked.ts';

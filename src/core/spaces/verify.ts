@@ -2,9 +2,9 @@
  * Verifies the spaces in a snapshot: every copy as src/core/inspect/verify.ts does, each row against its copy and its second
  * entry, the sums of the slots, and all checksums. It loads no space, and keeps one number per copy in memory.
  */
-import { Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Key } from '../../../crdts/store.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
 import type { VerifyProgress } from '../inspect/reports.ts';
 import { type Finding, FINDINGS_MAX, type Verified, verify, type Wrong } from '../inspect/verify.ts';
 import { SLOTS } from '../protocol/spaces.ts';

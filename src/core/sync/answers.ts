@@ -20,12 +20,12 @@
  * ⚑ returning: a member that may lack data that all other members hold, such as a new or restored one, catches up
  * before it answers. The reader assumes that the member has every write that it acknowledged.
  */
-import { toByteString, Writer } from '../../../crdts/bytes.ts';
-import { documentsAt } from '../../../crdts/chunk-path.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { endOfPrefix, keyRange, type Path, PATH_BYTES_MAX } from '../../../crdts/path.ts';
-import { NO_BYTES, type StoredRecord, type SentRecord } from '../../../crdts/record.ts';
+import { toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
+import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { endOfPrefix, keyRange, type Path, PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
+import { NO_BYTES, type StoredRecord, type SentRecord } from '../../../crdts/records/record.ts';
 import type { Fetch } from '../protocol/messages.ts';
 import type { PathRange } from '../protocol/terms.ts';
 import type { Core } from './core.ts';

@@ -2,8 +2,8 @@
  * Stored values that start with their checksum. No peer has a copy of a leaf's own state, and no fingerprint covers it,
  * so only the value itself can show that it is corrupt.
  */
-import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
-import { crc32 } from '../../../crdts/crc32.ts';
+import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
+import { crc32 } from '../../../crdts/encoding/crc32.ts';
 
 /** The keys with such values: a leaf's history (upload/history.ts) and its refusals (../replica/outcomes/stored-refusals.ts). */
 export const CHECKSUMMED_KEYS = { start: 'h\0\0o', end: 'h\0\0t' } as const;

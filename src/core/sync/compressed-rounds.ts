@@ -9,8 +9,8 @@
  *
  * Limitation: what an application's server writes under its own name counts as the data of one user.
  */
-import { SYSTEM } from '../../../crdts/path.ts';
-import type { Entry, SentRecord } from '../../../crdts/record.ts';
+import { SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { Entry, SentRecord } from '../../../crdts/records/record.ts';
 import { compress, type Section } from '../protocol/compression.ts';
 import { FRAME_BYTES_MAX } from '../protocol/messages.ts';
 import type { Link } from './link.ts';

@@ -3,12 +3,12 @@
  * and passes it to each component.
  */
 import type { Effect, Now, Pace, Role } from '../protocol/terms.ts';
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry, StoredRecord, SentRecord } from '../../../crdts/record.ts';
-import type { Ledger } from '../../../crdts/stock-ledger.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry, StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
+import type { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { WrittenRecords } from './compressed-rounds.ts';

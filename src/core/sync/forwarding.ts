@@ -22,9 +22,9 @@
  * Limitation: the write that reveals the missing route is itself still delayed. If two routes are equally fast, all
  * writes may be delayed.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import type { SentRecord } from '../../../crdts/record.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import type { SentRecord } from '../../../crdts/records/record.ts';
 import type { Identity } from '../cluster/identity.ts';
 import { writeIds } from '../protocol/ids.ts';
 import { LINKED_MAX } from '../protocol/messages.ts';

@@ -4,7 +4,7 @@
  * Every member holds the default space (replica/members/all-members.ts). A named space is held by the members on its slot's
  * holder list (spaces/space-holders.ts).
  */
-import type { Actor, Dot } from '../../../crdts/dot.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { Grant } from '../cluster/grants.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { Level, SyncState } from '../protocol/terms.ts';

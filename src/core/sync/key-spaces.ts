@@ -1,5 +1,5 @@
 /**
- * Every kind of stored key, by its first letter. The rest of each key is described in the header of crdts/key-layout.ts, or
+ * Every kind of stored key, by its first letter. The rest of each key is described in the header of crdts/engine/key-layout.ts, or
  * in the module that writes it.
  *
  * A single list ensures that no kind is added unnoticed: `verify` reports keys of an unknown kind, the simulator's

@@ -13,13 +13,13 @@
  * here. Completing the round would add the deletes to the local clock without any tombstone, so a deleted value that
  * arrived afterwards would never be removed.
  */
-import { Clock, type DotSet } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import type { HeldDot } from '../../../crdts/engine.ts';
-import { PARSED_BYTES_A_DOT, SplitRecord } from '../../../crdts/large-counters.ts';
-import { type Entry, ofKind, type StoredRecord, type SentRecord } from '../../../crdts/record.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import { WideContext } from '../../../crdts/wide-context.ts';
+import { Clock, type DotSet } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { HeldDot } from '../../../crdts/engine/engine.ts';
+import { PARSED_BYTES_A_DOT, SplitRecord } from '../../../crdts/engine/large-counters.ts';
+import { type Entry, ofKind, type StoredRecord, type SentRecord } from '../../../crdts/records/record.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { WideContext } from '../../../crdts/engine/wide-context.ts';
 import type { Authors } from '../cluster/authors.ts';
 import { type LeafRights, notPermitted, OPERATIONS } from '../cluster/grants.ts';
 import { isEstablished } from '../cluster/membership.ts';

@@ -7,9 +7,9 @@
  * heartbeat-state.ts has its heartbeat schedule. Each group of fields below names the files that may write to it.
  */
 import type { Effect, LinkId, Now, Role } from '../protocol/terms.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import type { LeafRights, Proven } from '../cluster/grants.ts';
 import { writeIds } from '../protocol/ids.ts';
 import { type Message, SUSPECTS_MAX } from '../protocol/messages.ts';

@@ -15,12 +15,12 @@
  * Other modules decide what to send: pushes (sender.ts), anti-entropy rounds (round.ts), answers to reads
  * (answers.ts) and a leaf's uploads (upload/).
  */
-import { Writer } from '../../../crdts/bytes.ts';
-import { documentsAt } from '../../../crdts/chunk-path.ts';
-import { Clock, dotCountOf } from '../../../crdts/clock.ts';
-import { isCorruptionError } from '../../../crdts/engine.ts';
-import { SplitRecord } from '../../../crdts/large-counters.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import { Writer } from '../../../crdts/encoding/bytes.ts';
+import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
+import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import { isCorruptionError } from '../../../crdts/engine/engine.ts';
+import { SplitRecord } from '../../../crdts/engine/large-counters.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
 import {
   type Entry,
   NO_BYTES,
@@ -28,7 +28,7 @@ import {
   type StoredRecord,
   type SentRecord,
   writeRecords,
-} from '../../../crdts/record.ts';
+} from '../../../crdts/records/record.ts';
 import { FRAME_BYTES_MAX, type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';

@@ -2,7 +2,7 @@
  * Finds the items that were filed under a prefix of a path. A search takes one map lookup per distinct prefix length,
  * however many items there are.
  */
-import type { Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 
 export class PrefixIndex<Item> {
   readonly #byLength = new Map<number, Map<Path, Set<Item>>>();

@@ -10,8 +10,8 @@
  * ⚑ bounded: input from each peer is rate-limited, and nothing is sent to a silent peer.
  */
 import type { Effect, Now, PresenceUpdate } from '../protocol/terms.ts';
-import { toByteString } from '../../../crdts/bytes.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 

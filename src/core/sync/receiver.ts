@@ -25,16 +25,16 @@
  * that replaced them. Removing them earlier would make this replica differ from others that have an equal clock and
  * still hold them.
  */
-import { Reader, refuseUnless, toByteString } from '../../../crdts/bytes.ts';
-import { isWellFormed } from '../../../crdts/check.ts';
-import { documentsAt } from '../../../crdts/chunk-path.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { isHashOf } from '../../../crdts/hashed-clock.ts';
-import { type Path, PATH_BYTES_MAX } from '../../../crdts/path.ts';
-import { readRecords, type SentRecord } from '../../../crdts/record.ts';
+import { Reader, refuseUnless, toByteString } from '../../../crdts/encoding/bytes.ts';
+import { isWellFormed } from '../../../crdts/records/check.ts';
+import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { isHashOf } from '../../../crdts/causality/hashed-clock.ts';
+import { type Path, PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
+import { readRecords, type SentRecord } from '../../../crdts/records/record.ts';
 import { withChainContext } from '../../../crdts/types/counter.ts';
 import type { LeafRights } from '../cluster/grants.ts';
 import {

@@ -6,7 +6,7 @@
  * outside the leaf's rights, and events that were overwritten before they reached the leaf. Those are not in the leaf's
  * backlog, so a leaf counts as in sync with a member that lacks only such events.
  */
-import { Clock, dotCountOf } from '../../../crdts/clock.ts';
+import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 import type { PeerClock } from './peer-clock.ts';

@@ -13,7 +13,7 @@
  * A leaf's full round also takes few bytes, and can make the member walk its whole dot index. That is charged too. A full
  * round that begins while the balance is negative fails, and the leaf retries it. Any other may run to its end.
  *
- * A leaf that is far ahead also pays for each copy of its clock that a record needs (crdts/wide-context.ts). While the
+ * A leaf that is far ahead also pays for each copy of its clock that a record needs (crdts/engine/wide-context.ts). While the
  * balance is negative, those records are refused. The others are accepted and not sent again, so each retry gets further.
  *
  * An upload pays for the payloads that it sends as differences (upload/format.ts).
@@ -26,9 +26,9 @@
  *
  * The balance belongs to the leaf's node id, so reconnecting does not refill it.
  */
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry, SentRecord } from '../../../crdts/record.ts';
-import { PURGED_SUFFIX } from '../../../crdts/row-layout.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry, SentRecord } from '../../../crdts/records/record.ts';
+import { PURGED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 
 /** The initial and the greatest balance: about half a second of work. */
 const BALANCE_MAX = 200_000;

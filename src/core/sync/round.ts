@@ -26,13 +26,13 @@
  * rolled back may have no other way to learn of them.
  */
 import type { Now } from '../protocol/terms.ts';
-import { Writer } from '../../../crdts/bytes.ts';
-import { Clock, dotCountOf } from '../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import type { HeldDot } from '../../../crdts/engine.ts';
-import { hashBytes } from '../../../crdts/hashed-clock.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import { NO_BYTES, type StoredRecord, type SentRecord, without } from '../../../crdts/record.ts';
+import { Writer } from '../../../crdts/encoding/bytes.ts';
+import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import type { HeldDot } from '../../../crdts/engine/engine.ts';
+import { hashBytes } from '../../../crdts/causality/hashed-clock.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { NO_BYTES, type StoredRecord, type SentRecord, without } from '../../../crdts/records/record.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { pathOfNode, REMOVALS } from '../cluster/node-record.ts';
 import { type Core, jittered } from './core.ts';

@@ -16,7 +16,7 @@
  * Forwarding affects only latency. A round delivers what is not forwarded, for example if the chosen node runs an older
  * build.
  */
-import type { SentRecord } from '../../../crdts/record.ts';
+import type { SentRecord } from '../../../crdts/records/record.ts';
 import type { Identity } from '../cluster/identity.ts';
 import { readIds } from '../protocol/ids.ts';
 import type { Linked } from '../protocol/messages.ts';

@@ -13,7 +13,7 @@
  *
  * Heartbeats and acknowledgements of parts say nothing about data, so they bypass the queue.
  */
-import type { Clock } from '../../../crdts/clock.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import { encodeMessage } from '../protocol/codec.ts';
 import { FRAME_BYTES_MAX, type Message, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { Effect, LinkId, PresenceUpdate } from '../protocol/terms.ts';

@@ -22,9 +22,9 @@
  * whose current token does not allow it to send one of its own writes.
  */
 import type { Now } from '../protocol/terms.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { EMPTY_RECORD, type StoredRecord, type SentRecord } from '../../../crdts/record.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { EMPTY_RECORD, type StoredRecord, type SentRecord } from '../../../crdts/records/record.ts';
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Answers } from './answers.ts';
 import { type Assignment, type Core, jittered } from './core.ts';

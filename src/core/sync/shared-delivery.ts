@@ -12,7 +12,7 @@
  * This affects only timing. Every round still ends with all of its target delivered. Members that disagree about the
  * assignment send some records twice, or wait for one stall. Only members use this code, so a web page does not load it.
  */
-import type { Actor } from '../../../crdts/dot.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
 import type { Assignment, Core } from './core.ts';
 import type { Link } from './link.ts';
 

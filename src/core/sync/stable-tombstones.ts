@@ -2,10 +2,10 @@
  * A member's side of tombstone collection (tombstones.ts). A member knows the other members' clocks, so it can tell which
  * tombstones they all have (are *stable*). It drops those, and answers the nodes that ask about theirs.
  */
-import { Clock, dotsOf } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { isWide } from '../../../crdts/records.ts';
+import { Clock, dotsOf } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { isWide } from '../../../crdts/records/records.ts';
 import type { Core, Now } from './core.ts';
 import type { Link } from './link.ts';
 import { isMark } from './reset-tombstones.ts';

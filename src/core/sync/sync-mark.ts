@@ -6,7 +6,7 @@
  * The goal is fixed because waiting for equal clocks might never end: under constant writing, some replica always lacks
  * something.
  */
-import type { Clock } from '../../../crdts/clock.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Core } from './core.ts';
 import type { ReplicationBacklog } from './replication-backlog.ts';
 import type { Link } from './link.ts';

@@ -15,10 +15,10 @@
  * watermark*; Engine.dropTombstones). A peer that lacks a dot up to there gets a *full* anti-entropy round, which tells
  * it which of its values still exist (round.ts).
  */
-import { Clock, dotsOf } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { type Entry, namesOf, ofKind, type StoredRecord } from '../../../crdts/record.ts';
+import { Clock, dotsOf } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, namesOf, ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
 import type { Core, Now } from './core.ts';
 import type { Link } from './link.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';

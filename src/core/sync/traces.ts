@@ -11,8 +11,8 @@
  * ⚑ bounded: tracing must never overload a link. A peer that acknowledges nothing gets at most `SENT_MAX` contexts. At
  * most `EXPECTED_MAX` contexts wait for their records.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { SentRecord } from '../../../crdts/record.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { SentRecord } from '../../../crdts/records/record.ts';
 
 /** Contexts sent since the peer's last acknowledgement. Each takes 100 bytes. */
 const SENT_MAX = 64;

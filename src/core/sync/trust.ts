@@ -6,10 +6,10 @@
  * If a violation could be an honest leaf's mistake, that record or `complete` message is refused and the stream
  * continues. Any other violation closes the link: the `check…` methods throw `NotPermitted` or `ClockTooLarge`.
  */
-import type { Clock, DotSet } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import type { HeldDot } from '../../../crdts/engine.ts';
-import type { Entry, SentRecord } from '../../../crdts/record.ts';
+import type { Clock, DotSet } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { HeldDot } from '../../../crdts/engine/engine.ts';
+import type { Entry, SentRecord } from '../../../crdts/records/record.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 import { CLOCK_BYTES_MAX } from './wire-clock.ts';

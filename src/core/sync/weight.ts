@@ -5,9 +5,9 @@
  *
  * A message that fits into one frame is too small to matter, and is not checked. A larger one is scanned before it is
  * decoded, which counts its items without allocating them. The scan follows the format of `writeRecords`
- * (crdts/record.ts).
+ * (crdts/records/record.ts).
  */
-import { Reader, refuseUnless } from '../../../crdts/bytes.ts';
+import { Reader, refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import { FRAME_BYTES_MAX } from '../protocol/messages.ts';
 
 /**
@@ -17,7 +17,7 @@ import { FRAME_BYTES_MAX } from '../protocol/messages.ts';
 export const ITEMS_MAX = 1_000_000;
 
 const ACTOR_BYTES = 8;
-/** Flags in the first number of a dot: its kind, and whether it has an expiry (crdts/record.ts). */
+/** Flags in the first number of a dot: its kind, and whether it has an expiry (crdts/records/record.ts). */
 const OMITTED = 2;
 const HAS_EXPIRY = 4;
 

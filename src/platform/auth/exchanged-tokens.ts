@@ -6,7 +6,7 @@
  *
  *     link    base64url(nonce (12) ‖ ChaCha20-Poly1305(the new token's secret))
  */
-import { concat } from '../../../crdts/bytes.ts';
+import { concat } from '../../../crdts/encoding/bytes.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import type { Primitives } from './primitives.ts';
 import { Token } from './token.ts';

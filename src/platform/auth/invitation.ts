@@ -12,7 +12,7 @@
  * accept a code once. Each use gives another token, which is listed and can be revoked.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type ClusterKey, derive } from './key.ts';
 
 export interface Invitation {

@@ -1,5 +1,5 @@
 /** Creates and verifies tokens (token.ts). Both need the cluster key. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { AppClaims, SpaceRight } from '../../core/cluster/grants.ts';
 import { type Revocable, USER_TOKEN_MS_MAX } from '../../core/cluster/revocations.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';

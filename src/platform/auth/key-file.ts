@@ -19,7 +19,7 @@ import {
 import { dirname } from 'node:path';
 import { syncDirectoryNow } from '../storage/fsync.ts';
 import { renamePathNow } from '../storage/held-files.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { asciiOf } from '../system/ascii.ts';
 import { type ClusterKey, parseKey } from './key.ts';
 

@@ -11,7 +11,7 @@
  *     hearsay cluster 1      from the pre-shared key: the id of a cluster that is founded with this key
  *     hearsay token 1        the key from which token secrets are derived (token.ts)
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { hide } from './hide.ts';
 import { nodePrimitives } from './node-primitives.ts';
 

@@ -11,7 +11,7 @@
  */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Ring } from '../../core/cluster/key-rotation.ts';
 import { syncDirectoryNow } from '../storage/fsync.ts';
 import { loadKeyFile, readPrivately, saveKey, savePrivately } from './key-file.ts';

@@ -1,6 +1,6 @@
 /** ChaCha20-Poly1305 in plain JavaScript, for platforms that lack it: browsers and Bun. */
 import { chacha20poly1305 } from '@noble/ciphers/chacha.js';
-import { concat } from '../../../crdts/bytes.ts';
+import { concat } from '../../../crdts/encoding/bytes.ts';
 import { type Cipher, TAG_BYTES } from './primitives.ts';
 
 export const portableCipher: Cipher = {

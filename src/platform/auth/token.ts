@@ -35,8 +35,8 @@
  *
  * Source for using a MAC of the claims as the secret: Birgisson et al., *Macaroons* (2014), without the chaining.
  */
-import { concat, decodeUtf8, Reader, Writer } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { concat, decodeUtf8, Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { AppClaims, SpaceRight } from '../../core/cluster/grants.ts';
 import { hex, unhex } from '../../core/protocol/terms.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';

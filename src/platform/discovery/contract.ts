@@ -10,7 +10,7 @@
  *
  * test/support/discovery.contract.ts tests this contract against every implementation.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 
 /** Longer names are truncated. */
 export const ANNOUNCED_NAME_CHARS_MAX = 64;

@@ -15,7 +15,7 @@
  * still used if an announcement sent over IPv4 lists them.
  */
 import { networkInterfaces } from 'node:os';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { processTimers, type Timers } from '../system/timers.ts';
 import { permissionHint } from '../system/network-reason.ts';
 import { fingerprintOf, type Interfaces } from './addresses.ts';

@@ -10,8 +10,8 @@
  * the storage is reopened, because a store that continued after a lost write would tell its peers of events that it
  * does not have. A storage with `room` does not fail on a full disk: its commits wait.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { Stall } from './stall.ts';
 
 export type Durability =

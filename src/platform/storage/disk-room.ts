@@ -11,7 +11,7 @@
  *   margin, and a quota does not show in the free space, so this state can also follow *free*.
  * - *overdue*: callers stop waiting, and the node closes its links so that it does not collect their data in memory.
  */
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import type { Room } from './contract.ts';
 import { Stall } from './stall.ts';
 import { type DiskSpace, diskFull, diskSpaceOf, isFull, isVague } from './storage-errors.ts';

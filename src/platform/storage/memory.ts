@@ -4,9 +4,9 @@
  * order.
  */
 import { storageReadOnly } from './refusals.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { MemoryStore } from '../../../crdts/memory.ts';
-import type { Key, RangeOptions } from '../../../crdts/store.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
+import type { Key, RangeOptions } from '../../../crdts/ordered/store.ts';
 import type { Snapshot, Storage } from './contract.ts';
 
 /** Creates an empty in-memory storage. Its data is lost when it is closed. */

@@ -1,5 +1,5 @@
 /** Errors shared by all storages: on disk, in memory and in a browser. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 
 /** `what` names the store or snapshot, and starts the message. */
 export function storageReadOnly(what: string, facts: Readonly<Record<string, unknown>> = {}): HearsayError {

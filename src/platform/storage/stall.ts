@@ -5,7 +5,7 @@
  *     working ──a commit fails──▶ stalled ──a retry succeeds──▶ working
  *                                    └──`giveUp`──▶ failed: in a page with `StorageLocked`, on a disk with `StorageFull`
  */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 
 export class Stall {
   /** Why commits wait. Undefined while they succeed. */

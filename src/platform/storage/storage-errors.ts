@@ -1,7 +1,7 @@
 /** The errors that opening or writing an on-disk store can raise, and how system and LMDB errors map to them. */
 import { statfsSync } from 'node:fs';
 import { constants } from 'node:os';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { messageOf } from './refusals.ts';
 
 /**

@@ -1,7 +1,7 @@
 /** Helpers for validating options. An invalid option throws `InvalidOption`, with its name in `facts.option`. */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { BiasOption, TtlOption } from '../../../crdts/handles.ts';
-import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { BiasOption, TtlOption } from '../../../crdts/handles/handles.ts';
+import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
 import { PRESENCE_BYTES_MAX } from '../../core/protocol/messages.ts';
 import type { PresenceUpdate } from '../../core/protocol/terms.ts';
 

@@ -1,5 +1,5 @@
 /** For callers whose wait a stalled storage has ended (../storage/stall.ts). They need only the error, and no storage. */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 
 /** Returns true if the error only ends a wait for a stalled storage. The writes are kept. */
 export const isRetrying = (error: unknown): boolean =>

@@ -7,7 +7,7 @@
  * process.
  */
 import type * as PromClient from 'prom-client';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Histogram } from './histogram.ts';
 import type { Metric, Sample } from './metrics/metric.ts';
 import type { Observed } from './metrics/observed.ts';

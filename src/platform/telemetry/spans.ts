@@ -16,7 +16,7 @@
  * Spans never contain keys or values, because traces are sent to other systems than the data.
  */
 import type * as OpenTelemetry from '@opentelemetry/api';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import {
   formatTraceparent,
   parseTraceparent,

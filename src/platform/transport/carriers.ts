@@ -6,7 +6,7 @@
  * The sync link does not carry them, for three reasons. On a slow network, a chunk of a file would hold up writes and
  * heartbeats. The link closes on each new token, while a lock's request may be open. A follower tab has no link.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { CARRIER_QUERY, CARRIER_WINDOW_BYTES, Channels } from './channels.ts';
 import type { Connection, Dial, DialOnce } from './contract.ts';
 import { withQuery } from './member-dial.ts';

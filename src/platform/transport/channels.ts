@@ -13,7 +13,7 @@
  *
  * Limits: `CHANNELS_MAX` per connection, and `BUFFER_BYTES_MAX` queued per channel, as for any connection.
  */
-import { concat, decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { concat, decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { OwedCredit, SendWindow } from '../../core/protocol/credit.ts';
 import { FRAME_BYTES_MAX, NODE_ID_BYTES, WINDOW_BYTES_MAX } from '../../core/protocol/messages.ts';
 import { BUFFER_BYTES_MAX, type Connection, messageTooLong } from './contract.ts';

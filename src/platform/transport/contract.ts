@@ -7,7 +7,7 @@
  *
  * test/support/transport.contract.ts tests this contract against every implementation.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { FRAME_BYTES_MAX, WINDOW_BYTES_MAX } from '../../core/protocol/messages.ts';
 
 /** The largest message: a protocol frame, plus room for encryption overhead and for fields of later versions. */

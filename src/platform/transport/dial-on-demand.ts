@@ -1,5 +1,5 @@
 /** Dials like ws.ts, once `load` has resolved with its function. Loading the package `ws` takes as long as opening a store. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Dial } from './contract.ts';
 import type { dialWebSocket } from './ws.ts';
 

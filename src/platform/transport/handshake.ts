@@ -2,7 +2,7 @@
  * The handshake logic (seal.ts) that both sides share. It expects one message at a time, enforces a timeout, and ends
  * in a sealed connection or an error code.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Connection } from './contract.ts';
 
 /** The total time allowed for a handshake: twice two round trips of 5 s. Incoming bytes do not extend it. */

@@ -15,7 +15,7 @@
  * connected in 30 ms with four bootstrap nodes, and not within 8 s with one. An outsider could exhaust hyperswarm's own
  * peer limit, so connections beyond `connectionsMax` are closed here.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { importUnbundled } from '../system/modules.ts';
 import { derive } from '../auth/key.ts';
 import type { Connection } from './contract.ts';

@@ -27,7 +27,7 @@
  * vectors. RFC 5869 (HKDF), RFC 7748 (X25519), RFC 8439 (ChaCha20-Poly1305). Hoang, Reyhanitabar, Rogaway, Vizár,
  * *Online authenticated-encryption and its nonce-reuse misuse-resistance* (2015), §7 (STREAM).
  */
-import { concat } from '../../../crdts/bytes.ts';
+import { concat } from '../../../crdts/encoding/bytes.ts';
 import type { KeyPair, Primitives } from '../auth/primitives.ts';
 
 /** The size of an ephemeral public key. */

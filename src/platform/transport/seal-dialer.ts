@@ -3,8 +3,8 @@
  *
  * Leaves in web pages use this code with their own primitives, so it must not depend on Node.
  */
-import { concat } from '../../../crdts/bytes.ts';
-import type { HearsayError } from '../../../crdts/error.ts';
+import { concat } from '../../../crdts/encoding/bytes.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Primitives } from '../auth/primitives.ts';
 import type { Token } from '../auth/token.ts';
 import type { Connection, Dial, DialOnce } from './contract.ts';

@@ -11,8 +11,8 @@
  * about a token id. It says that a token has expired or been revoked only after the peer has proven the token's secret,
  * and only in an encrypted message.
  */
-import { concat } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { concat } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { pskOfClaims, refusalOf, type TokenCheck } from '../auth/issuer.ts';
 import type { ClusterKey } from '../auth/key.ts';
 import { nodePrimitives } from '../auth/node-primitives.ts';

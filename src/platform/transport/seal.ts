@@ -25,7 +25,7 @@
  * Known limits: a token's claims are sent unencrypted unless TLS is used. Frame sizes and timing are visible. An
  * attacker who can modify packets can close or block a connection, and choose the error code that is logged.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { nodePrimitives } from '../auth/node-primitives.ts';
 import type { Connection, Dial, DialOnce } from './contract.ts';
 import * as dialer from './seal-dialer.ts';

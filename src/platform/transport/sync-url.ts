@@ -1,4 +1,4 @@
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { SYNC_PATH } from './contract.ts';
 
 /**

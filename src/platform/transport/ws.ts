@@ -21,7 +21,7 @@ import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { checkServerIdentity } from 'node:tls';
 import { type ClientOptions, type ServerOptions, WebSocket, WebSocketServer } from 'ws';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { reasonOf } from '../system/network-reason.ts';
 import { Admissions } from './admissions.ts';
 import { CLOSE_STATUS, closed, closeText, endOf } from './close-frame.ts';

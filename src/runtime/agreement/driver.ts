@@ -11,9 +11,9 @@
  * The voting state belongs to one node id. A member that takes a new id starts without it.
  */
 import { randomBytes } from 'node:crypto';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import type { ErrorCode } from '../../../crdts/error-code.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import type { ErrorCode } from '../../../crdts/errors/error-code.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { Agreement } from '../../core/agreement/agreement.ts';
 import {
   type AgreementEffect,

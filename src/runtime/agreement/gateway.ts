@@ -3,7 +3,7 @@
  * calls, and leaves permissions to its callers. With `space`, a call is about that space's names (space-gateways.ts).
  */
 import { createHash } from 'node:crypto';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { OPEN_MAX } from '../../core/agreement/calls.ts';
 import type { Ticket } from '../../core/agreement/contract.ts';
 import { isInRange } from '../../core/agreement/table-rows.ts';

@@ -1,7 +1,7 @@
 /** `store.agreement` on a member, and what leaving and removing a member mean for its vote. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { AgreementOperator, AgreementReport, InitOptions, RecoverOptions } from '../coordination/operator.ts';
 import { VOTERS_MAX } from '../../core/protocol/agreement.ts';

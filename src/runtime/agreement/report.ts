@@ -1,5 +1,5 @@
 /** Builds `store.agreement.status()`. */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { AgreementMachine } from '../../core/agreement/contract.ts';
 import { type AgreementReport, type QueueDepth, REPORTED_MAX } from '../coordination/operator.ts';
 import type { JobRow, LeaseRow } from '../../core/protocol/agreement.ts';

@@ -1,7 +1,7 @@
 /** Builds `agreement.status()` for a directory that is opened read-only. */
 import { randomBytes } from 'node:crypto';
-import type { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { Agreement } from '../../core/agreement/agreement.ts';
 import type { AgreementReport } from '../coordination/operator.ts';
 import { now } from '../node/node.ts';

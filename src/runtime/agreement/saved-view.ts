@@ -8,8 +8,8 @@
  * what is collected and waits for the commit. A restart therefore never shows a reader an older view than before.
  */
 import { crc32 } from 'node:zlib';
-import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
+import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { SavedView } from '../../core/agreement/contract.ts';
 import { keyOf } from '../../core/agreement/table-rows.ts';
 import { isAscii } from '../../core/protocol/agreement-check.ts';

@@ -3,7 +3,7 @@
  * connection cannot outlive its rights. A call counts against the limits until its last reply has been sent.
  */
 import { createHash } from 'node:crypto';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { bytesOf, changesBetween } from '../../core/agreement/table-rows.ts';
 import { splitChanges } from '../../core/agreement/table.ts';
 import { type Claim, FairShare, userOf } from '../../core/cluster/fair-share.ts';

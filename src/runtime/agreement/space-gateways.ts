@@ -5,7 +5,7 @@
  * Only a space's holders know that it was deleted. Other members ask them, at most every 2 s. If the holders do not
  * answer, the call goes ahead: a lock must not depend on them, and space-sweeper.ts removes what it leaves behind.
  */
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { spaceDeleted } from '../../core/cluster/space-name.ts';
 import type { Operation } from '../../core/protocol/agreement.ts';

@@ -6,7 +6,7 @@
  * down at the time, or if a member that has not heard of the deletion adds more.
  */
 import { setMaxListeners } from 'node:events';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { plainName } from '../../core/protocol/agreement-names.ts';
 import type { AgreedRow, Operation } from '../../core/protocol/agreement.ts';

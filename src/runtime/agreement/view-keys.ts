@@ -1,5 +1,5 @@
 /** Where a store has the view of the agreement table (saved-view.ts). */
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 
 /** The key of the head, which is also the prefix of the rows' keys, and the end of their range. */
 export const VIEW_KEY: Key = 'v\0\0';

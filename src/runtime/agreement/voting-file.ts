@@ -21,8 +21,8 @@ import { writeSync } from 'node:fs';
 import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { syncDirectory } from '../../platform/storage/fsync.ts';
 import { removePath, renamePath } from '../../platform/storage/held-files.ts';
 

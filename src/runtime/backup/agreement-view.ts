@@ -2,8 +2,8 @@
  * Copies the view of the agreement table into a backup's header, and back. Every backup has the whole view, also an
  * incremental one: it is at most about 8 MiB. Builds without agreement ignore it and restore the rest.
  */
-import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { VIEW_END, VIEW_KEY } from '../agreement/view-keys.ts';
 
 /** Returns the stored entries in base64url, or '' if there is no view. */

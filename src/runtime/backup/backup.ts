@@ -8,7 +8,7 @@
  * pieces.ts reads the default space. The other spaces follow it (spaces-backup.ts).
  */
 import { LEAF_SPACE_KEY } from '../../core/cluster/identity.ts';
-import { decodeUtf8 } from '../../../crdts/bytes.ts';
+import { decodeUtf8 } from '../../../crdts/encoding/bytes.ts';
 import { hasSpaces } from '../../core/spaces/keys.ts';
 import type { Snapshot } from '../../platform/storage/contract.ts';
 import { sha256 } from '../../platform/system/hash.ts';

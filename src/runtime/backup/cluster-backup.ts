@@ -9,7 +9,7 @@
  *
  * So the member needs room for eight spaces besides its own.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { ClusterSource } from '../spaces/contract.ts';
 import type { BorrowedCopy, QuorumRow } from '../../core/spaces/quorum-reads.ts';
 import { StoredSpaces } from '../../core/spaces/stored.ts';

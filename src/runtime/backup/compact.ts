@@ -1,7 +1,7 @@
 /** `compact({ dir })` shrinks a store's data file to the size of its contents. */
 import { basename } from 'node:path';
-import { NO_BYTES } from '../../../crdts/record.ts';
-import { hasCode } from '../../../crdts/error.ts';
+import { NO_BYTES } from '../../../crdts/records/record.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { LEAF_SPACE_KEY, savedIdentity } from '../../core/cluster/identity.ts';
 import { hasSpaces } from '../../core/spaces/keys.ts';
 import type { Storage } from '../../platform/storage/contract.ts';

@@ -12,21 +12,21 @@
  *
  * A store loads this file on first use.
  */
-import { documentsAt } from '../../../crdts/chunk-path.ts';
-import { copyFilter, deadlineFinder, type Read } from '../../../crdts/deadline.ts';
-import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
-import { Engine, isCorruptionError, PATHS_END } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { isPresent } from '../../../crdts/handles.ts';
-import type { Host } from '../../../crdts/host.ts';
-import { endOfPrefix, keyRange, keysPrefix, parsePath, type Path } from '../../../crdts/path.ts';
-import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
-import { Ledger, type LedgerSource } from '../../../crdts/stock-ledger.ts';
-import { stockRecordAt } from '../../../crdts/stock-path.ts';
-import { isStockFlag } from '../../../crdts/stock-records.ts';
+import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
+import { copyFilter, deadlineFinder, type Read } from '../../../crdts/deadlines/deadline.ts';
+import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import { Engine, isCorruptionError, PATHS_END } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { isPresent } from '../../../crdts/handles/handles.ts';
+import type { Host } from '../../../crdts/handles/host.ts';
+import { endOfPrefix, keyRange, keysPrefix, parsePath, type Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/records/record.ts';
+import { Ledger, type LedgerSource } from '../../../crdts/stocks/stock-ledger.ts';
+import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
+import { isStockFlag } from '../../../crdts/stocks/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue, rivals } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { Snapshot } from '../../platform/storage/contract.ts';
 import { bothOf } from '../../core/cluster/prefixes.ts';
 import { nameOfCorrupt } from '../../core/inspect/names.ts';

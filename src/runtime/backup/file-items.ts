@@ -10,8 +10,8 @@
  * A losing file follows the winner. Its last item repeats the first, with `isLoser` in the value. An earlier release
  * takes that for an upload that never ends, and imports the winner alone.
  */
-import type { Engine } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import {
   type ContentsId,
   chunkCountOf,

@@ -4,8 +4,8 @@
  */
 import { randomBytes } from 'node:crypto';
 import { tmpdir } from 'node:os';
-import type { Dot } from '../../../crdts/dot.ts';
-import { hasCode } from '../../../crdts/error.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import {

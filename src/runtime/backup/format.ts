@@ -21,12 +21,12 @@
  * The checksums detect accidents, not tampering. An attacker who can change the file can recompute them.
  */
 import { hash as digest } from 'node:crypto';
-import { fromByteString, Reader, refuseUnless, toByteString, Writer } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
-import { readRecords, type SentRecord, writeRecords } from '../../../crdts/record.ts';
-import type { Key } from '../../../crdts/store.ts';
+import { fromByteString, Reader, refuseUnless, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
+import { readRecords, type SentRecord, writeRecords } from '../../../crdts/records/record.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
 import { SLOTS } from '../../core/protocol/spaces.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';
 

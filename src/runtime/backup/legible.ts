@@ -5,10 +5,10 @@
  *     clocks, members, other metadata    unreadable entries count as absent, so the records stay accessible
  *     the node's identity                if it is lost, a placeholder is used
  */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
-import { endOfKeys } from '../../../crdts/stored-map.ts';
-import { endOfPrefix, SYSTEM } from '../../../crdts/path.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
+import { endOfPrefix, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { IDENTITY_KEY, saveIdentity } from '../../core/cluster/identity.ts';
 import type { Snapshot, Storage } from '../../platform/storage/contract.ts';
 import { CorruptStorage } from '../../platform/storage/integrity/corrupt-storage.ts';

@@ -1,17 +1,17 @@
 /**
- * What deadlines (crdts/deadline.ts) add to one step of a move (move.ts).
+ * What deadlines (crdts/deadlines/deadline.ts) add to one step of a move (move.ts).
  *
  * A key is *contested* if both spaces have it and either has a deadline, because that would end the data of both. Its records are
  * conflicts. A large key takes several steps, and any step can be interrupted. So a *note* in the target says that its data under
  * a key is the start of this move. The note is written before the key's first record, and removed after its last.
  */
-import { deadlineOf } from '../../../crdts/deadline.ts';
-import { DeadlineHost } from '../../../crdts/deadline-host.ts';
-import { Place } from '../../../crdts/handles.ts';
-import type { Host } from '../../../crdts/host.ts';
-import { keyPrefixOf, type Path } from '../../../crdts/path.ts';
-import { hasLiveEntry } from '../../../crdts/record.ts';
-import type { Edit } from '../../../crdts/records.ts';
+import { deadlineOf } from '../../../crdts/deadlines/deadline.ts';
+import { DeadlineHost } from '../../../crdts/deadlines/deadline-host.ts';
+import { Place } from '../../../crdts/handles/handles.ts';
+import type { Host } from '../../../crdts/handles/host.ts';
+import { keyPrefixOf, type Path } from '../../../crdts/encoding/path.ts';
+import { hasLiveEntry } from '../../../crdts/records/record.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { RECEIPT_MS, receiptPathOf, type SourceRecord } from './move-plan.ts';
 

@@ -9,13 +9,13 @@
  *
  * A counter's receipt stays. The others expire, after which any difference is a conflict.
  *
- * A copy keeps its rank (crdts/timestamp.ts). A default gives way to any value on the other side, without a conflict.
+ * A copy keeps its rank (crdts/causality/timestamp.ts). A default gives way to any value on the other side, without a conflict.
  */
-import { toByteString, Writer } from '../../../crdts/bytes.ts';
-import { documentsAt } from '../../../crdts/chunk-path.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { type Path, typeOf } from '../../../crdts/path.ts';
-import { type Entry, expiryOf, ofKind } from '../../../crdts/record.ts';
+import { toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
+import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, ofKind } from '../../../crdts/records/record.ts';
 import {
   addToCounter,
   type Chain,
@@ -25,7 +25,7 @@ import {
   readMark,
 } from '../../../crdts/types/counter.ts';
 import { registerConflicts, registerValue, rivals, setRegister } from '../../../crdts/types/register.ts';
-import { DEFAULT, isEntered, rankOf, wallMsOf } from '../../../crdts/timestamp.ts';
+import { DEFAULT, isEntered, rankOf, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import type { FileDescription } from '../../core/protocol/files.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';
 import { fileIn, hashOf } from '../files/records.ts';

@@ -9,13 +9,13 @@
  * the source shows the amount as the carrier's share, which nobody can take or reclaim: the target may have it already.
  */
 import { randomUUID } from 'node:crypto';
-import type { Edit } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { removalsUnder } from '../../../crdts/handles.ts';
-import type { Host, StockKeeper } from '../../../crdts/host.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import { StockHandle } from '../../../crdts/stock.ts';
-import { Ledger } from '../../../crdts/stock-ledger.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { removalsUnder } from '../../../crdts/handles/handles.ts';
+import type { Host, StockKeeper } from '../../../crdts/handles/host.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import { StockHandle } from '../../../crdts/stocks/stock.ts';
+import { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import {
   CARRIER_DIGITS,
   isCarrier,
@@ -23,8 +23,8 @@ import {
   type StockRecord,
   stockPrefix,
   stockRecordAt,
-} from '../../../crdts/stock-path.ts';
-import { generationAt } from '../../../crdts/stock-records.ts';
+} from '../../../crdts/stocks/stock-path.ts';
+import { generationAt } from '../../../crdts/stocks/stock-records.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerConflicts, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { MOVE_NOTES } from '../../core/replica/data/expiry.ts';

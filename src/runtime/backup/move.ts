@@ -11,14 +11,22 @@
  * The stocks of a step move before its other records (move-stocks.ts).
  */
 import { randomUUID } from 'node:crypto';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { copyFilter } from '../../../crdts/deadline.ts';
-import { isDeadlinePath } from '../../../crdts/deadline-path.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { endOfPrefix, keyPrefixOf, keysPrefix, parsePath, type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { isStockFlag } from '../../../crdts/stock-records.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { copyFilter } from '../../../crdts/deadlines/deadline.ts';
+import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import {
+  endOfPrefix,
+  keyPrefixOf,
+  keysPrefix,
+  parsePath,
+  type Path,
+  SYSTEM,
+  typeOf,
+} from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { isStockFlag } from '../../../crdts/stocks/stock-records.ts';
 import { resetCounter } from '../../../crdts/types/counter.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';

@@ -14,13 +14,13 @@ import { hex } from '../../core/protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
 import { packBases } from '../../core/replica/members/base-maker.ts';
 import { ClockBases } from '../../core/sync/clock-bases.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import { Engine, PATHS_END } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord, SentRecord } from '../../../crdts/record.ts';
-import { dotOfKey, isWide, keyOfDot } from '../../../crdts/records.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import { Engine, PATHS_END } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
+import { dotOfKey, isWide, keyOfDot } from '../../../crdts/records/records.ts';
 import { listedIn } from '../leaves/space-list.ts';
 import { packView } from './agreement-view.ts';
 import {
@@ -32,7 +32,7 @@ import {
   HOLDING_KEYS,
   isSameScope,
 } from './format.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { Fingerprint } from '../../core/repair/fingerprint.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
 import { pathOfNode, readRecord } from '../../core/cluster/node-record.ts';

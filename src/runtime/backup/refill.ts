@@ -1,17 +1,17 @@
 /** Rebuilds one key space, the default space or a copy of a space, from the pieces of a backup. */
-import { Clock } from '../../../crdts/clock.ts';
-import { Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord, SentRecord } from '../../../crdts/record.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { hex, unhex } from '../../core/protocol/terms.ts';
 import { Fingerprint } from '../../core/repair/fingerprint.ts';
 import { decodeRemoval, PendingRemovals } from '../../core/replica/data/pending-removals.ts';
 import { ClockBases } from '../../core/sync/clock-bases.ts';
 import { scopeOf } from './pieces.ts';
 import type { Alive, BackupClocks, BackupEnd } from './format.ts';
-import { stockRecordAt } from '../../../crdts/stock-path.ts';
+import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { noteRestoredMark } from '../../core/replica/data/trash-notes.ts';
 import { EVERY_STOCK, StockIndex } from '../../core/replica/stock/stock-index.ts';
 

@@ -8,13 +8,13 @@
  * The clock then contains only the dots that the store holds, so other members resend everything that was lost. The
  * consistency guard of a running node recovers in the same way (src/core/repair/guard.ts).
  */
-import { type Clock, clockOf } from '../../../crdts/clock.ts';
-import { isWide } from '../../../crdts/records.ts';
-import { Engine, isCorruptionError, PATHS_END } from '../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
-import type { HeldDot } from '../../../crdts/records.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { type Clock, clockOf } from '../../../crdts/causality/clock.ts';
+import { isWide } from '../../../crdts/records/records.ts';
+import { Engine, isCorruptionError, PATHS_END } from '../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
+import type { HeldDot } from '../../../crdts/records/records.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { IDENTITY_KEY } from '../../core/cluster/identity.ts';
 import { sha256 } from '../../platform/system/hash.ts';
 import type { Gap } from '../../platform/storage/lmdb/compact.ts';

@@ -7,7 +7,7 @@
  *
  * The store keeps nothing for this, so a rolled-back disk cannot hide a change.
  */
-import { Reader, refuseUnless } from '../../../crdts/bytes.ts';
+import { Reader, refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import { shardOf } from '../../core/cluster/placement.ts';
 import { readHash, type RowDigest, writeHash } from '../../core/protocol/spaces.ts';
 import { written } from '../../core/spaces/rows.ts';

@@ -3,10 +3,10 @@
  *
  * Each space is written whole, after the default space. No space is loaded: its keys are read from the snapshot.
  */
-import { Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { MemoryStore } from '../../../crdts/memory.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { savedIdentity, saveIdentity } from '../../core/cluster/identity.ts';
 import { spaceDeleted } from '../../core/cluster/space-name.ts';
 import { SLOTS } from '../../core/protocol/spaces.ts';

@@ -2,8 +2,8 @@
  * Restores the spaces of a backup. They become guest copies: the store gets directory rows, but no settings and no
  * holder lists. So it counts for no quorum, and hands its copies to the holders once it learns of any.
  */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { withChecksum } from '../../core/spaces/checked.ts';
 import type { Directory } from '../../core/spaces/directory.ts';
 import { WAS_RESTORED } from '../../core/spaces/keys.ts';

@@ -4,9 +4,9 @@
  * A space's name is stored three times: in both entries of its row, and in its copy. Any one is enough to keep it.
  * Corrupt holder lists and settings are dropped, because peers resend them.
  */
-import { Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Key } from '../../../crdts/store.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
 import { NOTHING_VERIFIED } from '../../core/inspect/verify.ts';
 import { checkedBytes, withChecksum } from '../../core/spaces/checked.ts';
 import { type Directory, nameOfCopy } from '../../core/spaces/directory.ts';

@@ -1,7 +1,7 @@
 /** Checks the arguments of keys, leases and queues, so that a mistake is reported by its name and nothing is sent. */
-import { overLimit } from '../../../crdts/error.ts';
+import { overLimit } from '../../../crdts/errors/error.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { isNameText } from '../../core/protocol/agreement-check.ts';
 import { NAME_BYTES_MAX, TTL_MS_MAX, TTL_MS_MIN, VALUE_BYTES_MAX } from '../../core/protocol/agreement.ts';
 import { check, checkInteger } from '../../platform/system/checks.ts';

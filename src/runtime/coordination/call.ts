@@ -5,7 +5,7 @@
  * Invariant: once a try may have been executed, the only possible error is `OutcomeUnknown`. Every other error means
  * that the operation was not executed and never will be. Reads change nothing, so they are never in doubt.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import type { Answer, Operation, Outcome } from '../../core/protocol/agreement.ts';
 import type { Task } from '../../platform/system/task.ts';
 import type { Caller } from './caller.ts';

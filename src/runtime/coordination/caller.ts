@@ -4,7 +4,7 @@
  * Closing has two stages. First all calls and waits abort, and holders are told to stop. Releases and acknowledgements
  * then get a short time to finish, so that others need not wait for a timeout.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { AgreedRow, RowKind, RowRange } from '../../core/protocol/agreement.ts';
 import { Task } from '../../platform/system/task.ts';
 import { checkWait } from '../../platform/system/checks.ts';

@@ -7,7 +7,7 @@
  *     caller.ts   shared state, and closing           queue.ts, worker.ts
  *     turns.ts    orders local updates of a key
  */
-import type { Storable, Value } from '../../../crdts/value.ts';
+import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import { Caller, type CoordinationOptions } from './caller.ts';
 import type { Environment, Gateway } from './gateway.ts';
 import { type AgreedKey, agreedKey } from './key.ts';

@@ -6,7 +6,7 @@
  * it first sent that renewal, and stops at 90 %. With a duration of 10 s, a renewal sent at 3 s and answered at 5 s is
  * trusted until 12 s. The holder therefore stops first, unless the clocks' rates differ by more than the margin.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Operation } from '../../core/protocol/agreement.ts';
 import type { Task } from '../../platform/system/task.ts';
 import { Call } from './call.ts';

@@ -3,7 +3,7 @@
  * every write, and for every read except those of the local view.
  */
 import { decodeValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { checkName } from '../../core/protocol/agreement-check.ts';
 import type { AgreedRow, Outcome } from '../../core/protocol/agreement.ts';
 import { isOutage, send } from './call.ts';

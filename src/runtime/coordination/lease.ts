@@ -7,7 +7,7 @@
  * Invariant: a lease that is granted to this caller is either handed to the user or released. If the voters cannot be
  * reached for that, it expires.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { checkName } from '../../core/protocol/agreement-check.ts';
 import { afterTicket, type AgreedRow, type LeaseRow, type Outcome } from '../../core/protocol/agreement.ts';
 import type { Task } from '../../platform/system/task.ts';

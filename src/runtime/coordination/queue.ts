@@ -1,6 +1,6 @@
 /** A work queue with at-least-once delivery. This file adds and inspects jobs, and worker.ts runs them. */
 import { decodeValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { checkName } from '../../core/protocol/agreement-check.ts';
 import { type AgreedRow, type JobRow, TTL_MS_MAX } from '../../core/protocol/agreement.ts';
 import { send } from './call.ts';

@@ -10,9 +10,9 @@
  *
  * Invariant: a job is acknowledged only if a handler returned, and cannot have noticed a lost claim or a closing store.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { fitText } from '../../core/protocol/agreement-check.ts';
 import { CLAIM_EXPIRED, type JobRow, type Operation, TTL_MS_MAX } from '../../core/protocol/agreement.ts';
 import { retryDelayMs, type Task } from '../../platform/system/task.ts';

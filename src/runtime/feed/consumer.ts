@@ -2,7 +2,7 @@
  * The feed that an app iterates over, in a store or a client. It opens a session, and a new one whenever that ends, so the
  * loop outlasts outages. A batch belongs to its session: once that has ended, its `ack` resolves with false.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import type { FeedChange } from '../../core/feed/change.ts';
 import {
   check,

@@ -1,7 +1,7 @@
 /** A member's feeds: opens sessions on them, and lists and deletes them. */
-import { encodeUtf8 } from '../../../crdts/bytes.ts';
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
-import { keyRange } from '../../../crdts/path.ts';
+import { encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
+import { keyRange } from '../../../crdts/encoding/path.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { SPACE_NAME_BYTES_MAX } from '../../core/cluster/space-name.ts';
 import {

@@ -9,8 +9,8 @@
  *
  * Whatever fails in a slot, the slot is listed again after a pause. That is the only retry.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { deletionMark, type Mark } from '../../core/feed/marks.ts';
 import type { QuorumRow, QuorumRows } from '../../core/spaces/quorum-reads.ts';
 import type { ReadRequest } from './holder.ts';

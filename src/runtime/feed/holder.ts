@@ -8,9 +8,9 @@
  *
  * A state that a quorum of directories has reported meets both. It is read from the store, and no space is loaded.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import { Engine } from '../../../crdts/engine.ts';
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import type { Mark } from '../../core/feed/marks.ts';
 import { type Page, type PageRequest, readPage } from '../../core/feed/page.ts';
 import type { BorrowedCopy } from '../../core/spaces/quorum-reads.ts';

@@ -1,6 +1,6 @@
 /** The members that a session reads from: its own, and a tunnel to each connected one. */
-import { encodeUtf8 } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { type Holder, LocalHolder, type ReadRequest, type ReadResult } from './holder.ts';
 import type { FeedMember } from './member.ts';

@@ -2,7 +2,7 @@
  * Makes a feed exclusive. The sessions on one member take turns here. Across members, a session also holds a lease from the
  * voters. The only member of a cluster needs none, so a single server works without agreement.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { abortWith, unlessAborted } from '../../platform/system/abort.ts';
 import type { LeaseHandle, ReservableLease } from '../coordination/lease.ts';
 import type { TakeLease } from './feeds.ts';

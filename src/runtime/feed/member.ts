@@ -1,6 +1,6 @@
 /** What feeds need from the member that runs them. src/api/store/features/feeds.ts implements it, and so does the simulator. */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import type { Channel, Done, RunningCopy } from '../../core/spaces/contract.ts';
 import type { Spaces } from '../../core/spaces/spaces.ts';

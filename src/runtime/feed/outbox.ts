@@ -6,7 +6,7 @@
  * ⚑ feed-order: an update is stored only when every change before it is acknowledged. An entry without changes needs no
  * batch of its own. It joins the last one, or is stored as soon as it comes first.
  */
-import type { Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import type { FeedChange } from '../../core/feed/change.ts';
 import type { Update } from './progress.ts';
 

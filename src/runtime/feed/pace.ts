@@ -6,7 +6,7 @@
  * next one gets batches that take about `TARGET_MS`: after 9 s for 3,000 changes, they have 333. They grow again while they
  * are quick, because the cause may have been a suspended process. A handler that only waits never changes the size.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Environment } from '../coordination/gateway.ts';
 
 /** A client's session survives a block of 3.5 s, and a renewal may have to wait for two batches. */

@@ -2,7 +2,7 @@
  * The text of `batch.position`. The marks of 100,000 spaces do not fit one, so it names what the cluster has stored, and
  * carries only the marks that were delivered since.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';
 import { type Head, type Mark, markOf } from '../../core/feed/marks.ts';
 import { pack, unpack } from '../../core/feed/packing.ts';

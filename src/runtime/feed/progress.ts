@@ -5,8 +5,8 @@
  * Invariant: a slot's sum is the XOR of its marks' digests, and of the digests that its other spaces had when it was last
  * listed. If the holders report that sum, none of its spaces has changed.
  */
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 import {
   encodeMark,

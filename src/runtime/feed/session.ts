@@ -6,7 +6,7 @@
  * Several spaces are read at once, and one space never twice at once. Reading pauses while the outbox is full, so a slow
  * consumer costs little memory, and gets only the latest state of each key. backlog.ts has the exception.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 import { type Head, type Mark, pathOfHead, staleSinceMs } from '../../core/feed/marks.ts';
 import type { Page } from '../../core/feed/page.ts';

@@ -8,9 +8,9 @@
  * A long value is split: all messages but its last are of the kind PART.
  * A tunnel that cannot keep up with the names is closed. The session then compares the slots.
  */
-import { concat, decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { ErrorCode } from '../../../crdts/error-code.ts';
+import { concat, decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { ErrorCode } from '../../../crdts/errors/error-code.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';
 import { encodeMark, markOf } from '../../core/feed/marks.ts';
 import { pack, unpack } from '../../core/feed/packing.ts';

@@ -6,8 +6,8 @@
  * member and that are not freed yet. It is in memory, and is empty after a restart. Like the quota, the limit applies
  * to each space separately.
  */
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { type Claim, FairShare } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 

@@ -7,12 +7,12 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
-import { rankOf, RESTORED } from '../../../crdts/timestamp.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES } from '../../../crdts/records/record.ts';
+import { rankOf, RESTORED } from '../../../crdts/causality/timestamp.ts';
 import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';

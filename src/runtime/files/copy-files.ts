@@ -9,9 +9,9 @@
  * A copy sweeps only when core/spaces/file-work.ts says so. Without files it has no timer.
  */
 import { randomBytes } from 'node:crypto';
-import { toByteString } from '../../../crdts/bytes.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { toByteString } from '../../../crdts/encoding/bytes.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { Pace } from '../../core/protocol/terms.ts';
 import type { FileWork } from '../../core/spaces/file-work.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';

@@ -1,5 +1,5 @@
 /** Remembers since when blobs have been unused, for all spaces of a member. A space may be unloaded in the meantime. */
-import type { Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 
 /** Blobs whose grace period is running. Others start theirs in a later pass. */
 const UNUSED_MAX = 10_000;

@@ -1,5 +1,5 @@
 /** What the contents of files and their sweeper need to know about the space that they are in. */
-import type { Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Node } from '../node/node.ts';
 import { FileAllowance } from './allowance.ts';
 import { GracePeriods } from './grace-periods.ts';

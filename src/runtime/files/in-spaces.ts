@@ -4,7 +4,7 @@
  *     a leaf names a space ─▶ its rights there ─┬─▶ a serving holder: the space stays loaded until the connection ends
  *                                               └─▶ any other member: a tunnel to a holder, which trusts those rights
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import type { FileRequest } from '../../core/protocol/files.ts';

@@ -5,8 +5,8 @@
  * The question is the header of a tunnel, and the answer its only message. A member that is down, or of a release without
  * this poll, does not answer, and nothing is freed.
  */
-import { decodeUtf8, encodeUtf8 } from '../../../crdts/bytes.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';
 import type { Channel } from '../../core/spaces/contract.ts';
 import { idle } from '../../platform/system/timers.ts';

@@ -19,9 +19,9 @@
  * A restore writes both again in the same way.
  */
 import { createHash } from 'node:crypto';
-import type { Edit, Engine } from '../../../crdts/engine.ts';
-import { keyPrefix, type Path, typed } from '../../../crdts/path.ts';
-import { type Entry, NO_BYTES } from '../../../crdts/record.ts';
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES } from '../../../crdts/records/record.ts';
 import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
 import { type ContentsId, descriptionIn } from '../../core/protocol/files.ts';
 import { FILE_CONTENTS, FILE_HEADERS } from '../../core/replica/data/expiry.ts';

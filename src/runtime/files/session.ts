@@ -6,7 +6,7 @@
  * so a connection cannot outlive them. The connection of a user token is also closed when the token ends, so that the leaf
  * reconnects with its renewed token.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type Grant, writableOf } from '../../core/cluster/grants.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import { decodeFileMessage, encodeFileMessage } from '../../core/protocol/file-messages.ts';

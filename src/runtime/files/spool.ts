@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { FairShare } from '../../core/cluster/fair-share.ts';
 import { CHUNK_BYTES, FILE_BYTES_MAX, fileTooLarge } from '../../core/protocol/files.ts';
 import { hashOf } from './records.ts';

@@ -1,10 +1,10 @@
 /** Reads a file from the records of a member (records.ts): a running one, a snapshot or a read-only directory. */
-import { Clock } from '../../../crdts/clock.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import type { Host } from '../../../crdts/handles.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import { ofKind } from '../../../crdts/record.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import type { Host } from '../../../crdts/handles/handles.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import { ofKind } from '../../../crdts/records/record.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import { chunkCountOf, descriptionIn, type FileDescription, HASH_BYTES } from '../../core/protocol/files.ts';
 import { nextTurn } from '../node/turns.ts';

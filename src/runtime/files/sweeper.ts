@@ -5,8 +5,8 @@
  * was deleted or replaced. Any other replica might just not have received it yet. If the owner is gone, another one takes
  * over, but only after it has heard from all members (home.ts).
  */
-import type { Engine } from '../../../crdts/engine.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
 import type { Pace } from '../../core/protocol/terms.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Logger } from '../node/logger.ts';

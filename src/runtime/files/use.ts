@@ -4,10 +4,10 @@
  * Wall clocks decide only when an unfinished upload is discarded, and how long contents are kept for an undo. At worst,
  * that upload starts again, or that undo fails.
  */
-import type { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../crdts/record.ts';
-import { wallMsOf } from '../../../crdts/timestamp.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
+import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import type { Node } from '../node/node.ts';

@@ -6,10 +6,10 @@
  *
  *     the key has A      Ann, offline: put B, replaces A      Bob: put C, replaces A      Ann connects: C and B
  */
-import type { Edit } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import { type Entry, liveEntries } from '../../../crdts/record.ts';
-import { justBefore } from '../../../crdts/timestamp.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { type Entry, liveEntries } from '../../../crdts/records/record.ts';
+import { justBefore } from '../../../crdts/causality/timestamp.ts';
 import { encodeValue, registerConflicts } from '../../../crdts/types/register.ts';
 import { descriptionsAmong, type FileDescription, type Succession, VERSIONS_MAX } from '../../core/protocol/files.ts';
 import { descriptionPath, fileIn } from './records.ts';

@@ -2,7 +2,7 @@
  * The messages of a key rotation between members: JSON in the notices of a sealed connection. They never reach the
  * replica. What a peer sends is checked here, and no error quotes it, because it may hold a key.
  */
-import { decodeUtf8, encodeUtf8 } from '../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../crdts/encoding/bytes.ts';
 import { type RankedKey, RING_KEYS_MAX, type Ring, type Step } from '../../core/cluster/key-rotation.ts';
 import type { TokenUse, UsesPage } from './token-uses.ts';
 

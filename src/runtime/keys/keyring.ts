@@ -5,7 +5,7 @@
  * Invariants: a change is on disk before it has any effect. Nothing that was authenticated with a key outlasts the key:
  * connections close (key-connections.ts), and `hasEnded` tells the HTTP API.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { applyStep, isOld, type Ring, ringOf, type Step } from '../../core/cluster/key-rotation.ts';
 import { createToken, isTokenOf, type TokenCheck } from '../../platform/auth/issuer.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';

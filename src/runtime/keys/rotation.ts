@@ -8,7 +8,7 @@
  * Invariant: a replacement ends the calls in progress. They act on answers that came under the old key, and would
  * otherwise spread a key of the thief's under the new one.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { firstStep, newestOf, nextStep, type Phase, phaseOf, type Ring } from '../../core/cluster/key-rotation.ts';
 import { isCurrent, type MemberEntry } from '../../core/cluster/membership.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';

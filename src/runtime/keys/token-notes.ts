@@ -4,7 +4,7 @@
  * A token that an earlier release has listed has no note. It gets one when the keys change, with all keys held until
  * then: members sync only under a shared key, so it cannot be of a later one.
  */
-import type { Edit } from '../../../crdts/engine.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
 import { addTokenKeys, endKeys, keysOfToken } from '../../core/cluster/token-keys.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';

@@ -5,7 +5,7 @@
  * The feature supplies a *session* for each connection. The session checks the leaf's token with `refusalOf` as it goes,
  * so that a connection cannot outlive its rights.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { FairShare, userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';

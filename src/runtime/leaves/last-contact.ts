@@ -6,7 +6,7 @@
  *
  * Known limit: if the process is killed while it is connected, the stored time is up to about `IDLE_LAG_MS` early.
  */
-import type { OrderedStore } from '../../../crdts/store.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 
 /** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
 const KEY = 'h\0\0C';

@@ -2,7 +2,7 @@
  * Admits the connections of leaves that bypass the default space's replica: those for files, agreement and named spaces.
  * They pass the same handshake as a sync link. The server then checks the token again with `refusalOf`.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { refusalOf, type TokenCheck } from '../../platform/auth/issuer.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { isRevoked } from '../../core/cluster/revocations.ts';

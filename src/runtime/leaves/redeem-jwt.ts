@@ -4,7 +4,7 @@
  * The JWT goes only to the addresses in `join`, never to one that a peer has advertised, and redirects are not followed.
  * Each address gets a head start, which ends early if it fails. So a frozen member delays a sign-in only briefly.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { SIGN_IN_PATH } from '../../platform/auth/jwt.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import type { Timer } from '../../platform/system/timers.ts';

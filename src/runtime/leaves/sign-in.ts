@@ -14,9 +14,9 @@
  * Invariants: the function is never called in a loop without backoff. A token of another user is never used.
  */
 import { writableOf } from '../../core/cluster/grants.ts';
-import { decodeUtf8 } from '../../../crdts/bytes.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
+import { decodeUtf8 } from '../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { EXCHANGES_MAX, latestToken, linkTo } from '../../platform/auth/exchanged-tokens.ts';
 import { isJwt } from '../../platform/auth/jwt.ts';
 import type { Primitives } from '../../platform/auth/primitives.ts';

@@ -1,6 +1,6 @@
 /** Where the default space of a leaf lists the named spaces of its device. src/api/store/device/entries.ts has the values. */
-import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../crdts/bytes.ts';
-import type { Key, OrderedStore } from '../../../crdts/store.ts';
+import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../crdts/encoding/bytes.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 
 /** Followed by a space's name in UTF-8. Versions that do not know these keys ignore them. */
 export const SPACE_LIST = 'h\0\0e';

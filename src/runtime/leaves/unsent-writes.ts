@@ -12,13 +12,13 @@
  * Invariant: the count is 0 only if members have reported having every write. It is exact, except that it may be too
  * high while a shared group is partly sent.
  */
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { Clock, dotCountOf } from '../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import { type Engine, isCorruptionError } from '../../../crdts/engine.ts';
-import { SYSTEM } from '../../../crdts/path.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
-import { isTransferPath } from '../../../crdts/stock-path.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { type Engine, isCorruptionError } from '../../../crdts/engine/engine.ts';
+import { SYSTEM } from '../../../crdts/encoding/path.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
+import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 
 /** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
 export const UNSENT_KEY = 'h\0\0u';

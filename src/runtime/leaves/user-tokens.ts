@@ -13,8 +13,8 @@
  * Source for waiting out the uncertainty: Corbett et al., *Spanner* (2012), "commit wait".
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Engine } from '../../../crdts/engine.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { checkUser, type IssueOptions, issueUserToken } from '../../platform/auth/issuer.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Token } from '../../platform/auth/token.ts';

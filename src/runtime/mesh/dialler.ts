@@ -18,7 +18,7 @@
  * `dialTimeoutMs` and `HELLO_TIMEOUT_MS` bound every attempt. A round tries at most `ADDRESSES_MAX` addresses, each
  * once.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Timers } from '../../platform/system/timers.ts';
 import type { Connection, Dial, DialOnce } from '../../platform/transport/contract.ts';
 import { isRefusal } from '../../platform/transport/redial.ts';

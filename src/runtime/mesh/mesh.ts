@@ -25,7 +25,7 @@
  * Limitation: addresses are tried one at a time, so each address that drops packets costs up to `dialTimeoutMs`. For
  * that reason the address that worked last is tried first.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { Choice } from './choice.ts';
 import { Dialler } from './dialler.ts';
 import { processTimers, type Timers } from '../../platform/system/timers.ts';

@@ -1,5 +1,5 @@
 /** The interface that keeps a store connected. peers.ts implements it for Node, and the browser build for web pages. */
-import type { HearsayError } from '../../../crdts/error.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Sighting } from '../../platform/discovery/contract.ts';
 import type { DialOnce } from '../../platform/transport/contract.ts';
 import type { Mesh, MeshStatus } from './mesh.ts';

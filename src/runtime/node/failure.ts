@@ -4,8 +4,8 @@
  * A refused write changes nothing, and the node carries on. But a batch that is partly applied must never be
  * committed, and memory cannot be rolled back, so any other error fails the node.
  */
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import type { ErrorCode } from '../../../crdts/error-code.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import type { ErrorCode } from '../../../crdts/errors/error-code.ts';
 
 /** Errors that are detected before any edit of a batch is applied: a leaf's permissions and corrupt records. */
 const EARLY_REFUSALS: readonly ErrorCode[] = ['OutsideInterests', 'NotPermitted', 'RecordDamaged'];

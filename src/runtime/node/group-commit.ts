@@ -12,8 +12,8 @@
  *
  * Invariants: exactly one commit is open. Commits are closed, submitted and reported durable in the same order.
  */
-import type { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Meter } from '../../platform/telemetry/meter.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { soon } from '../../platform/system/timers.ts';

@@ -18,11 +18,11 @@
  * Invariants: the replica's effects run in order. The state only moves forward: open, closing, failed, closed.
  */
 import type { Effect, LinkId, Now, PeerState, PresenceUpdate } from '../../core/protocol/terms.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Clock } from '../../../crdts/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { type Replicate, Write } from './write.ts';
 import { PENDING_BYTES_MAX } from './limits.ts';

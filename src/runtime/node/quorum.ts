@@ -7,10 +7,10 @@
  * Invariant: an error never undoes a write. A write that misses its quorum stays and continues to replicate.
  * A leaf's write that is refused or withheld fails with another code, because no member has it.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { namesOf } from '../../core/cluster/membership.ts';
 import type { Meter, WaitEnd, WaitKind } from '../../platform/telemetry/meter.ts';
 import type { Spans } from '../../platform/telemetry/spans.ts';

@@ -4,7 +4,7 @@
  * the last slice has been written, so it resolves once the whole removal is durable.
  */
 import type { RemovalId, Removed } from '../../core/protocol/terms.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { Commit } from './group-commit.ts';
 import { type Replicate, Write } from './write.ts';
 

@@ -2,7 +2,7 @@
  * The questions that a node answers straight from its replica. They need no commit and no effects, and they keep
  * working after the node has failed. `Node` extends this class with everything that changes the replica.
  */
-import type { Dot } from '../../../crdts/dot.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { MemberEntry } from '../../core/cluster/membership.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import type { Subject } from '../../core/inspect/subject.ts';

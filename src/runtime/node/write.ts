@@ -6,10 +6,10 @@
  * shares with other writes (group-commit.ts). A write that is never awaited cannot cause an unhandled rejection: the
  * commit counts such writes, and the store reports them in its `error` event.
  */
-import { Clock, dotsOf } from '../../../crdts/clock.ts';
-import { type Actor, type Dot, formatActor } from '../../../crdts/dot.ts';
-import type { HearsayError } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
+import { Clock, dotsOf } from '../../../crdts/causality/clock.ts';
+import { type Actor, type Dot, formatActor } from '../../../crdts/causality/dot.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Level } from '../../core/quorum/levels.ts';
 import type { Commit, WaitLimit } from './group-commit.ts';
 import type { Scope } from './scope.ts';

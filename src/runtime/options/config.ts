@@ -7,7 +7,7 @@
 import { readdirSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { hostname } from 'node:os';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { checkHeld } from '../../core/cluster/grants.ts';
 import { ADDRESSES_MAX } from '../../core/cluster/membership.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';

@@ -2,7 +2,7 @@
  * The options of `open`, and the validation that all platforms share. config.ts validates the remaining options for
  * Node, and browser/config.ts for browsers.
  */
-import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
 import { type DETECTOR_PRESETS, type DetectorOptions, detectorOptions } from '../../core/cluster/detector.ts';
 import type { Durability, Storage } from '../../platform/storage/contract.ts';
 import { syncUrl } from '../../platform/transport/sync-url.ts';

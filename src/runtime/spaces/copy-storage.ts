@@ -1,7 +1,7 @@
 /** The `Storage` of one loaded copy: its buffered view of the member's storage, committed through the driver. */
-import type { HearsayError } from '../../../crdts/error.ts';
-import type { RowAccess } from '../../../crdts/row-access.ts';
-import type { Key, RangeOptions } from '../../../crdts/store.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
+import type { RowAccess } from '../../../crdts/rows/row-access.ts';
+import type { Key, RangeOptions } from '../../../crdts/ordered/store.ts';
 import type { CopyParts, CopySummary } from '../../core/spaces/contract.ts';
 import { CopyStore } from '../../core/spaces/copy-store.ts';
 import { prefixOfCopy } from '../../core/spaces/keys.ts';

@@ -10,7 +10,7 @@
  * has its own buffer and fails alone.
  */
 import { randomBytes } from 'node:crypto';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import type { CopyParts, RunningCopy, SpacesEffect, SpacesLimits, SpacesOptions } from '../../core/spaces/contract.ts';

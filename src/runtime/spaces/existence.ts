@@ -1,5 +1,5 @@
 /** Finds out whether a space has data or was deleted, without loading it. */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import type { QuorumRows } from '../../core/spaces/quorum-reads.ts';
 import type { MemberSpaces } from './member-spaces.ts';
 

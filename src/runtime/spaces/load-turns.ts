@@ -6,7 +6,7 @@
  * connections arrive. The crowd then waits here, where another user can pass it.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { Waiters, type WaitOptions } from '../../platform/system/waiters.ts';
 
 export const LOADS_PER_TURN = 4;

@@ -1,7 +1,7 @@
 /** A member's spaces, as the store, the HTTP API and the servers for leaves use them. running-spaces.ts runs them. */
 import { setMaxListeners } from 'node:events';
-import { PATHS_END } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { PATHS_END } from '../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant, Proven } from '../../core/cluster/grants.ts';
 import { isCurrent } from '../../core/cluster/membership.ts';

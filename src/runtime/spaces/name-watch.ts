@@ -1,5 +1,5 @@
 /** The watches of `store.spaces.watch`. Each reports the names of the spaces that have changed since its reader last asked. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { SpaceChange } from './operator.ts';
 
 /** The names that wait for one reader. Beyond it, the watch fails. Each takes up to 500 bytes. */

@@ -4,7 +4,7 @@
  * A space takes its room once, however many users have it open. It counts against the user who has had it open longest.
  * When that user closes it, or loses it to a user below the fair share, it counts against the next one.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type Claim, FairShare, PROGRAM_USER } from '../../core/cluster/fair-share.ts';
 import { SPACES_LIMITS } from '../../core/spaces/contract.ts';
 

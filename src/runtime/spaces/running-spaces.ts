@@ -6,7 +6,7 @@
  * nothing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import type { SpacesWait } from './operator.ts';
 import { type CopyCount, SPACES_BYTE } from '../../core/protocol/spaces.ts';

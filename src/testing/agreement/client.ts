@@ -2,7 +2,7 @@
  * A simulated client: the `Gateway` and the `Environment` below the real keys, locks and queues. It has a computer of
  * its own, and an unreliable connection to one member at a time.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Coordinating } from '../../runtime/coordination/coordination.ts';
 import type { Environment, Gateway } from '../../runtime/coordination/gateway.ts';
 import type {

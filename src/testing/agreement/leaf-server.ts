@@ -1,5 +1,5 @@
 /** The member's end of a simulated leaf's connection: the real session, over a gateway to a simulated member. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import type { Gateway } from '../../runtime/coordination/gateway.ts';
 import { AgreementSession, memberLimits } from '../../runtime/agreement/session.ts';

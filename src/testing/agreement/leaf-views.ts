@@ -2,7 +2,7 @@
  * Watches ranges on a leaf, and checks its filtered view: it holds only decided rows that the token covers, no row goes
  * back while the leaf runs, and it ends equal to the table.
  */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { changesBetween, isInRange } from '../../core/agreement/table-rows.ts';
 import type { AgreedRow, RowId, RowRange, ViewedRows } from '../../core/protocol/agreement.ts';
 import { failure } from '../kit/failure.ts';

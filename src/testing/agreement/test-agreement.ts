@@ -2,7 +2,7 @@
  * For app authors: runs an app's locks, workers and agreed keys on a simulated cluster with faults.
  * docs/backend/AGREEMENT.md has an example. The voters and the handles are real. Time, the network and disks are simulated.
  */
-import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { coordinate } from '../../runtime/coordination/coordination.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { catchingRejections } from '../kit/rejections.ts';

@@ -1,5 +1,5 @@
 /** Clients that use the real keys, locks and queues, and the checks of what those promise to a user. */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { coordinate, type HeldLock } from '../../runtime/coordination/coordination.ts';
 import type { AgreedRow } from '../../core/protocol/agreement.ts';

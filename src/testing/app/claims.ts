@@ -7,9 +7,9 @@ import { namesIntoPath } from '../../api/http/path-names.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { collection } from '../../app/collections/collection.ts';
-import type { Column, Definition } from '../../app/collections/definition.ts';
-import { isPlain, isSame, type Parts } from '../../app/collections/equality.ts';
-import { readingOf } from '../../app/collections/validation.ts';
+import type { Column, Definition } from '../../app/collections/schema/definition.ts';
+import { isPlain, isSame, type Parts } from '../../app/collections/schema/equality.ts';
+import { readingOf } from '../../app/collections/schema/validation.ts';
 import type { Version } from './options.ts';
 import { printed } from './values.ts';
 

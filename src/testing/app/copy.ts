@@ -1,8 +1,8 @@
 /** One space on one device in `testApp`: the user's work in it, and the app's state while it is open. */
-import type { Engine } from '../../../crdts/engine.ts';
-import { hasCode } from '../../../crdts/error.ts';
-import { keyRange, parsePath } from '../../../crdts/path.ts';
-import { ofKind } from '../../../crdts/record.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { keyRange, parsePath } from '../../../crdts/encoding/path.ts';
+import { ofKind } from '../../../crdts/records/record.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
 import { collection } from '../../app/collections/collection.ts';

@@ -4,7 +4,7 @@
  */
 import { chainOf } from '../../../crdts/types/counter.ts';
 import type { Span, Spans } from '../../../crdts/types/counter-links.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 
 interface Addition {
   readonly entry: Entry;

@@ -1,6 +1,6 @@
 /** Laws 5 and 11 for rows: finds in the ledger the accepted writes that a delete has hidden. Call when nothing is in transit. */
-import { ORDER } from '../../../crdts/row-layout.ts';
-import { isEntered } from '../../../crdts/timestamp.ts';
+import { ORDER } from '../../../crdts/rows/row-layout.ts';
+import { isEntered } from '../../../crdts/causality/timestamp.ts';
 import { type Batch, isEditedFlag, isRowId, isTrashing, type Ledger, type Write } from './ledger.ts';
 import { isCounter, isDocument, NOTHING } from './values.ts';
 

@@ -1,6 +1,6 @@
 /** A device in `testApp`, from one user's sign-in to their sign-out: the app that runs on it, with a real leaf. */
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import { Positions } from '../../../crdts/positions.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import { Positions } from '../../../crdts/lists/positions.ts';
 import type { Upload } from '../../app/files/outbox.ts';
 import { isWithheld } from '../../app/files/withheld.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';

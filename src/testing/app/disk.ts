@@ -2,9 +2,9 @@
  * A simulated disk for a real store, in the layout of a data file. A commit takes time, and a crash keeps only the
  * commits that have finished.
  */
-import { Engine } from '../../../crdts/engine.ts';
-import type { HearsayError } from '../../../crdts/error.ts';
-import type { Key } from '../../../crdts/store.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import { memoryStorage } from '../../platform/storage/memory.ts';
 import { packedSnapshot } from '../../platform/storage/packed/packed-snapshot.ts';

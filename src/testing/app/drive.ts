@@ -1,5 +1,5 @@
 /** The simulated directory of a device with named spaces. It outlasts its users, who sign in and out. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
 import type { Directories } from '../../api/store/open-in.ts';
 import { COMMIT_MS, Disk } from './disk.ts';

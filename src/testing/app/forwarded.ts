@@ -2,11 +2,11 @@
  * Follows each batch of a follower tab to the leader that gives it its dots, and checks law 10 there. It reads the
  * messages and the leader's records, so it does not depend on what the tabs believe about a batch.
  */
-import type { Engine } from '../../../crdts/engine.ts';
-import { hasCode } from '../../../crdts/error.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { type Entry, namesOf, ofKind } from '../../../crdts/record.ts';
-import type { Order } from '../../browser/tabs.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, namesOf, ofKind } from '../../../crdts/records/record.ts';
+import type { Order } from '../../browser/tabs/tabs.ts';
 import type { OrderWatcher } from './browser/browser.ts';
 import { violation } from './laws.ts';
 import { addedTo, type Batch, type Ledger, type Write } from './ledger.ts';

@@ -6,17 +6,17 @@
  * counter is the sum of the additions that no reset had seen. Example: Ann sets a title to A and then, offline, to B. If
  * only the first batch counts, the title is A, although no record holds that event any more.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
-import { type Entry, namesOf } from '../../../crdts/record.ts';
-import { EDITED, ID, TRASHED } from '../../../crdts/row-layout.ts';
-import { stockRecordAt } from '../../../crdts/stock-path.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { parsePath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Entry, namesOf } from '../../../crdts/records/record.ts';
+import { EDITED, ID, TRASHED } from '../../../crdts/rows/row-layout.ts';
+import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { amountOf, isLink, readLink, type Spans } from '../../../crdts/types/counter-links.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
-import { restoredTime } from '../../../crdts/timestamp.ts';
+import { restoredTime } from '../../../crdts/causality/timestamp.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';

@@ -2,9 +2,9 @@
  * Law 5 for what members delete by themselves: the purge of a trash, and the rows that they discard from a restore. Both
  * bypass the store's handles, so the ledger is told of them here.
  */
-import type { Engine } from '../../../crdts/engine.ts';
-import { parsePath, type Path } from '../../../crdts/path.ts';
-import { PURGED_SUFFIX } from '../../../crdts/row-layout.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { parsePath, type Path } from '../../../crdts/encoding/path.ts';
+import { PURGED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import { Purge } from '../../api/store/features/trash-purge.ts';
 import type { LocalSpace } from '../../api/store/space/local-space.ts';
 import type { Change } from '../../core/replica/rules/rule.ts';

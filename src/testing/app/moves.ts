@@ -6,7 +6,7 @@
  * delete with it, if its collection can cascade from the deleted one.
  */
 import { decodeValue } from '../../../crdts/types/register.ts';
-import type { Definition } from '../../app/collections/definition.ts';
+import type { Definition } from '../../app/collections/schema/definition.ts';
 import { violation } from './laws.ts';
 import { type Batch, isRowId, isTrashing, type Write } from './ledger.ts';
 import type { Version } from './options.ts';

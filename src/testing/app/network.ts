@@ -2,7 +2,7 @@
  * A simulated network for real stores, in place of WebSockets. Each process has one line, with a latency and a speed.
  * Cutting a line drops the messages in transit, so a connection always ends between two messages.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { runtimeOf } from '../../api/store/features/space-copy.ts';
 import { runAgreement } from '../../api/store/features/running-agreement.ts';
 import { Purge } from '../../api/store/features/trash-purge.ts';

@@ -1,13 +1,13 @@
 /** The options of `testApp`, and their validation. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type IssueOptions, issueToken } from '../../platform/auth/issuer.ts';
 import { generateKey } from '../../platform/auth/key.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import type { Collection } from '../../app/collections/collection.ts';
-import type { Definition } from '../../app/collections/definition.ts';
-import type { RemoteCollection } from '../../app/collections/remote-collection.ts';
+import type { Definition } from '../../app/collections/schema/definition.ts';
+import type { RemoteCollection } from '../../app/collections/remote/remote-collection.ts';
 import type { RemoteSpace } from '../../api/client/space.ts';
-import { isDefinition, isRecord, isSchema } from '../../app/collections/schema.ts';
+import { isDefinition, isRecord, isSchema } from '../../app/collections/schema/schema.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import { accessFrom, type Authorization } from '../../runtime/spaces/rights/authorize.ts';
 import { splitRules } from '../../api/store/features/rule-options.ts';

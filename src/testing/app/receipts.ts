@@ -1,5 +1,5 @@
 /** Law 8. Asks the receipt of a batch for a quorum, and compares the answer with what members have. */
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { violation } from './laws.ts';
 import type { Batch } from './ledger.ts';

@@ -3,19 +3,19 @@
  * records, so they hold at every step, whatever has arrived. Law 1 then makes all replicas agree in the end.
  * work.ts checks what is handed back.
  */
-import { hasCode } from '../../../crdts/error.ts';
-import { keyPrefix, keysPrefix, nameAt, typed } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { suffixOf } from '../../../crdts/row-layout.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { keyPrefix, keysPrefix, nameAt, typed } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { suffixOf } from '../../../crdts/rows/row-layout.ts';
 import { decodeValue, rivals } from '../../../crdts/types/register.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { type Collection, collection } from '../../app/collections/collection.ts';
-import type { Definition, Reference } from '../../app/collections/definition.ts';
-import type { Fields } from '../../app/collections/fields.ts';
-import { rowsUnder } from '../../app/collections/row-records.ts';
-import { type AnyRow, ORPHANED, type Problem } from '../../app/collections/rows.ts';
-import { type Values, valuesIn } from '../../app/collections/unique-groups.ts';
+import type { Definition, Reference } from '../../app/collections/schema/definition.ts';
+import type { Fields } from '../../app/collections/schema/fields.ts';
+import { rowsUnder } from '../../app/collections/reading/row-records.ts';
+import { type AnyRow, ORPHANED, type Problem } from '../../app/collections/reading/rows.ts';
+import { type Values, valuesIn } from '../../app/collections/relations/unique-groups.ts';
 import { hubOf } from '../../app/live/hub.ts';
 import { hostOf } from '../../app/live/source.ts';
 import { violation } from './laws.ts';

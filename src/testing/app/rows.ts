@@ -1,12 +1,12 @@
 /** The laws about rows: saving a shown row changes nothing (law 3), and a row is whole (law 2). */
-import { hasCode } from '../../../crdts/error.ts';
-import { endOfPrefix, keyPrefix, parsePath, type Path } from '../../../crdts/path.ts';
-import { namesOf } from '../../../crdts/record.ts';
-import { EDITED, ID } from '../../../crdts/row-layout.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { endOfPrefix, keyPrefix, parsePath, type Path } from '../../../crdts/encoding/path.ts';
+import { namesOf } from '../../../crdts/records/record.ts';
+import { EDITED, ID } from '../../../crdts/rows/row-layout.ts';
 import { type Collection, collection } from '../../app/collections/collection.ts';
-import type { Definition } from '../../app/collections/definition.ts';
-import type { Fields, Patch } from '../../app/collections/fields.ts';
-import { ORPHANED } from '../../app/collections/rows.ts';
+import type { Definition } from '../../app/collections/schema/definition.ts';
+import type { Fields, Patch } from '../../app/collections/schema/fields.ts';
+import { ORPHANED } from '../../app/collections/reading/rows.ts';
 import { hostOf } from '../../app/live/source.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';

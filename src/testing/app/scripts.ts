@@ -5,7 +5,7 @@
  * Law 13 looks at a row directly after a member has written it, because a device may change it before the response leaves.
  * From then on the write is in the ledger, so law 1 follows it to every replica.
  */
-import { hasCode } from '../../../crdts/error.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
 import { Client, type FetchInit, type FetchResponse, type RowWritten, toJson } from '../../api/client/index.ts';
 import { type Api, type ApiStore, createApi, type Reply, responseOf } from '../../api/http/api.ts';
 import type { Space } from '../../api/store/space/space-api.ts';

@@ -4,10 +4,10 @@
  *
  * A take may be refused although enough is left, as on an offline device without a share. That is counted, and is no failure.
  */
-import { type HearsayError, hasCode } from '../../../crdts/error.ts';
-import { type Path, typed } from '../../../crdts/path.ts';
-import { StockHandle } from '../../../crdts/stock.ts';
-import { isAllowance, type Line, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { type HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import { type Path, typed } from '../../../crdts/encoding/path.ts';
+import { StockHandle } from '../../../crdts/stocks/stock.ts';
+import { isAllowance, type Line, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { isComposing } from '../../api/store/space/drafting.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';

@@ -1,14 +1,14 @@
 /**
  * Reads from one replica's records which rows exist, which are in the trash, and what they belong to. The laws compare the
- * product's answers with it, so it shares no code with src/app/collections/relations.ts, and remembers nothing.
+ * product's answers with it, so it shares no code with src/app/collections/relations/relations.ts, and remembers nothing.
  */
-import { keyPrefix, type Path, typed } from '../../../crdts/path.ts';
-import { type Entry, liveEntries } from '../../../crdts/record.ts';
-import { ID_SUFFIX, PURGED_SUFFIX, suffixOf, TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
+import { keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
+import { type Entry, liveEntries } from '../../../crdts/records/record.ts';
+import { ID_SUFFIX, PURGED_SUFFIX, suffixOf, TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import { decodeValue, rivals } from '../../../crdts/types/register.ts';
-import type { Definition, Reference } from '../../app/collections/definition.ts';
-import { rowAt as recordsAt } from '../../app/collections/row-records.ts';
-import { RowReader } from '../../app/collections/rows.ts';
+import type { Definition, Reference } from '../../app/collections/schema/definition.ts';
+import { rowAt as recordsAt } from '../../app/collections/reading/row-records.ts';
+import { RowReader } from '../../app/collections/reading/rows.ts';
 import { hubOf } from '../../app/live/hub.ts';
 import { hostOf } from '../../app/live/source.ts';
 import type { Version } from './options.ts';

@@ -12,7 +12,7 @@
  * Each run plays a random story (story.ts), in which devices go offline, restart, are lost during an upload, change
  * their version, close spaces, sign out and lose rights. It checks the laws (laws.ts) and the app's invariant. A failing story is shrunk.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { catchingRejections } from '../kit/rejections.ts';
 import { fewerSteps } from '../core/shrink.ts';

@@ -2,7 +2,7 @@
  * One space in a run of `testApp`: its ledger, the members' copies, and who may use it now. Each space has a ledger of its
  * own, so laws 1 to 5 hold for each by itself.
  */
-import { keyRange, parsePath } from '../../../crdts/path.ts';
+import { keyRange, parsePath } from '../../../crdts/encoding/path.ts';
 import { hostOf } from '../../app/live/source.ts';
 import { accessFrom, type Authorization } from '../../runtime/spaces/rights/authorize.ts';
 import type { Space } from '../../api/store/space/space-api.ts';

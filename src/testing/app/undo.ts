@@ -13,13 +13,13 @@
  *
  * A ledger only grows, so an undo reverts a take by an addition. It must change each stock by the opposite of its step.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import { type Path, typeOf } from '../../../crdts/path.ts';
-import { TRASHED_SUFFIX } from '../../../crdts/row-layout.ts';
-import { isLedgerPath, stockRecordAt } from '../../../crdts/stock-path.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
+import { TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { isLedgerPath, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
-import type { Reference } from '../../app/collections/definition.ts';
+import type { Reference } from '../../app/collections/schema/definition.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { type FileChange, UndoFiles } from '../../app/live/undo-files.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';

@@ -1,10 +1,10 @@
 /** What a record reads as, in a form that can be compared and printed. */
 import { createHash } from 'node:crypto';
 import { inspect } from 'node:util';
-import { documentsAt } from '../../../crdts/chunk-path.ts';
-import { keyRange, parsePath, type Path, typeOf } from '../../../crdts/path.ts';
-import { type Entry, liveEntries } from '../../../crdts/record.ts';
-import { isTransfer, placeOfStock, stockRecordAt } from '../../../crdts/stock-path.ts';
+import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
+import { keyRange, parsePath, type Path, typeOf } from '../../../crdts/encoding/path.ts';
+import { type Entry, liveEntries } from '../../../crdts/records/record.ts';
+import { isTransfer, placeOfStock, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';

@@ -8,9 +8,9 @@
  * With several members, each judges on the data that has reached it, so only the final data is compared. They may also
  * disagree about a batch. Either outcome is then correct, if it is whole.
  */
-import type { Engine } from '../../../crdts/engine.ts';
-import { type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../crdts/record.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import type { Change, ReadingRule } from '../../core/replica/rules/rule.ts';

@@ -2,18 +2,18 @@
  * Law 5, for one device. Each durable batch of the user must end up on a member, or in the device's list of refused or
  * withheld writes. That must already be so whenever the status says that nothing is only on the device.
  */
-import { documentOf, isMarker } from '../../../crdts/chunk-path.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { typeOf } from '../../../crdts/path.ts';
-import { dotOfKey } from '../../../crdts/records.ts';
-import { ID } from '../../../crdts/row-layout.ts';
-import { isAllowancePath, isTransferPath } from '../../../crdts/stock-path.ts';
-import { DEFAULT, rankOf } from '../../../crdts/timestamp.ts';
+import { documentOf, isMarker } from '../../../crdts/documents/chunk-path.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { typeOf } from '../../../crdts/encoding/path.ts';
+import { dotOfKey } from '../../../crdts/records/records.ts';
+import { ID } from '../../../crdts/rows/row-layout.ts';
+import { isAllowancePath, isTransferPath } from '../../../crdts/stocks/stock-path.ts';
+import { DEFAULT, rankOf } from '../../../crdts/causality/timestamp.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
-import { isOrphanReason } from '../../app/collections/relations.ts';
+import { isOrphanReason } from '../../app/collections/relations/relations.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
 import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
 import { WITHHELD } from '../../core/replica/outcomes/withholding.ts';

@@ -1,11 +1,11 @@
 /** One run of `testApp`: starts the members and devices, plays a story, heals all faults, and checks the laws. */
-import { hasCode } from '../../../crdts/error.ts';
-import { Positions } from '../../../crdts/positions.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { Positions } from '../../../crdts/lists/positions.ts';
 import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { ClusterKey } from '../../platform/auth/key.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
-import { judgedIn } from '../../app/collections/schema-rules.ts';
+import { judgedIn } from '../../app/collections/rules/schema-rules.ts';
 import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 import { type Environment, openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/store/space/positions.ts';

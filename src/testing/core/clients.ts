@@ -3,9 +3,9 @@
  * are checked against the disks (quorums.ts, sessions.ts).
  */
 import type { Outcome } from '../../core/protocol/terms.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { endOfPrefix, keyPrefix } from '../../../crdts/path.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { endOfPrefix, keyPrefix } from '../../../crdts/encoding/path.ts';
 import type { Level } from '../../core/quorum/levels.ts';
 import type { Disasters } from './disasters.ts';
 import { clockOn, hasDurable } from './disk-clocks.ts';

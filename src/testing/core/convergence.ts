@@ -19,11 +19,11 @@
  * Replicas can converge on a state that is wrong for the app, such as two valid writes that conflict. Only the
  * invariant can detect that.
  */
-import { isCorruptionError } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import { type Path, parsePath } from '../../../crdts/path.ts';
-import { stockRecordAt } from '../../../crdts/stock-path.ts';
-import type { Storable, Value } from '../../../crdts/value.ts';
+import { isCorruptionError } from '../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import { type Path, parsePath } from '../../../crdts/encoding/path.ts';
+import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
+import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { toJson } from '../../api/http/json.ts';

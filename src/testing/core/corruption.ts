@@ -1,6 +1,6 @@
 /** Corrupts a record on a simulated disk, as bit rot does. The caller tells the oracle what was lost (losses.ts). */
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
-import { EMPTY_RECORD } from '../../../crdts/record.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { EMPTY_RECORD } from '../../../crdts/records/record.ts';
 import { Fingerprint } from '../../core/repair/fingerprint.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { failure } from '../kit/failure.ts';

@@ -6,7 +6,7 @@
  * not a failure. The oracle (oracle.ts) is told which events existed only on the affected disk, so that it does not
  * expect them at the end.
  */
-import type { Clock } from '../../../crdts/clock.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import { clockOn, hasDurable } from './disk-clocks.ts';
 import type { Backup } from './disk.ts';
 import { type CorruptionKind, corruptRecord } from './corruption.ts';

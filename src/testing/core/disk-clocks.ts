@@ -2,9 +2,9 @@
  * Reads a replica's clock from its simulated disk, as of the last batch or the last durable batch. The checks need
  * these clocks constantly, so they are cached per batch.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import { StoredClock } from '../../../crdts/stored-clock.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import { StoredClock } from '../../../crdts/engine/stored-clock.ts';
 import { SimulatedDisk } from './disk.ts';
 
 const CLOCK = 'c\0\0';

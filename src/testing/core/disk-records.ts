@@ -1,7 +1,7 @@
 /** Reads the records and indexes of a simulated disk directly, so that checks do not depend on a running replica. */
-import { DotIndex } from '../../../crdts/dot-index.ts';
-import { Engine } from '../../../crdts/engine.ts';
-import { EMPTY_RECORD, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
+import { DotIndex } from '../../../crdts/engine/dot-index.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { EMPTY_RECORD, expiryOf, type StoredRecord } from '../../../crdts/records/record.ts';
 import { verify } from '../../core/inspect/verify.ts';
 import { rowIn, type SimulatedDisk } from './disk.ts';
 import { cheapHash } from '../kit/random.ts';

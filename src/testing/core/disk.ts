@@ -7,10 +7,10 @@
  *
  *     put x=1, commit → batch 1      put x=2, commit → batch 2      sync → 1 is durable      crash → x = 1
  */
-import { Reader } from '../../../crdts/bytes.ts';
-import { isHead, SplitRecord } from '../../../crdts/large-counters.ts';
-import { type StoredRecord, readStoredRecord } from '../../../crdts/record.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import { isHead, SplitRecord } from '../../../crdts/engine/large-counters.ts';
+import { type StoredRecord, readStoredRecord } from '../../../crdts/records/record.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../crdts/ordered/store.ts';
 import { KEY_SPACES } from '../../core/sync/key-spaces.ts';
 import { CheckedStore } from '../kit/checked-store.ts';
 

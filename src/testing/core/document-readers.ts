@@ -1,5 +1,5 @@
 /** Checks that document reads are monotonic: a change that was readable on a replica stays readable there. */
-import type { Host } from '../../../crdts/handles.ts';
+import type { Host } from '../../../crdts/handles/handles.ts';
 import { changesIn, logOf } from './documents.ts';
 import { failure } from '../kit/failure.ts';
 import type { SimulatedNode } from './simulated-node.ts';

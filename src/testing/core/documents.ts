@@ -2,11 +2,11 @@
  * A stand-in for Yjs and Automerge documents in simulations. Each change to a document is just a number, and each
  * stored chunk of the document is a list of such numbers.
  */
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { Handles, type Host } from '../../../crdts/handles.ts';
-import type { Positions } from '../../../crdts/positions.ts';
-import type { Edit } from '../../../crdts/records.ts';
-import { DocumentLog } from '../../../crdts/document-log.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { Handles, type Host } from '../../../crdts/handles/handles.ts';
+import type { Positions } from '../../../crdts/lists/positions.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
+import { DocumentLog } from '../../../crdts/documents/document-log.ts';
 
 const KIND = 'numbers';
 

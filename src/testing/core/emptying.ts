@@ -4,9 +4,9 @@
  * delete only the dots that existed when it began, and all of those must be gone when it reports completion.
  */
 import type { RemovalId } from '../../core/protocol/terms.ts';
-import { deletedNames } from '../../../crdts/deleted-names.ts';
-import { endOfPrefix, type Path } from '../../../crdts/path.ts';
-import { ofKind } from '../../../crdts/record.ts';
+import { deletedNames } from '../../../crdts/records/deleted-names.ts';
+import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import { ofKind } from '../../../crdts/records/record.ts';
 import { type DotId, dotId, type SimulatedEvent } from './event.ts';
 import type { Oracle } from './oracle.ts';
 import type { SimulatedDisk } from './disk.ts';
@@ -48,7 +48,7 @@ export class Emptyings {
   }
 
   /**
-   * A leaf that deletes concurrent values writes one tombstone for each (crdts/deleted-names.ts). The first replaces all
+   * A leaf that deletes concurrent values writes one tombstone for each (crdts/records/deleted-names.ts). The first replaces all
    * the values, and the others only name theirs. Returns the first if `event` is one of the others.
    */
   #firstTombstoneOf(event: SimulatedEvent): SimulatedEvent | undefined {

@@ -1,8 +1,8 @@
 /** An event as the oracle records it: who wrote which dot, in which batch, and what it replaced. */
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import { numberOfKey } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { numberOfKey } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 
 /** A dot encoded as a string, as by `keyOfDot`. */
 export type DotId = string;

@@ -6,10 +6,10 @@
  * actor's additions as a running total, called a *chain*. A reset has seen exactly the chains that were in its author's
  * record, as they stood then.
  */
-import { Reader } from '../../../crdts/bytes.ts';
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry, StoredRecord } from '../../../crdts/record.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry, StoredRecord } from '../../../crdts/records/record.ts';
 import { type DotId, dotId, type SimulatedEvent } from './event.ts';
 
 /** The expected result of a set of events. */

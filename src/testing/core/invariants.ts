@@ -5,8 +5,8 @@
  * The checks read the disks instead of trusting the replicas. If a replica also reports a fact (its clock or
  * fingerprint), the two must agree.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import { Engine } from '../../../crdts/engine.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
 import type { Cluster } from './cluster.ts';
 import { clockOn } from './disk-clocks.ts';
 import { failure } from '../kit/failure.ts';

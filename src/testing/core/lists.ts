@@ -2,9 +2,9 @@
  * Checks lists after concurrent changes: every live item appears exactly once, and all members show the same order.
  * This implies that one of two concurrent moves wins, and that no item is missing unless it was deleted.
  */
-import { type Host, Place } from '../../../crdts/handles.ts';
-import { ITEM } from '../../../crdts/list-fields.ts';
-import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
+import { type Host, Place } from '../../../crdts/handles/handles.ts';
+import { ITEM } from '../../../crdts/lists/list-fields.ts';
+import { type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { failure } from '../kit/failure.ts';
 import { prefixOf } from './operations.ts';
 

@@ -7,9 +7,9 @@
  * durability. That event may vanish, but only if no other replica had it at that moment. The values that it replaced
  * may stay removed even so, because a later event that replaced the lost one also carries its effect.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { StoredRecord } from '../../../crdts/record.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../crdts/records/record.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { clockOn } from './disk-clocks.ts';
 import type { Corruption } from './corruption.ts';

@@ -3,7 +3,7 @@
  *
  * The nodes' own membership tables are under test, so this file tracks the true membership from the actions taken.
  */
-import { Clock } from '../../../crdts/clock.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
 import type { ReplicaCore } from '../../core/replica/contract.ts';
 import type { Disasters } from './disasters.ts';
 import { clockOn } from './disk-clocks.ts';

@@ -5,13 +5,21 @@
  * Each operation names a *place*, which is a key or a field in nested maps: "x", "x/tags", "x/address/street". Any
  * place can hold any type.
  */
-import type { Edit } from '../../../crdts/engine.ts';
-import { type Host, Place, removalsUnder } from '../../../crdts/handles.ts';
-import { elementPath, fieldPrefix, keyPrefix, keyRange, type Path, type TypeName, typed } from '../../../crdts/path.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { type Host, Place, removalsUnder } from '../../../crdts/handles/handles.ts';
+import {
+  elementPath,
+  fieldPrefix,
+  keyPrefix,
+  keyRange,
+  type Path,
+  type TypeName,
+  typed,
+} from '../../../crdts/encoding/path.ts';
 import { addToCounter, resetCounter } from '../../../crdts/types/counter.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { turnOff, turnOffPermanently, turnOn } from '../../../crdts/types/toggle.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { changeEdits, compactEdits } from './documents.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 

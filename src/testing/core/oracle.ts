@@ -9,13 +9,13 @@
  *
  * The oracle tolerates only unavoidable losses, which losses.ts lists.
  */
-import { dotCountOf, type Clock } from '../../../crdts/clock.ts';
-import { type Actor, type Dot, formatActor } from '../../../crdts/dot.ts';
-import { numberOfKey } from '../../../crdts/engine.ts';
-import { isPresent } from '../../../crdts/handles.ts';
-import { type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
-import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/record.ts';
-import { isTransferPath } from '../../../crdts/stock-path.ts';
+import { dotCountOf, type Clock } from '../../../crdts/causality/clock.ts';
+import { type Actor, type Dot, formatActor } from '../../../crdts/causality/dot.ts';
+import { numberOfKey } from '../../../crdts/engine/engine.ts';
+import { isPresent } from '../../../crdts/handles/handles.ts';
+import { type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/records/record.ts';
+import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { NODES } from '../../core/cluster/node-record.ts';
 import type { SimulatedDisk } from './disk.ts';

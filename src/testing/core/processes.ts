@@ -7,7 +7,7 @@
  * A process is up, down or paused. Time advances only when the caller sets `nowMs`.
  */
 import type { Effect, Now, Pace, Role } from '../../core/protocol/terms.ts';
-import { documentsAt } from '../../../crdts/chunk-path.ts';
+import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
 import type { DetectorOptions } from '../../core/cluster/detector.ts';
 import type { ReplicaCore, ReplicaOptions, ReplicaStatus } from '../../core/replica/contract.ts';
 import { roleInPage } from '../../core/replica/leaf-role.ts';

@@ -10,9 +10,9 @@
  *   event may be a delete whose tombstone is already dropped.
  */
 import type { Outcome, PathRange, RequestId } from '../../core/protocol/terms.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import { Engine } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { meets } from '../../core/quorum/levels.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { failure } from '../kit/failure.ts';

@@ -3,9 +3,9 @@
  * restores them. The simulator restores disks this way so that its checks also test that code. Unlike after a real
  * restore, the node keeps its id and does not know that it was restored, as if its files had been copied back.
  */
-import { MemoryStore } from '../../../crdts/memory.ts';
-import type { OrderedStore } from '../../../crdts/store.ts';
-import type { HearsayError } from '../../../crdts/error.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
+import type { OrderedStore } from '../../../crdts/ordered/store.ts';
+import type { HearsayError } from '../../../crdts/errors/error.ts';
 import { piecesOf } from '../../runtime/backup/pieces.ts';
 import type { BackupSince } from '../../runtime/backup/format.ts';
 import { IDENTITY_KEY, savedIdentity } from '../../core/cluster/identity.ts';

@@ -5,10 +5,10 @@
  * delivered, refused (split-batches.ts) or listed as withheld. Only a write that a token forbade may be listed. It has no
  * effect, and neither have the undelivered writes that it replaced. The oracle checks the contents without them.
  */
-import { Reader } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { Engine } from '../../../crdts/engine.ts';
-import { keyRange, SYSTEM } from '../../../crdts/path.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { keyRange, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { type Grant, permits, prefixesOf } from '../../core/cluster/grants.ts';
 import { bothOf } from '../../core/cluster/prefixes.ts';
 import { isEvictionPending } from '../../core/replica/leaves/holding.ts';

@@ -5,7 +5,7 @@
  * shrink.ts shortens a failing schedule by removing steps, so every step must be valid whatever came before it. Node
  * numbers are therefore taken modulo the number of nodes, and a step that cannot be executed does nothing.
  */
-import { isCorruptionError } from '../../../crdts/engine.ts';
+import { isCorruptionError } from '../../../crdts/engine/engine.ts';
 import { prefixesOf, writableOf } from '../../core/cluster/grants.ts';
 import { bothOf } from '../../core/cluster/prefixes.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
@@ -14,7 +14,7 @@ import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
 import { checkFinal, checkMidway, settle } from './invariants.ts';
 import type { Direction } from './network.ts';
-import type { Edit } from '../../../crdts/engine.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
 import { describeOperation, editsOf, isHeld, keyOfPlace, type Operation, prefixOf } from './operations.ts';
 import type { ReplicaMaker } from './processes.ts';
 import { createReplica } from './replica-maker.ts';

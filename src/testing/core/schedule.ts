@@ -7,7 +7,7 @@
  * The seed determines everything else: jitter, the replicas' randomness, and their ids.
  */
 import type { Pace } from '../../core/protocol/terms.ts';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { DetectorOptions } from '../../core/cluster/detector.ts';
 import type { Message } from '../../core/protocol/messages.ts';
 import type { Operation } from './operations.ts';

@@ -7,10 +7,10 @@
  * that the previous replica had and that no event has replaced.
  */
 import type { Outcome, RequestId } from '../../core/protocol/terms.ts';
-import type { Clock } from '../../../crdts/clock.ts';
-import { Engine, PATHS_END } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import { Engine, PATHS_END } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { type Backup, SimulatedDisk } from './disk.ts';
 import { failure } from '../kit/failure.ts';
 

@@ -7,9 +7,9 @@
  *
  * Limitation: a real collection holds back a batch until all of it has arrived. This one shows what the replica has.
  */
-import { Engine } from '../../../crdts/engine.ts';
-import type { Host } from '../../../crdts/host.ts';
-import { MemoryStore } from '../../../crdts/memory.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import type { Host } from '../../../crdts/handles/host.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import { type LeafBookkeeping, SpaceContext } from '../../api/store/space/context.ts';
 import { latest } from '../../platform/system/row-ids.ts';
 import type { IndexSets } from '../../core/replica/data/index-sets.ts';

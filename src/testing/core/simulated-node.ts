@@ -4,7 +4,7 @@
  * This class is only data. processes.ts runs the node, and disasters.ts injects its faults.
  */
 import type { Role } from '../../core/protocol/terms.ts';
-import type { Host } from '../../../crdts/handles.ts';
+import type { Host } from '../../../crdts/handles/handles.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import type { ReplicaCore } from '../../core/replica/contract.ts';
 import type { Backup, SimulatedDisk } from './disk.ts';

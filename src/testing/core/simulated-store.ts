@@ -1,13 +1,13 @@
 /** The store that `testConvergence` passes to actions. An app's functions run on it as on the store from `open`. */
-import type { Actor, Dot } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../crdts/error.ts';
-import { Handles, type Host } from '../../../crdts/handles.ts';
-import { removalsUnder, type StockKeeper } from '../../../crdts/host.ts';
-import type { Lists } from '../../../crdts/list-counts.ts';
-import type { Path } from '../../../crdts/path.ts';
-import type { Positions } from '../../../crdts/positions.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import { Handles, type Host } from '../../../crdts/handles/handles.ts';
+import { removalsUnder, type StockKeeper } from '../../../crdts/handles/host.ts';
+import type { Lists } from '../../../crdts/lists/list-counts.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Positions } from '../../../crdts/lists/positions.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
 import { Drafting } from '../../api/store/space/drafting.ts';

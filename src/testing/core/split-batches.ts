@@ -5,8 +5,8 @@
  * Only a split batch may be refused, and a member may correct only its records. A correction copies a value unchanged,
  * or removes such a copy. A counter must have the value that it would have without the refused events and corrections.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import { SYSTEM } from '../../../crdts/path.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { SYSTEM } from '../../../crdts/encoding/path.ts';
 import { isCounter } from '../../core/replica/rules/rule.ts';
 import { CORRECTION_TIME } from '../../core/replica/rules/values.ts';
 import { refusedDotsOf, stateIn } from '../../core/replica/outcomes/stored-refusals.ts';

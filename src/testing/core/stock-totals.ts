@@ -2,8 +2,8 @@
  * The reference for stocks: the additions and takes that the simulated clients have made. It reads no ledger, and knows
  * nothing of shares. A write counts while the oracle has its event, so one that a crash has erased does not.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
 import { dotId, type SimulatedEvent } from './event.ts';
 import type { Oracle } from './oracle.ts';
 

@@ -8,10 +8,10 @@
  *
  * A take may be refused during a fault although enough is left. That is counted, and is no failure.
  */
-import { type HearsayError, hasCode } from '../../../crdts/error.ts';
-import type { Host } from '../../../crdts/host.ts';
-import { type Path, typed } from '../../../crdts/path.ts';
-import { StockHandle } from '../../../crdts/stock.ts';
+import { type HearsayError, hasCode } from '../../../crdts/errors/error.ts';
+import type { Host } from '../../../crdts/handles/host.ts';
+import { type Path, typed } from '../../../crdts/encoding/path.ts';
+import { StockHandle } from '../../../crdts/stocks/stock.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import type { Replica } from '../../core/replica/replica.ts';

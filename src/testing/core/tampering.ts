@@ -2,9 +2,9 @@
  * Message faults other than delay. A message can be lost, duplicated or corrupted. It can carry a record that the
  * receiver cannot read (as if from a later version) and must reject individually. A leaf can also forge a record.
  */
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { PATH_BYTES_MAX, SYSTEM } from '../../../crdts/path.ts';
-import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../crdts/record.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { PATH_BYTES_MAX, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../crdts/records/record.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { encodeMessage } from '../../core/protocol/codec.ts';
 import { BatchWriter, readBatches } from '../../core/sync/upload/format.ts';

@@ -10,10 +10,10 @@
  * has changed. The same goes for the causes of their events. A corrupted record is no cause, because a node that syncs
  * with that disk may never get it.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { keyRange, type Path, parsePath, SYSTEM } from '../../../crdts/path.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { keyRange, type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { ConsistentView, NOBODY } from '../../app/live/consistent-view.ts';
 import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
 import type { Replica } from '../../core/replica/replica.ts';

@@ -4,10 +4,10 @@
  *
  * One watcher moves between the members, like an HTTP client behind a load balancer. Each leaf has its own.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import { PATHS_END } from '../../../crdts/engine.ts';
-import { type Path, parsePath, typeOf } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import { PATHS_END } from '../../../crdts/engine/engine.ts';
+import { type Path, parsePath, typeOf } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { Feed } from '../../core/replica/data/feed.ts';
 import type { Replica } from '../../core/replica/replica.ts';

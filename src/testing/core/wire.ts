@@ -1,8 +1,8 @@
 /** Describes messages for detailed traces: `B → A records #3: ax {B1:2 live, B1:3 ghost}`. */
-import { Reader } from '../../../crdts/bytes.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
-import { readRecords, type SentRecord } from '../../../crdts/record.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
+import { readRecords, type SentRecord } from '../../../crdts/records/record.ts';
 import { decodeFrame } from '../../core/protocol/codec.ts';
 import type { Message } from '../../core/protocol/messages.ts';
 import { readBatches } from '../../core/sync/upload/format.ts';

@@ -3,11 +3,11 @@
  * writes by itself, and each such write is checked as it happens. It must be part of a requested removal, correct a
  * split batch, or be maintenance: writing a system record or deleting an expired one.
  */
-import type { Dot } from '../../../crdts/dot.ts';
-import { type Edit, Engine, isCorruptionError } from '../../../crdts/engine.ts';
-import type { Host } from '../../../crdts/handles.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { Positions } from '../../../crdts/positions.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import { type Edit, Engine, isCorruptionError } from '../../../crdts/engine/engine.ts';
+import type { Host } from '../../../crdts/handles/handles.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { Positions } from '../../../crdts/lists/positions.ts';
 import type { Removed } from '../../core/protocol/terms.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import type { Disasters } from './disasters.ts';
@@ -57,7 +57,7 @@ export class Writes {
 
   // ---------------------------------------------------------------- by handles
 
-  /** Reads and writes at a node as the handles of crdts/handles.ts do. */
+  /** Reads and writes at a node as the handles of crdts/handles/handles.ts do. */
   hostOf(node: SimulatedNode): Host<void> {
     node.host ??= this.#makeHost(node);
     return node.host;

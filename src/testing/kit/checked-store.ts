@@ -3,8 +3,8 @@
  * (src/platform/storage/packed). Each read runs on both, and throws if they differ. It returns the bytes as written,
  * because the checkers recognise versions of a record by their identity.
  */
-import { MemoryStore } from '../../../crdts/memory.ts';
-import type { Key, RangeOptions } from '../../../crdts/store.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
+import type { Key, RangeOptions } from '../../../crdts/ordered/store.ts';
 import { isGroupKey, mapKeyOf } from '../../platform/storage/packed/keys.ts';
 import { PackedStore } from '../../platform/storage/packed/packed-store.ts';
 

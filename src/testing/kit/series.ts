@@ -1,5 +1,5 @@
 /** Runs a simulation in virtual time for a series of seeds, and reports what it reached and what failed. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Timeline } from './timeline.ts';
 import { failureOf } from './failure.ts';
 import { catchingRejections } from './rejections.ts';

@@ -1,6 +1,6 @@
 /** Runs the real replica of one space on a simulated machine, as src/runtime/spaces/ does on a real one. */
-import { Handles } from '../../../crdts/handles.ts';
-import { keyRange, type Path } from '../../../crdts/path.ts';
+import { Handles } from '../../../crdts/handles/handles.ts';
+import { keyRange, type Path } from '../../../crdts/encoding/path.ts';
 import type { Proven } from '../../core/cluster/grants.ts';
 import type { Effect, LinkId, Now, Outcome, RequestId, Role } from '../../core/protocol/terms.ts';
 import type { Level } from '../../core/quorum/levels.ts';

@@ -6,10 +6,10 @@
  * A crash loses what is not stored. A power cut also loses what is stored but not safe, which exists only under relaxed
  * durability. Either keeps a prefix of the batches.
  */
-import { Clock } from '../../../crdts/clock.ts';
-import { MemoryStore } from '../../../crdts/memory.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
-import { StoredClock } from '../../../crdts/stored-clock.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../crdts/ordered/store.ts';
+import { StoredClock } from '../../../crdts/engine/stored-clock.ts';
 import { CopyStore } from '../../core/spaces/copy-store.ts';
 import { LISTS, prefixOfCopy, ROWS } from '../../core/spaces/keys.ts';
 import { type Row, Rows } from '../../core/spaces/rows.ts';

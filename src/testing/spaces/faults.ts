@@ -2,7 +2,7 @@
  * Random faults and changes of the membership. They stay within what spaces promise: one member per run is removed, and
  * with `copies: 'all'` one member at a time leaves.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Backup } from '../core/disk.ts';
 import type { Random } from '../kit/random.ts';
 import type { Member } from './member.ts';

@@ -8,12 +8,12 @@
  *     DotReused  two events have one dot
  *     Miscounted a counter is not the sum of the additions that no reset has seen
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import { type Dot, formatDot } from '../../../crdts/dot.ts';
-import type { Engine } from '../../../crdts/engine.ts';
-import { isCounterPath } from '../../../crdts/large-counters.ts';
-import type { Path } from '../../../crdts/path.ts';
-import { type Entry, entryOf, ofKind } from '../../../crdts/record.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import { type Dot, formatDot } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
+import { isCounterPath } from '../../../crdts/engine/large-counters.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Entry, entryOf, ofKind } from '../../../crdts/records/record.ts';
 import { chainBegin, counterValue } from '../../../crdts/types/counter.ts';
 import { failure } from '../kit/failure.ts';
 

@@ -2,9 +2,9 @@
  * Ends all faults, and checks that the cluster comes to rest: each space is on exactly its owners, their copies are
  * equal and right, no tombstone is left, nothing is loaded, and members send each other only summaries.
  */
-import { formatDot } from '../../../crdts/dot.ts';
-import { Engine } from '../../../crdts/engine.ts';
-import { entryOf, ofKind } from '../../../crdts/record.ts';
+import { formatDot } from '../../../crdts/causality/dot.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { entryOf, ofKind } from '../../../crdts/records/record.ts';
 import { ownersOf } from '../../core/cluster/placement.ts';
 import { isSameList, listedOf } from '../../core/spaces/holder-list.ts';
 import { COPIES, endOf, NUMBER_BYTES, numberOfKey } from '../../core/spaces/keys.ts';

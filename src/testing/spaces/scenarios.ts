@@ -4,7 +4,7 @@
  * All use one slot. Membership does not spread by itself here, so a member acts on a change only once the
  * scenario tells it. A member that is added later is a better owner.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { ownersOf } from '../../core/cluster/placement.ts';
 import { ROWS_MAX } from '../../core/protocol/spaces.ts';
 import { hex } from '../../core/protocol/terms.ts';

@@ -1,6 +1,6 @@
 /** One simulated cluster with spaces, and what a user or an operator can do with it. */
-import { Reader } from '../../../crdts/bytes.ts';
-import { Engine } from '../../../crdts/engine.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
 import { shardOf } from '../../core/cluster/placement.ts';
 import {
   type CopyCount,

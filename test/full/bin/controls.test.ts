@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { asciiJson, harmless, harmlessJson, jsonText } from '../../../bin/controls.ts';
-import { shellQuote } from '../../../bin/format.ts';
+import { asciiJson, harmless, harmlessJson, jsonText } from '../../../bin/output/controls.ts';
+import { shellQuote } from '../../../bin/formats/format.ts';
 import { parseLine } from '../../../bin/shell/words.ts';
 import { run } from '../../support/cli-process.ts';
 import { afterEachTidy, openStore } from '../../support/stores.ts';

@@ -1,6 +1,6 @@
 /** A name that no member has. The client's requests are replaced, so that no host name is looked up. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { urlOfNode } from '../../../bin/members.ts';
+import { urlOfNode } from '../../../bin/access/members.ts';
 import { Client, type Member } from '../../../src/api/client/index.ts';
 
 test('an unknown name is a host if that answers, and otherwise the error lists the members', async () => {

@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { promptHidden, type Terminal } from '../../../bin/prompt.ts';
+import { promptHidden, type Terminal } from '../../../bin/input/prompt.ts';
 
 class FakeTerminal extends EventEmitter implements Terminal {
   readonly isTTY: boolean = true;
@@ -71,7 +71,7 @@ test('a real terminal shows the question and hides the answer', async () => {
     process.stdout.write('skipped: there is no "script" (util-linux) here to make a terminal with\n');
     return;
   }
-  const module = fileURLToPath(new URL('../../../bin/prompt.ts', import.meta.url));
+  const module = fileURLToPath(new URL('../../../bin/input/prompt.ts', import.meta.url));
   const work = 'async (m) => process.stdout.write("length " + (await m.promptHidden("Key: ")).length)';
   // For a shell: there are no single quotes in it.
   const command = `node --import tsx -e 'import(${JSON.stringify(module)}).then(${work})'`;

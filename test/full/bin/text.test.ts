@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { readText } from '../../../bin/text-file.ts';
-import { decodeText, encodingOf, textLines } from '../../../bin/text.ts';
+import { readText } from '../../../bin/input/text-file.ts';
+import { decodeText, encodingOf, textLines } from '../../../bin/input/text.ts';
 import { asciiOf } from '../../../src/platform/system/ascii.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 

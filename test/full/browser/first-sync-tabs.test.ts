@@ -7,7 +7,7 @@ import { CauseWait } from '../../../src/app/live/cause-wait.ts';
 import { FIRST_CONTACT_MS } from '../../../src/app/live/first-sync.ts';
 import { liveStatus } from '../../../src/app/live/index.ts';
 import { open } from '../../../src/browser/open.ts';
-import { TabStatus } from '../../../src/browser/tab-status.ts';
+import { TabStatus } from '../../../src/browser/status/tab-status.ts';
 import { generateKey, issueToken, type Space, type StoreStatus } from '../../../src/index.ts';
 import { Database } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import { openProxied } from '../../support/files.ts';

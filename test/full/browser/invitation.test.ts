@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { invitedToken } from '../../../src/browser/invitation.ts';
+import { invitedToken } from '../../../src/browser/sign-in/invitation.ts';
 import { generateKey } from '../../../src/index.ts';
 import { afterEachTidy, openStore, temporaryDir } from '../../support/stores.ts';
 

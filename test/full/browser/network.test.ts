@@ -1,6 +1,6 @@
 /** Which addresses a page dials. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { PageNetwork, type PageNetworkOptions } from '../../../src/browser/network.ts';
+import { PageNetwork, type PageNetworkOptions } from '../../../src/browser/platform/network.ts';
 import { silent } from '../../../src/runtime/node/logger.ts';
 
 afterEach(() => {

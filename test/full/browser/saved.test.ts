@@ -18,7 +18,7 @@ import { openProxied } from '../../support/files.ts';
 import { fakeLocalStorage } from '../../support/local-storage.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { afterEachTidy, later, until } from '../../support/stores.ts';
-import { STALL_CHECK_MS } from '../../../src/browser/stall-limit.ts';
+import { STALL_CHECK_MS } from '../../../src/browser/storage/stall-limit.ts';
 import { liveStatus } from '../../../src/app/live/index.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });

@@ -11,7 +11,7 @@ import { AS_SHIPPED } from '../../../bench/apps/bundle.ts';
 import type { Connection } from '../../../src/platform/transport/contract.ts';
 import { memoryNetwork } from '../../support/memory-transport.ts';
 import { SealListener } from '../../../src/platform/transport/seal.ts';
-import type * as pageSeal from '../../../src/browser/seal.ts';
+import type * as pageSeal from '../../../src/browser/sign-in/seal.ts';
 import { createToken } from '../../../src/platform/auth/issuer.ts';
 import { generateKey } from '../../../src/platform/auth/key.ts';
 import type * as pageToken from '../../../src/platform/auth/token.ts';
@@ -20,7 +20,7 @@ import { Probe } from '../../support/transport.contract.ts';
 /** Raising it is a decision: each kilobyte is waited for. */
 const gzipBytesMax = 20_000;
 
-const LEAF = `export { sealedDial } from './src/browser/seal.ts'; export { parseToken } from './src/platform/auth/token.ts';`;
+const LEAF = `export { sealedDial } from './src/browser/sign-in/seal.ts'; export { parseToken } from './src/platform/auth/token.ts';`;
 
 let bundle: Uint8Array;
 

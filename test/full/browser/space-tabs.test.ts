@@ -6,7 +6,7 @@ import { WebSocket } from 'ws';
 import { parseToken } from '../../../src/platform/auth/token.ts';
 import { answered } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import { open } from '../../../src/browser/open.ts';
-import { nameInSpace, spacesAmong } from '../../../src/browser/space-names.ts';
+import { nameInSpace, spacesAmong } from '../../../src/browser/spaces/space-names.ts';
 import { type Files, filesOf } from '../../../src/app/files/index.ts';
 import { live } from '../../../src/app/live/index.ts';
 import { withheldWrites } from '../../../src/app/accounts/index.ts';

@@ -1,7 +1,7 @@
 /** A tab that is stalled while another destroys the store and the next user signs in. */
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
-import { Mirror } from '../../../src/browser/mirror.ts';
+import { Mirror } from '../../../src/browser/follower/mirror.ts';
 import { open } from '../../../src/browser/open.ts';
 import { PageDatabase, resultOf } from '../../../src/app/files/page-database.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';

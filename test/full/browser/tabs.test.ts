@@ -10,11 +10,11 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import { HearsayProvider } from '../../../src/app/documents/yjs.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { Handles, type Host } from '../../../crdts/handles.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { editOf, intentOf } from '../../../src/browser/intent.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { Handles, type Host } from '../../../crdts/handles/handles.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { editOf, intentOf } from '../../../src/browser/orders/intent.ts';
 import { open } from '../../../src/browser/open.ts';
 import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb.ts';
 import {

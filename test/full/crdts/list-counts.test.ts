@@ -5,10 +5,10 @@
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { actorFrom } from '../../../crdts/dot.ts';
-import type { Handles } from '../../../crdts/handles.ts';
-import type { ItemsOptions } from '../../../crdts/list.ts';
-import { AT, ITEM, TO } from '../../../crdts/list-fields.ts';
+import { actorFrom } from '../../../crdts/causality/dot.ts';
+import type { Handles } from '../../../crdts/handles/handles.ts';
+import type { ItemsOptions } from '../../../crdts/lists/list.ts';
+import { AT, ITEM, TO } from '../../../crdts/lists/list-fields.ts';
 import { Replica } from '../../../crdts/replica.ts';
 import { open as openPage } from '../../../src/browser/open.ts';
 import { open, type Store } from '../../../src/index.ts';

@@ -1,8 +1,8 @@
 /** Lists under many inserts into one gap, deletes of moved items, and inserts where much was deleted. */
 import { describe, expect, test, vi } from 'vitest';
-import { actorFrom } from '../../../crdts/dot.ts';
-import { ListCounts } from '../../../crdts/list-counts.ts';
-import { isPosition, Positions } from '../../../crdts/positions.ts';
+import { actorFrom } from '../../../crdts/causality/dot.ts';
+import { ListCounts } from '../../../crdts/lists/list-counts.ts';
+import { isPosition, Positions } from '../../../crdts/lists/positions.ts';
 import { Replica } from '../../../crdts/replica.ts';
 import { open } from '../../../src/index.ts';
 import { Random } from '../../../src/testing/kit/random.ts';

@@ -3,11 +3,11 @@
  * any order, repeatedly or only at the end, which covers every partition. Each safeguard has a mutant that must be caught.
  */
 import { expect, test } from 'vitest';
-import type { Edit } from '../../../crdts/records.ts';
-import { keyPrefix, type Path, typed } from '../../../crdts/path.ts';
-import type { Entry } from '../../../crdts/record.ts';
-import { Ledger } from '../../../crdts/stock-ledger.ts';
-import { type Line, openPath, stockRecordAt } from '../../../crdts/stock-path.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
+import { keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
+import { type Line, openPath, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { addToCounter, counterValue } from '../../../crdts/types/counter.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { Random } from '../../../src/testing/kit/random.ts';

@@ -47,7 +47,7 @@ test('a store that has no peers loads a few files, lmdb, and nothing that it doe
       store.agreement.status();
       await store.close();
     }`);
-  expect(loaded).toContain('crdts/engine.ts');
+  expect(loaded).toContain('crdts/engine/engine.ts');
   expect(loaded.filter((path) => ON_FIRST_USE.some((start) => path.startsWith(start)))).toEqual([]);
   expect(loaded.filter((url) => url.includes('/dist/node/')).length).toBeLessThanOrEqual(5);
 
@@ -73,7 +73,7 @@ test('the entry points and the command share one copy of each module', () => {
     .flatMap((dir) => readdirSync(dir).map((name) => join(dir, name)))
     .filter((file) => file.endsWith('.js'))
     .flatMap(sourcesIn);
-  expect(sources).toContain('crdts/engine.ts');
+  expect(sources).toContain('crdts/engine/engine.ts');
   expect(sources.filter((path, index) => sources.indexOf(path) !== index)).toEqual([]);
 });
 

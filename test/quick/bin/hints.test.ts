@@ -1,6 +1,6 @@
 /** The hints of errors advise only options that the failed command has. */
 import { expect, test } from 'vitest';
-import { failureOf, fittedHint, HINTS } from '../../../bin/failure.ts';
+import { failureOf, fittedHint, HINTS } from '../../../bin/output/failure.ts';
 
 const hintOf = (code: string, flags: readonly string[]) => fittedHint(failureOf({ code, message: '' }), flags);
 

@@ -2,7 +2,7 @@
 import { parse } from 'csv-parse/sync';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Failure } from '../../../bin/failure.ts';
+import type { Failure } from '../../../bin/output/failure.ts';
 import { readTable } from '../../../bin/import/load.ts';
 import { itemsOf } from '../../../bin/import/requests.ts';
 import { Sheet, type SheetItem } from '../../../src/api/text/sheet.ts';

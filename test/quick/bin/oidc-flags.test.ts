@@ -1,6 +1,6 @@
 /** The flag `--oidc-provider`. */
 import { expect, test } from 'vitest';
-import { oidcOf } from '../../../bin/oidc-flags.ts';
+import { oidcOf } from '../../../bin/input/oidc-flags.ts';
 
 test('repeated flags and the variable give the same list', () => {
   const given = ['issuer=a,audience=x', 'audience=y,audience=z,issuer=b,jwks-url=keys?p=1'];

@@ -1,6 +1,6 @@
 /** The progress display of long commands: where and how often it is drawn, and that it is erased at the end. */
 import { describe, expect, test } from 'vitest';
-import { Progress, type Screen } from '../../../bin/progress.ts';
+import { Progress, type Screen } from '../../../bin/output/progress.ts';
 
 class FakeScreen implements Screen {
   readonly isTTY: boolean;

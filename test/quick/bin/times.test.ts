@@ -1,6 +1,6 @@
 /** The times that `--at` accepts. */
 import { expect, test } from 'vitest';
-import { parseTime } from '../../../bin/times.ts';
+import { parseTime } from '../../../bin/input/times.ts';
 
 /** A Wednesday. */
 const NOW = new Date(2030, 0, 16, 15, 0).getTime();

@@ -1,7 +1,7 @@
 /** The command lines that `hearsay` builds and prints on Windows. */
 import { expect, test } from 'vitest';
-import { flagsKeptByNpm, ownCommand } from '../../../bin/platform.ts';
-import { type Launch, windowsLaunch } from '../../../bin/windows-command.ts';
+import { flagsKeptByNpm, ownCommand } from '../../../bin/system/platform.ts';
+import { type Launch, windowsLaunch } from '../../../bin/system/windows-command.ts';
 
 const FILES = ['C:\\my node\\npm', 'C:\\my node\\npm.cmd', 'C:\\tools\\git.exe', 'C:\\my node\\git.cmd'];
 const launch = (program: string, ...args: string[]): Launch =>

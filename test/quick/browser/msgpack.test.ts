@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { Packr, Unpackr } from 'msgpackr/index-no-eval';
 import { expect, it } from 'vitest';
-import * as small from '../../../src/browser/msgpack.ts';
+import * as small from '../../../src/browser/platform/msgpack.ts';
 import { runs } from '../../support/effort.ts';
 
 const count = fc.oneof(fc.constantFrom(0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32), fc.maxSafeNat());

@@ -1,10 +1,17 @@
 /** Clocks against a naive model: a set of "actor:n" strings. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { Clock, dotsOf, dotCountOf, gapsIn, roughlyMinus } from '../../../crdts/clock.ts';
-import { type Actor, actorFrom, formatActor, formatDot, NUMBERS_END, parseActor } from '../../../crdts/dot.ts';
-import { HashedClock, hashOf, hashOfActor } from '../../../crdts/hashed-clock.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { Clock, dotsOf, dotCountOf, gapsIn, roughlyMinus } from '../../../crdts/causality/clock.ts';
+import {
+  type Actor,
+  actorFrom,
+  formatActor,
+  formatDot,
+  NUMBERS_END,
+  parseActor,
+} from '../../../crdts/causality/dot.ts';
+import { HashedClock, hashOf, hashOfActor } from '../../../crdts/causality/hashed-clock.ts';
 import { PeerClock } from '../../../src/core/sync/peer-clock.ts';
 import {
   actorOf,

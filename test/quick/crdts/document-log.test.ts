@@ -1,11 +1,11 @@
 /**
- * The log of a document (crdts/document-log.ts): adding, replacing and corrupting chunks. The simulator covers their
+ * The log of a document (crdts/documents/document-log.ts): adding, replacing and corrupting chunks. The simulator covers their
  * replication.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { actorFrom, Replica } from '../../../crdts/index.ts';
-import { DocumentLog } from '../../../crdts/document-log.ts';
+import { DocumentLog } from '../../../crdts/documents/document-log.ts';
 import { runs } from '../../support/effort.ts';
 
 let actors = 0;

@@ -1,10 +1,10 @@
 /** The stored dot index behaves like a map, for any writes and any grouping of entries. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { fromByteString } from '../../../crdts/bytes.ts';
-import type { Actor } from '../../../crdts/dot.ts';
-import { keyOfDot } from '../../../crdts/records.ts';
-import { SortedMap } from '../../../crdts/sorted-map.ts';
+import { fromByteString } from '../../../crdts/encoding/bytes.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import { keyOfDot } from '../../../crdts/records/records.ts';
+import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
 import { ACTORS } from '../../support/arbitraries.ts';
 import { changeDots, dotIndexOf } from '../../support/dots.ts';
 import { runs } from '../../support/effort.ts';

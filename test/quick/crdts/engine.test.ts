@@ -6,13 +6,13 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Reader } from '../../../crdts/bytes.ts';
-import { keyOfDot } from '../../../crdts/records.ts';
-import { checkRecord } from '../../../crdts/check.ts';
-import { Clock, dotsOf, dotCountOf } from '../../../crdts/clock.ts';
-import { type Actor, type Dot, formatDot } from '../../../crdts/dot.ts';
-import { type Edit, Engine, keyOfNumber, numberOfKey } from '../../../crdts/engine.ts';
-import { keyPrefix, typed } from '../../../crdts/path.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import { keyOfDot } from '../../../crdts/records/records.ts';
+import { checkRecord } from '../../../crdts/records/check.ts';
+import { Clock, dotsOf, dotCountOf } from '../../../crdts/causality/clock.ts';
+import { type Actor, type Dot, formatDot } from '../../../crdts/causality/dot.ts';
+import { type Edit, Engine, keyOfNumber, numberOfKey } from '../../../crdts/engine/engine.ts';
+import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import {
   type Entry,
   expiryOf,
@@ -20,10 +20,10 @@ import {
   readStoredRecord,
   type StoredRecord,
   type SentRecord,
-} from '../../../crdts/record.ts';
-import { Records } from '../../../crdts/records.ts';
-import { SortedMap } from '../../../crdts/sorted-map.ts';
-import { endOfKeys } from '../../../crdts/stored-map.ts';
+} from '../../../crdts/records/record.ts';
+import { Records } from '../../../crdts/records/records.ts';
+import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
+import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
 import { encodeValue } from '../../../crdts/types/register.ts';
 import { actorOf, ACTORS, clocks, codeOf } from '../../support/arbitraries.ts';
 import { runs } from '../../support/effort.ts';

@@ -1,10 +1,10 @@
 /** `instanceof` recognises an error from any copy of the package. */
 import { expect, test } from 'vitest';
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { MethodNotAllowed } from '../../../src/api/http/routes.ts';
 
 /** The query makes it a second copy, even if the imports above are resolved to dist/ too (vitest.config.ts). */
-const BUILT = new URL('../../../dist/crdts/error.js?copy', import.meta.url).href;
+const BUILT = new URL('../../../dist/crdts/errors/error.js?copy', import.meta.url).href;
 
 test('instanceof recognises an error from another copy of the package', async () => {
   const copy = (await import(/* @vite-ignore */ BUILT)) as { readonly HearsayError: typeof HearsayError };

@@ -1,13 +1,13 @@
 /** The handles that an app uses: listing, deleting, maps as plain objects, and the errors that refuse a write. */
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { dotCountOf } from '../../../crdts/clock.ts';
-import { Engine } from '../../../crdts/engine.ts';
-import { Handles } from '../../../crdts/handles.ts';
-import { PATH_BYTES_MAX } from '../../../crdts/path.ts';
+import { dotCountOf } from '../../../crdts/causality/clock.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { Handles } from '../../../crdts/handles/handles.ts';
+import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
 import { Replica } from '../../../crdts/replica.ts';
 
-import { type Value, VALUE_BYTES_MAX } from '../../../crdts/value.ts';
+import { type Value, VALUE_BYTES_MAX } from '../../../crdts/encoding/value.ts';
 import { actorOf, codeOf, values, valuesByType } from '../../support/arbitraries.ts';
 import { StrictStore } from '../../support/strict-store.ts';
 

@@ -2,13 +2,13 @@
  * Clocks with many actors: copies that share them, the sums that a clock maintains, sketches, and stored causal contexts.
  */
 import { describe, expect, test } from 'vitest';
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { estimateDifference, readSketch, sketchOf, tallyOf } from '../../../crdts/clock-sketch.ts';
-import { Clock, dotsOf } from '../../../crdts/clock.ts';
-import { type Actor, actorFrom } from '../../../crdts/dot.ts';
-import { HashedClock, hashOf } from '../../../crdts/hashed-clock.ts';
-import { MemoryStore } from '../../../crdts/memory.ts';
-import { SharedContexts } from '../../../crdts/shared-contexts.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { estimateDifference, readSketch, sketchOf, tallyOf } from '../../../crdts/causality/clock-sketch.ts';
+import { Clock, dotsOf } from '../../../crdts/causality/clock.ts';
+import { type Actor, actorFrom } from '../../../crdts/causality/dot.ts';
+import { HashedClock, hashOf } from '../../../crdts/causality/hashed-clock.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
+import { SharedContexts } from '../../../crdts/engine/shared-contexts.ts';
 import { PeerClock } from '../../../src/core/sync/peer-clock.ts';
 import { Random } from '../../../src/testing/kit/random.ts';
 import { codeOf } from '../../support/arbitraries.ts';

@@ -1,17 +1,17 @@
 /** A split counter must behave exactly like the same counter in one row. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Reader, Writer } from '../../../crdts/bytes.ts';
-import { checkRecord } from '../../../crdts/check.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { type Actor, actorFrom } from '../../../crdts/dot.ts';
-import { Engine } from '../../../crdts/engine.ts';
-import { MemoryStore } from '../../../crdts/memory.ts';
-import { keyPrefix, typed } from '../../../crdts/path.ts';
-import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../crdts/record.ts';
-import { eventsOf } from '../../../crdts/origin.ts';
-import { restoreCounter, takeBack } from '../../../crdts/restore.ts';
-import type { Edit } from '../../../crdts/records.ts';
+import { Reader, Writer } from '../../../crdts/encoding/bytes.ts';
+import { checkRecord } from '../../../crdts/records/check.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { type Actor, actorFrom } from '../../../crdts/causality/dot.ts';
+import { Engine } from '../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../crdts/ordered/memory.ts';
+import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
+import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../crdts/records/record.ts';
+import { eventsOf } from '../../../crdts/records/origin.ts';
+import { restoreCounter, takeBack } from '../../../crdts/records/restore.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 import { addToCounter, counterValue, isCounterPresent, resetCounter } from '../../../crdts/types/counter.ts';
 
 const PATH = typed(keyPrefix('visits'), 'counter');

@@ -1,9 +1,9 @@
 /** Lists: against an array, with concurrent writers, and with concurrent operations on one item. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { actorFrom } from '../../../crdts/dot.ts';
-import { Handles, type Host } from '../../../crdts/handles.ts';
-import type { Edit } from '../../../crdts/records.ts';
+import { actorFrom } from '../../../crdts/causality/dot.ts';
+import { Handles, type Host } from '../../../crdts/handles/handles.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
 import { Replica } from '../../../crdts/replica.ts';
 import { open } from '../../../src/index.ts';
 import { runs } from '../../support/effort.ts';

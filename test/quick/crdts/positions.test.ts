@@ -1,7 +1,7 @@
 /** List positions: their order, room between any two, and that concurrent runs do not interleave. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { isPosition, Positions } from '../../../crdts/positions.ts';
+import { isPosition, Positions } from '../../../crdts/lists/positions.ts';
 import { runs } from '../../support/effort.ts';
 
 const writer = (n: number): Positions => new Positions(Uint8Array.from({ length: 8 }, (_, i) => n + 7 * i));

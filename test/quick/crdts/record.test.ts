@@ -6,11 +6,11 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Reader } from '../../../crdts/bytes.ts';
-import { checkRecord } from '../../../crdts/check.ts';
-import { Clock } from '../../../crdts/clock.ts';
-import { type Actor, formatDot, NUMBERS_END } from '../../../crdts/dot.ts';
-import { keyPrefix, parsePath, PATH_BYTES_MAX, typed, type TypeName } from '../../../crdts/path.ts';
+import { Reader } from '../../../crdts/encoding/bytes.ts';
+import { checkRecord } from '../../../crdts/records/check.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import { type Actor, formatDot, NUMBERS_END } from '../../../crdts/causality/dot.ts';
+import { keyPrefix, parsePath, PATH_BYTES_MAX, typed, type TypeName } from '../../../crdts/encoding/path.ts';
 import {
   type Entry,
   type EntryKind,
@@ -25,7 +25,7 @@ import {
   type SentRecord,
   writeRecords,
   writeStoredRecord,
-} from '../../../crdts/record.ts';
+} from '../../../crdts/records/record.ts';
 import { decodeValue, encodeValue } from '../../../crdts/types/register.ts';
 import {
   ACTORS,

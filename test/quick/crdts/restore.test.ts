@@ -4,11 +4,11 @@
  * The devices start with one row, act without a connection, and then merge.
  */
 import { describe, expect, test } from 'vitest';
-import type { Actor } from '../../../crdts/dot.ts';
-import { eventsOf, LINKS_MAX } from '../../../crdts/origin.ts';
-import { type Entry, join, ofKind } from '../../../crdts/record.ts';
-import type { Edit } from '../../../crdts/records.ts';
-import { restoreCounter, restoreValue, takeBack } from '../../../crdts/restore.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import { eventsOf, LINKS_MAX } from '../../../crdts/records/origin.ts';
+import { type Entry, join, ofKind } from '../../../crdts/records/record.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
+import { restoreCounter, restoreValue, takeBack } from '../../../crdts/records/restore.ts';
 import {
   defaultTime,
   HybridTime,
@@ -17,11 +17,11 @@ import {
   rankOf,
   restoredTime,
   wallMsOf,
-} from '../../../crdts/timestamp.ts';
+} from '../../../crdts/causality/timestamp.ts';
 import { addToCounter, counterValue, resetCounter } from '../../../crdts/types/counter.ts';
 import { isLink } from '../../../crdts/types/counter-links.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
-import { Clock } from '../../../crdts/clock.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
 import { namesFutureAdditions } from '../../../src/core/replica/rules/links.ts';
 
 const NOW = 1_800_000_000_000_000;

@@ -8,10 +8,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { HearsayError } from '../../../crdts/error.ts';
-import type { Handles, Place } from '../../../crdts/handles.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Handles, Place } from '../../../crdts/handles/handles.ts';
 import { Replica } from '../../../crdts/replica.ts';
-import { AHEAD_MAX_MS, HybridTime, LEAD_MAX_MS, wallMsOf } from '../../../crdts/timestamp.ts';
+import { AHEAD_MAX_MS, HybridTime, LEAD_MAX_MS, wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { actorOf, codeOf } from '../../support/arbitraries.ts';
 import { runs } from '../../support/effort.ts';
 import { type Act, type Leaf, World } from '../../support/model.ts';

@@ -3,9 +3,17 @@ import { isDeepStrictEqual } from 'node:util';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Reader, toByteString, Writer } from '../../../crdts/bytes.ts';
-import { endOfPrefix, elementPath, fieldPrefix, keyPrefix, keyRange, parsePath, typed } from '../../../crdts/path.ts';
-import { DEPTH_MAX, readValue, type Value, writeValue } from '../../../crdts/value.ts';
+import { Reader, toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
+import {
+  endOfPrefix,
+  elementPath,
+  fieldPrefix,
+  keyPrefix,
+  keyRange,
+  parsePath,
+  typed,
+} from '../../../crdts/encoding/path.ts';
+import { DEPTH_MAX, readValue, type Value, writeValue } from '../../../crdts/encoding/value.ts';
 import { codeOf, damaged, encoded, readOrRefuse, values, valuesByType } from '../../support/arbitraries.ts';
 
 const encode = (value: unknown): Uint8Array => encoded((writer) => writeValue(writer, value as Value));

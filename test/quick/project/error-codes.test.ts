@@ -87,7 +87,7 @@ const statuses = new Map(
   ),
 );
 
-const UNION = 'crdts/error-code.ts';
+const UNION = 'crdts/errors/error-code.ts';
 
 test('the type ErrorCode explains each of its codes once', () => {
   const union = sources.find(({ path }) => path === UNION)?.nodes.map(textOf);

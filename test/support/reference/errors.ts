@@ -32,7 +32,7 @@ export interface Explained {
 
 /** The members of `ErrorCode`, in order. Throws if one has no doc comment. */
 export function explainedCodes(): Explained[] {
-  const [, union = ''] = sourceOf('crdts/error-code.ts').split('export type ErrorCode =');
+  const [, union = ''] = sourceOf('crdts/errors/error-code.ts').split('export type ErrorCode =');
   const explained: Explained[] = [];
   let group = '';
   for (const [, heading, comment, name = ''] of union.matchAll(
@@ -68,5 +68,5 @@ export function errorsPage(): string {
       tableOf(['Code', 'What happened', 'What to do', 'HTTP'], rows),
     ];
   });
-  return pageOf('Error codes', '`crdts/error-code.ts` and `src/api/http/problem.ts`', [INTRODUCTION, ...blocks]);
+  return pageOf('Error codes', '`crdts/errors/error-code.ts` and `src/api/http/problem.ts`', [INTRODUCTION, ...blocks]);
 }

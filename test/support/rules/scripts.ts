@@ -1,5 +1,5 @@
 /** Fixed runs with write rules, for orders of events that the random runs of rules.ts reach seldom or never. */
-import type { Path } from '../../../crdts/path.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { addToCounter, resetCounter } from '../../../crdts/types/counter.ts';
 import { removeRecord } from '../../../crdts/types/register.ts';
 import { refusalsIn } from '../../../src/core/replica/outcomes/stored-refusals.ts';

@@ -5,15 +5,15 @@
  * Each seed builds a cluster and plays a few *cases* at once, under random partitions, restarts and crashes. A case has
  * keys of its own, so its correct outcome is known whatever the order of messages.
  */
-import type { Clock } from '../../../crdts/clock.ts';
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import { elementPath, keyPrefix, keyRange, type Path, typed } from '../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../crdts/record.ts';
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import { elementPath, keyPrefix, keyRange, type Path, typed } from '../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { addToCounter, counterValue, resetCounter } from '../../../crdts/types/counter.ts';
 import { registerConflicts, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { isOn, turnOff, turnOn } from '../../../crdts/types/toggle.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import { noticesOf } from '../../../src/core/cluster/notices.ts';
 import { refusedAt } from '../../../src/core/replica/outcomes/notice-reading.ts';
 import { roleInNodeWith } from '../../../src/core/replica/roles.ts';

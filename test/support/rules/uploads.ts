@@ -7,12 +7,12 @@
  *
  * The rule depends on the old value, so merging or reordering two batches changes the outcome.
  */
-import type { Dot } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
-import type { Path } from '../../../crdts/path.ts';
+import type { Dot } from '../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
 import { addToCounter, resetCounter } from '../../../crdts/types/counter.ts';
 import { removeRecord } from '../../../crdts/types/register.ts';
-import type { Value } from '../../../crdts/value.ts';
+import type { Value } from '../../../crdts/encoding/value.ts';
 import type { Rule } from '../../../src/core/replica/rules/rule.ts';
 import { failure } from '../../../src/testing/kit/failure.ts';
 import { Random } from '../../../src/testing/kit/random.ts';

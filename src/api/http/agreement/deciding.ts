@@ -6,7 +6,7 @@
  */
 import { hash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasCode, HearsayError } from '../../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';

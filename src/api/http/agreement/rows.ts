@@ -1,5 +1,5 @@
 /** Rows of the agreement table as JSON: their schemas, pages of them, and the events of a watch. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { AgreedRow, RowId, ViewedRows } from '../../../core/protocol/agreement.ts';
 import { type Json, toJson } from '../json.ts';

@@ -12,11 +12,18 @@
  *
  * Everything here must run inside one batch, because it may throw after it has written.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
-import { HearsayError, overLimit } from '../../../../crdts/error.ts';
-import { Place } from '../../../../crdts/handles.ts';
-import { groupsIn, type Host, isPresent, readRecord, removalOf, removalsUnder } from '../../../../crdts/host.ts';
-import { kindOfName, kindsIn } from '../../../../crdts/map-kinds.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { HearsayError, overLimit } from '../../../../crdts/errors/error.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
+import {
+  groupsIn,
+  type Host,
+  isPresent,
+  readRecord,
+  removalOf,
+  removalsUnder,
+} from '../../../../crdts/handles/host.ts';
+import { kindOfName, kindsIn } from '../../../../crdts/handles/map-kinds.ts';
 import {
   elementPath,
   endOfName,
@@ -27,16 +34,16 @@ import {
   type TypeName,
   typed,
   typeNameOf,
-} from '../../../../crdts/path.ts';
-import { expiryOf, liveEntries } from '../../../../crdts/record.ts';
-import type { Edit } from '../../../../crdts/records.ts';
-import { suffixOf } from '../../../../crdts/row-layout.ts';
-import { StockHandle } from '../../../../crdts/stock.ts';
-import { STOCK } from '../../../../crdts/stock-path.ts';
+} from '../../../../crdts/encoding/path.ts';
+import { expiryOf, liveEntries } from '../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { StockHandle } from '../../../../crdts/stocks/stock.ts';
+import { STOCK } from '../../../../crdts/stocks/stock-path.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
 import { additionsOf } from '../../../core/replica/data/import-items.ts';
 import { matchItems, steadyItems } from './list-matching.ts';

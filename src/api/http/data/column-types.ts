@@ -2,10 +2,18 @@
  * Guesses the type of a field that a row lacks and no description has. An unused counter or an empty set is not
  * stored. So the first row of the collection that has the field decides.
  */
-import { groupsIn, type Host } from '../../../../crdts/host.ts';
-import { endOfName, fieldPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
-import { ID, ID_SUFFIX, isId } from '../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { groupsIn, type Host } from '../../../../crdts/handles/host.ts';
+import {
+  endOfName,
+  fieldPrefix,
+  keyPrefix,
+  keysPrefix,
+  nameAt,
+  type Path,
+  typed,
+} from '../../../../crdts/encoding/path.ts';
+import { ID, ID_SUFFIX, isId } from '../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { type FieldType, holds, kindAt, mismatch, thingsAt, typeAt } from './assignment.ts';
 
 /** The most fields that one request reads. Usually the first row answers. */

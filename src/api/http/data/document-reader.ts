@@ -3,9 +3,9 @@
  * library. If the library is not installed, only the size and the time of the last change are reported.
  */
 import type * as Automerge from '@automerge/automerge';
-import { documentKinds, DocumentLog } from '../../../../crdts/document-log.ts';
-import type { Place } from '../../../../crdts/handles.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { documentKinds, DocumentLog } from '../../../../crdts/documents/document-log.ts';
+import type { Place } from '../../../../crdts/handles/handles.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { importUnbundled } from '../../../platform/system/modules.ts';
 import { applyPending } from '../../../platform/system/yjs-pending.ts';
 

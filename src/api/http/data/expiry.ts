@@ -1,12 +1,12 @@
 /** The remaining time to live in a read. The node computes it, so it does not depend on the client's wall clock. */
-import { deadlineOf } from '../../../../crdts/deadline.ts';
-import type { Place } from '../../../../crdts/handles.ts';
-import { groupsIn, type Host, readRecord } from '../../../../crdts/host.ts';
-import { kindOfName } from '../../../../crdts/map-kinds.ts';
-import { elementPath, keyPrefixOf, nameAt, type Path, typed, type TypeName } from '../../../../crdts/path.ts';
-import { expiryOf } from '../../../../crdts/record.ts';
-import { EDITED_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { deadlineOf } from '../../../../crdts/deadlines/deadline.ts';
+import type { Place } from '../../../../crdts/handles/handles.ts';
+import { groupsIn, type Host, readRecord } from '../../../../crdts/handles/host.ts';
+import { kindOfName } from '../../../../crdts/handles/map-kinds.ts';
+import { elementPath, keyPrefixOf, nameAt, type Path, typed, type TypeName } from '../../../../crdts/encoding/path.ts';
+import { expiryOf } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Writes } from '../../types/api-store.ts';
 import type { Schema } from '../schema.ts';
 

@@ -5,7 +5,7 @@
  * always an attachment, in a sandbox, and a type that a browser could run is replaced.
  */
 import { setImmediate } from 'node:timers/promises';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { CHUNK_BYTES, type FileDescription } from '../../../core/protocol/files.ts';
 import type { Contents } from '../../../runtime/files/stored-contents.ts';
 import type { Answer, Call } from '../route.ts';

@@ -1,5 +1,5 @@
 /** The items of `POST /v1/import`: their schema, and the checks and decoding that the schema cannot express. */
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import { BOOLEAN, list, NUMBER, object, oneOf, type Schema, TEXT } from '../schema.ts';

@@ -3,12 +3,12 @@
  * `type=list`, `document` or `stock`. A response that gives the stored type says `map`, and adds the field `kinds` if that
  * map holds one of them.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Place } from '../../../../crdts/handles.ts';
-import { ITEM, itemsOfFields } from '../../../../crdts/list-fields.ts';
-import { kindOfName, kindsIn, type MapKind, removeFields } from '../../../../crdts/map-kinds.ts';
-import type { TypeName } from '../../../../crdts/path.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Place } from '../../../../crdts/handles/handles.ts';
+import { ITEM, itemsOfFields } from '../../../../crdts/lists/list-fields.ts';
+import { kindOfName, kindsIn, type MapKind, removeFields } from '../../../../crdts/handles/map-kinds.ts';
+import type { TypeName } from '../../../../crdts/encoding/path.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Writes } from '../../types/api-store.ts';
 import { list, oneOf, type Schema } from '../schema.ts';
 

@@ -6,7 +6,7 @@
  * "rice" and "tea" are equal to items, and one of them has moved. Behind "tea", one item is gone and two values are new,
  * so "milk" is removed. Without "salt", the numbers would agree, and "oat milk" would be an edit of "milk".
  */
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { toJson } from '../json.ts';
 
 /** Returns a text that is the same for equal values, whatever the order of their names. */

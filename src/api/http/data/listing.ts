@@ -3,9 +3,9 @@
  * it never goes stale, and changes between pages never repeat or hide other items. Only the requested page is read, so
  * a container of any size can be listed.
  */
-import { ITEM } from '../../../../crdts/list-fields.ts';
-import { isStockField } from '../../../../crdts/stock-path.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { ITEM } from '../../../../crdts/lists/list-fields.ts';
+import { isStockField } from '../../../../crdts/stocks/stock-path.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { type Json, toJson } from '../json.ts';
 import { type AskedType, kindsField } from './kinds.ts';
 import { invalidRequest, type Parameters, type Query } from '../request.ts';

@@ -1,10 +1,10 @@
 /** Sets the value of a place, for a `PUT` and for `{ op: "set" }` in a batch. */
-import type { Place } from '../../../../crdts/handles.ts';
-import { readRecord } from '../../../../crdts/host.ts';
-import { kindOfName } from '../../../../crdts/map-kinds.ts';
-import { liveEntries } from '../../../../crdts/record.ts';
-import { EDITED } from '../../../../crdts/row-layout.ts';
-import { STOCK } from '../../../../crdts/stock-path.ts';
+import type { Place } from '../../../../crdts/handles/handles.ts';
+import { readRecord } from '../../../../crdts/handles/host.ts';
+import { kindOfName } from '../../../../crdts/handles/map-kinds.ts';
+import { liveEntries } from '../../../../crdts/records/record.ts';
+import { EDITED } from '../../../../crdts/rows/row-layout.ts';
+import { STOCK } from '../../../../crdts/stocks/stock-path.ts';
 import type { BatchingHost, Writes } from '../../types/api-store.ts';
 import { fromAnswer } from '../json.ts';
 import { invalidRequest } from '../request.ts';

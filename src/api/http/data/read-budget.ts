@@ -2,10 +2,10 @@
  * Limits what one HTTP batch reads. A batch is one synchronous step, and each of its operations may compare or scan a
  * large map without writing anything. The limit on its writes therefore does not bound how long it blocks the node.
  */
-import { overLimit } from '../../../../crdts/error.ts';
-import { Place } from '../../../../crdts/handles.ts';
-import { endOfPrefix, keyPrefix } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import { overLimit } from '../../../../crdts/errors/error.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
+import { endOfPrefix, keyPrefix } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 import type { RowHost } from '../../../core/replica/outcomes/lost-rows.ts';
 import type { ApiPlaces, BatchingHost } from '../../types/api-store.ts';
 

@@ -1,14 +1,14 @@
 /**
- * Deletes a described row as the app's own delete does (src/app/collections/row-delete.ts): with its cascading children,
+ * Deletes a described row as the app's own delete does (src/app/collections/writing/row-delete.ts): with its cascading children,
  * the documents and files of them all, and the clearing references to them.
  *
  * The caller acts like a device. It leaves the rows that it may not read, which become orphans, and fails for those that
  * it may read but not write.
  */
-import { overLimit } from '../../../../crdts/error.ts';
-import { removeUnder } from '../../../../crdts/host.ts';
-import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typed } from '../../../../crdts/path.ts';
-import { ID, ID_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
+import { overLimit } from '../../../../crdts/errors/error.ts';
+import { removeUnder } from '../../../../crdts/handles/host.ts';
+import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { ID, ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { removeRecord, writeTombstone } from '../../../../crdts/types/register.ts';
 import { type RowHost, unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
 import type { Catalog, Referrer } from '../../../core/schema/catalog.ts';

@@ -5,9 +5,9 @@
  * An *issue* fails the request. A *warning* goes into the response of a write that has to stay possible, such as the first
  * field of a row that a script builds field by field.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import { ID, TRASHED } from '../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { ID, TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import { invalidRow, lackingFields, REQUIRED, type RowIssue } from '../../../core/schema/row-input.ts';
 import { type RecordSource, registerAt } from './row-lookups.ts';

@@ -8,16 +8,16 @@
  *
  * Invariant: both paths make the same edits in the same order.
  */
-import { documentsAt } from '../../../../crdts/chunk-path.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
-import type { Host } from '../../../../crdts/host.ts';
-import { endOfName, endOfPrefix, keyPrefix, type Path, TYPE_BYTES, typed } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
-import type { RunField } from '../../../../crdts/records.ts';
-import { runFieldOf } from '../../../../crdts/row-layout.ts';
-import { editsOfRun } from '../../../../crdts/run.ts';
-import { isStockField } from '../../../../crdts/stock-path.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import type { Host } from '../../../../crdts/handles/host.ts';
+import { endOfName, endOfPrefix, keyPrefix, type Path, TYPE_BYTES, typed } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import type { RunField } from '../../../../crdts/records/records.ts';
+import { runFieldOf } from '../../../../crdts/rows/row-layout.ts';
+import { editsOfRun } from '../../../../crdts/rows/run.ts';
+import { isStockField } from '../../../../crdts/stocks/stock-path.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import type { ExportedItem } from '../../../core/replica/data/exported-item.ts';
 import { type ImportResult, registerMatches } from '../../../core/replica/data/import-items.ts';

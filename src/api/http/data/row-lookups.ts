@@ -8,14 +8,22 @@
  * Invariant: a ready lookup proposes every row that has the values. It may propose others, because hashes collide and
  * earlier values are not removed. So the caller reads each row. A lookup does not see a batch that is being composed.
  */
-import { hasPrefix } from '../../../../crdts/bytes.ts';
-import { hasCode } from '../../../../crdts/error.ts';
-import { type Host, readRecord } from '../../../../crdts/host.ts';
-import { endOfPrefix, keyPrefix, keyPrefixOf, keysPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
-import { liveEntries } from '../../../../crdts/record.ts';
-import { ID_SUFFIX, isId, PURGED_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
+import { hasPrefix } from '../../../../crdts/encoding/bytes.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { type Host, readRecord } from '../../../../crdts/handles/host.ts';
+import {
+  endOfPrefix,
+  keyPrefix,
+  keyPrefixOf,
+  keysPrefix,
+  nameAt,
+  type Path,
+  typed,
+} from '../../../../crdts/encoding/path.ts';
+import { liveEntries } from '../../../../crdts/records/record.ts';
+import { ID_SUFFIX, isId, PURGED_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
 import type { DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';

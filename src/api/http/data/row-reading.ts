@@ -5,10 +5,10 @@
  * all. Nested maps are read afterwards. A listing yields between maps, and is not a snapshot.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { readStored } from '../../../../crdts/corruption.ts';
-import { hasCode } from '../../../../crdts/error.ts';
-import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
-import type { MapKind } from '../../../../crdts/map-kinds.ts';
+import { readStored } from '../../../../crdts/errors/corruption.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { groupsIn, type Host, isPresent } from '../../../../crdts/handles/host.ts';
+import type { MapKind } from '../../../../crdts/handles/map-kinds.ts';
 import {
   endOfName,
   endOfPrefix,
@@ -18,10 +18,10 @@ import {
   type Path,
   type TypeName,
   typeNameOf,
-} from '../../../../crdts/path.ts';
-import { type Entry } from '../../../../crdts/record.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import type { Value } from '../../../../crdts/value.ts';
+} from '../../../../crdts/encoding/path.ts';
+import { type Entry } from '../../../../crdts/records/record.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { rivals } from '../../../../crdts/types/register.ts';
 import { ITEMS_MAX, WHOLE_BYTES_MAX } from '../../../core/inspect/listing.ts';
 import { plainNumber, valueOf } from '../../../core/inspect/reading.ts';

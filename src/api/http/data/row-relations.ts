@@ -1,5 +1,5 @@
 /**
- * References and unique values of described rows, with the meaning that src/app/collections/relations.ts gives them.
+ * References and unique values of described rows, with the meaning that src/app/collections/relations/relations.ts gives them.
  *
  *     await prepareUniques(host, tasks);
  *     const relations = new RowRelations(host, catalog);
@@ -9,9 +9,9 @@
  * An instance keeps its answers, so use it within one synchronous step.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { hasCode } from '../../../../crdts/error.ts';
-import { ID, isId, isTrashMark, TRASHED } from '../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { ID, isId, isTrashMark, TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { indexNotReady } from '../../../core/replica/rules/reader.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';

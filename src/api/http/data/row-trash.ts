@@ -1,12 +1,12 @@
 /**
- * Moves a row to the trash, restores it and purges it, with the edits of a device (src/app/collections/trash.ts).
+ * Moves a row to the trash, restores it and purges it, with the edits of a device (src/app/collections/writing/trash.ts).
  *
  * These need no description, because a client may have a definition that the member lacks. Each function tests the row
  * and writes in one step, so it must run inside a batch.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import { removeUnder } from '../../../../crdts/host.ts';
-import { keyPrefix, type Path, typed } from '../../../../crdts/path.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { removeUnder } from '../../../../crdts/handles/host.ts';
+import { keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import {
   EDITED_SUFFIX,
   ID,
@@ -14,7 +14,7 @@ import {
   PURGED_SUFFIX,
   TRASHED,
   TRASHED_SUFFIX,
-} from '../../../../crdts/row-layout.ts';
+} from '../../../../crdts/rows/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { RowHost } from '../../../core/replica/outcomes/lost-rows.ts';

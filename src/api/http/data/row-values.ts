@@ -4,11 +4,11 @@
  * A value with an issue is returned as it was given. The write is still composed with it, so that a write rule or a
  * stored type can refuse it with its own error code (writer.ts).
  */
-import type { Place } from '../../../../crdts/handles.ts';
-import type { Host } from '../../../../crdts/host.ts';
-import { fieldPrefix } from '../../../../crdts/path.ts';
-import { type FieldEdit, ID, isTrashMark, ORDER, TRASHED } from '../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Place } from '../../../../crdts/handles/handles.ts';
+import type { Host } from '../../../../crdts/handles/host.ts';
+import { fieldPrefix } from '../../../../crdts/encoding/path.ts';
+import { type FieldEdit, ID, isTrashMark, ORDER, TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';
 import {
   fieldFor,

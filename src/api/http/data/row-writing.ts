@@ -1,9 +1,9 @@
 /** Turns the insert or update of a row into edits, for `POST /v1/rows/{key}` and for a batch. */
-import { HearsayError } from '../../../../crdts/error.ts';
-import { groupsIn, type Host, isPresent, readRecord } from '../../../../crdts/host.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import { isPosition } from '../../../../crdts/positions.ts';
-import type { Edit } from '../../../../crdts/records.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { groupsIn, type Host, isPresent, readRecord } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import { isPosition } from '../../../../crdts/lists/positions.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
 import {
   EDITED_SUFFIX,
   editOf,
@@ -18,7 +18,7 @@ import {
   PURGED_SUFFIX,
   suffixOf,
   TRASHED_SUFFIX,
-} from '../../../../crdts/row-layout.ts';
+} from '../../../../crdts/rows/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';

@@ -4,9 +4,9 @@
  * Two members that both create a stock add its amount twice. So the connected members take turns. A quorum is read before
  * the import and written after it, for the members that are not connected.
  */
-import type { Host } from '../../../../crdts/host.ts';
-import { type Path, typed } from '../../../../crdts/path.ts';
-import { StockHandle } from '../../../../crdts/stock.ts';
+import type { Host } from '../../../../crdts/handles/host.ts';
+import { type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { StockHandle } from '../../../../crdts/stocks/stock.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import type { ExportedItem } from '../../../core/replica/data/exported-item.ts';
 import type { BatchingHost } from '../../types/api-store.ts';

@@ -4,12 +4,12 @@
  * A client cannot assign an amount: it may have read it before the last sale, and writing it back would offer the sold
  * items again. So a write that repeats the amount changes nothing, and any other is refused.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Host } from '../../../../crdts/host.ts';
-import { nameAt, type Path, parsePath, typed } from '../../../../crdts/path.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { isStockField } from '../../../../crdts/stock-path.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Host } from '../../../../crdts/handles/host.ts';
+import { nameAt, type Path, parsePath, typed } from '../../../../crdts/encoding/path.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { isStockField } from '../../../../crdts/stocks/stock-path.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ApiStore } from '../../types/api-store.ts';
 import { invalidRequest } from '../request.ts';
 import { batchingHostOf } from './store-host.ts';

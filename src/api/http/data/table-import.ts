@@ -5,11 +5,11 @@
  *     other CSV or JSON   has no types            a field that is a counter, stock, set, flag, map or list stays one
  *     other CSV           has no arrays           the text of a JSON array fills a set or list
  */
-import { groupsIn, type Host, isPresent } from '../../../../crdts/host.ts';
-import { elementPath, endOfName, keyPrefix, type TypeName, typed } from '../../../../crdts/path.ts';
-import { expiryOf } from '../../../../crdts/record.ts';
-import { ID } from '../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { groupsIn, type Host, isPresent } from '../../../../crdts/handles/host.ts';
+import { elementPath, endOfName, keyPrefix, type TypeName, typed } from '../../../../crdts/encoding/path.ts';
+import { expiryOf } from '../../../../crdts/records/record.ts';
+import { ID } from '../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import { importItems } from '../../../core/replica/data/import-items.ts';

@@ -1,5 +1,5 @@
 /** How routes reach the files of a space. Handles do not expose them, so this uses their host. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
 import type { StoredFiles } from '../../../runtime/files/stored-contents.ts';
 import type { ApiStore } from '../../types/api-store.ts';

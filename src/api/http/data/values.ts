@@ -2,11 +2,11 @@
  * Translates requests into reads and writes on the handle for each type. Containers with many records are read by
  * src/core/inspect/listing.ts.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { BiasOption, List, Place, SetHandle, TtlOption } from '../../../../crdts/handles.ts';
-import { TYPE_BYTES, type TypeName } from '../../../../crdts/path.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { BiasOption, List, Place, SetHandle, TtlOption } from '../../../../crdts/handles/handles.ts';
+import { TYPE_BYTES, type TypeName } from '../../../../crdts/encoding/path.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { plainNumber } from '../../../core/inspect/reading.ts';
 import type { ApiPlaces, Writes } from '../../types/api-store.ts';
 import { fromJson, type Json, parseJson, toJson } from '../json.ts';

@@ -5,15 +5,15 @@
  * Replacing deletes the other data that this node has seen in ordinary fields. It leaves the lists and documents in the
  * map, and a field that another node writes concurrently survives.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Place } from '../../../../crdts/handles.ts';
-import { expiryAt, groupsIn, type Host, readRecord } from '../../../../crdts/host.ts';
-import { endOfName, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
-import { expiryOf, liveEntries } from '../../../../crdts/record.ts';
-import { EDITED, EDITED_SUFFIX, ID, ID_SUFFIX, ORDER } from '../../../../crdts/row-layout.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Place } from '../../../../crdts/handles/handles.ts';
+import { expiryAt, groupsIn, type Host, readRecord } from '../../../../crdts/handles/host.ts';
+import { endOfName, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { expiryOf, liveEntries } from '../../../../crdts/records/record.ts';
+import { EDITED, EDITED_SUFFIX, ID, ID_SUFFIX, ORDER } from '../../../../crdts/rows/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { ITEMS_MAX } from '../../../core/inspect/listing.ts';
 import type { BatchingHost, Writes } from '../../types/api-store.ts';
 import { fromAnswer } from '../json.ts';

@@ -7,11 +7,11 @@
  *
  * Write rules are asked before `InvalidRow` is thrown. So their refusals keep the code `WriteRefused`.
  */
-import { type HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { Place } from '../../../../crdts/handles.ts';
-import { fieldPrefix } from '../../../../crdts/path.ts';
-import { ID, TRASHED } from '../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { type HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import type { Place } from '../../../../crdts/handles/handles.ts';
+import { fieldPrefix } from '../../../../crdts/encoding/path.ts';
+import { ID, TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';
 import {

@@ -5,7 +5,7 @@
  *     a token for admin  ─▶ any feed whose key prefix it covers
  *     a token for write  ─▶ the same, but only in the default space, because it covers no named space
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { refusalOf } from '../../../platform/auth/issuer.ts';
 import type { FeedGateway, FeedScope, FeedsOperator, FeedStatus } from '../../../runtime/feed/contract.ts';
 import { runningNodeOf } from '../../types/running-node.ts';

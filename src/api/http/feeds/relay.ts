@@ -3,7 +3,7 @@
  * way is `FeedElsewhere`. Members have tunnels only while spaces are enabled. Without them, the consumer's retry has to
  * reach the right member.
  */
-import { hasCode, HearsayError } from '../../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Answer, Call, Route } from '../route.ts';
 import { forward } from '../spaces/forwarding.ts';
 

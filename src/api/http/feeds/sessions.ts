@@ -6,7 +6,7 @@
  * For the same reason, only the consumer can release the feed before the time that `renew` has promised.
  */
 import { randomBytes } from 'node:crypto';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { abortWith } from '../../../platform/system/abort.ts';
 import type { FeedScope, FeedSession, SessionBatch } from '../../../runtime/feed/contract.ts';
 import { invalidRequest } from '../request.ts';

@@ -1,5 +1,5 @@
 /** The routes of agreed keys, leases and queues. Each has its own names, and a token's prefixes apply to all of them. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { fitText } from '../../../core/protocol/agreement-check.ts';
 import { ATTEMPTS_MAX, type JobRow, type Outcome, TTL_MS_MAX, TTL_MS_MIN } from '../../../core/protocol/agreement.ts';

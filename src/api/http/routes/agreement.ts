@@ -1,5 +1,5 @@
 /** The operator's routes for agreement: its status, turning it on, changing the voters, and recovery. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { AgreementOperator, RecoverOptions } from '../../../runtime/coordination/operator.ts';
 import { VOTERS_MAX } from '../../../core/protocol/agreement.ts';
 import { REPORT, reportOf } from '../agreement/report.ts';

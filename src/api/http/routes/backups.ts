@@ -1,6 +1,6 @@
 /** Routes about the backups that a member takes by itself: list and take them, read from them, and undelete. */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ApiBackups, LiveSpace } from '../../types/api-backups.ts';
 import { runningNodeOf } from '../../types/running-node.ts';
 import { transferOf } from '../data/transfer.ts';

@@ -2,7 +2,7 @@
  * Applies several operations as one batch: all of them or none. The quorum, the idempotency key and the write rules are
  * those of any write, and see the batch as a whole. data/batch-operations.ts has the operations.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { ApiView, BatchingHost } from '../../types/api-store.ts';
 import { OPERATION, type Step, stepOf } from '../data/batch-operations.ts';
 import { catalogForWrites } from '../data/catalog.ts';

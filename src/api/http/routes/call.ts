@@ -1,6 +1,6 @@
 /** The route that runs one of the app's server functions for the user of the token. */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { fromJson, toJson } from '../json.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { object, TEXT } from '../schema.ts';

@@ -1,5 +1,5 @@
 /** Routes that replace the cluster key. No key passes through them, only the ids of keys. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { type RunningNode, runningNodeOf } from '../../types/running-node.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';

@@ -1,5 +1,5 @@
 /** Cluster routes: status, membership, leaving and tokens. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { parseToken, TOKEN_MODES, type TokenMode } from '../../../platform/auth/token.ts';
 import { REPORT, statusOf } from '../agreement/report.ts';
 import { BACKUPS_STATUS } from './backups.ts';

@@ -1,5 +1,5 @@
 /** The routes of change feeds: listing and deleting them, and the sessions in which a consumer pulls batches. */
-import { hasCode } from '../../../../crdts/error.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
 import { abortWith } from '../../../platform/system/abort.ts';
 import type { FeedGateway, FeedSession, SessionOptions } from '../../../runtime/feed/contract.ts';
 import { checkScope, feedsOf, tokenRefusalOf, visibleFeeds } from '../feeds/access.ts';

@@ -1,5 +1,5 @@
 /** The routes of files: upload, download, list and delete. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import {
   defaultNameOf,
   descriptionIn,

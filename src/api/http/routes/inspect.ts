@@ -2,8 +2,8 @@
  * Diagnostic routes: `store.inspect()` over HTTP. Responses are its plain values, with user values in the tagged form
  * of json.ts.
  */
-import { kindOfName } from '../../../../crdts/map-kinds.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { kindOfName } from '../../../../crdts/handles/map-kinds.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { toJson } from '../json.ts';
 import { type AskedType, isInMap, storedType } from '../data/kinds.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';

@@ -2,7 +2,7 @@
  * Invitation routes. An invitation lets a user open this node's web app on another device, and the page exchanges it
  * for a token.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { NAME_CHARS_MAX } from '../../../core/protocol/messages.ts';
 import type { Invitations } from '../../../platform/auth/invitation.ts';
 import { type Answer, type Call, type Context, json, type Route } from '../route.ts';

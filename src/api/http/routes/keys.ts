@@ -1,7 +1,7 @@
 /** Data routes: read, write, list, watch, and report which members hold a key. */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Place } from '../../../../crdts/handles.ts';
-import type { TypeName } from '../../../../crdts/path.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Place } from '../../../../crdts/handles/handles.ts';
+import type { TypeName } from '../../../../crdts/encoding/path.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import { documentsAt } from '../data/document-reader.ts';
 import type { Writes, Written } from '../../types/api-store.ts';

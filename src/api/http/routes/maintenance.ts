@@ -1,7 +1,7 @@
 /** Maintenance routes: verify, backup, export and import. */
 import { setImmediate } from 'node:timers/promises';
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { endsLoser, type ExportedItem } from '../../../core/replica/data/exported-item.ts';
 import { FILE_FORMATS } from '../../text/collection-file.ts';
 import { decodeItems, IMPORT_ITEMS } from '../data/import-body.ts';

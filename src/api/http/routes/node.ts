@@ -1,6 +1,6 @@
 /** Process routes: health, readiness, diagnosis and metrics. */
 import { statfs } from 'node:fs/promises';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { openFilesMax } from '../../../platform/system/open-files.ts';
 import { METRICS_CONTENT_TYPE } from '../../../platform/telemetry/prometheus.ts';
 import { statusOf } from '../agreement/report.ts';

@@ -5,13 +5,13 @@
  * the record. Here the caller names the versions that it saw, by their dots from `/v1/explain`. The check and the write
  * are one synchronous step. A version that has not reached this node yet is concurrent with the write, and survives.
  */
-import { formatDot } from '../../../../crdts/dot.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { expiryAt, readRecord } from '../../../../crdts/host.ts';
-import { kindOfName } from '../../../../crdts/map-kinds.ts';
-import { elementPath, keyPrefixOf, type Path, typed } from '../../../../crdts/path.ts';
-import { type Entry, expiryOf, liveEntries } from '../../../../crdts/record.ts';
-import type { Edit } from '../../../../crdts/records.ts';
+import { formatDot } from '../../../../crdts/causality/dot.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { expiryAt, readRecord } from '../../../../crdts/handles/host.ts';
+import { kindOfName } from '../../../../crdts/handles/map-kinds.ts';
+import { elementPath, keyPrefixOf, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, liveEntries } from '../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
 import { decodeValue, overwrite, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import { keyExpiry } from '../data/expiry.ts';
 import { writing } from '../demands.ts';

@@ -2,8 +2,8 @@
  * The routes behind a client's collections. The client applies its schema, and the node checks the edits against the published
  * one. The test for the row's existence and the write are one synchronous step, and the write is one batch.
  */
-import { PATH_BYTES_MAX } from '../../../../crdts/path.ts';
-import { isStockEdit, refuseTakes } from '../../../../crdts/row-layout.ts';
+import { PATH_BYTES_MAX } from '../../../../crdts/encoding/path.ts';
+import { isStockEdit, refuseTakes } from '../../../../crdts/rows/row-layout.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import { type ApiIndexes, INDEX_ENTRIES_MAX, INDEX_RANGES_MAX, type IndexRequest } from '../../types/api-indexes.ts';
 import type { ApiView, Written } from '../../types/api-store.ts';

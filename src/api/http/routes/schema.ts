@@ -1,5 +1,5 @@
 /** The routes that read and publish the description of an app's schema (src/core/schema/description.ts). */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import { Catalog } from '../../../core/schema/catalog.ts';
 import type { CollectionDescription } from '../../../core/schema/description.ts';

@@ -1,5 +1,5 @@
 /** The route at which a user exchanges the JWT of an OpenID provider for a user token (src/runtime/leaves/oidc/). */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { JWT_CHARS_MAX, SIGN_IN_PATH } from '../../../platform/auth/jwt.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, NUMBER, object, orNull, TEXT } from '../schema.ts';

@@ -1,6 +1,6 @@
 /** Routes about named spaces, and the copy of each data route that runs inside one. */
-import { HearsayError } from '../../../../crdts/error.ts';
-import { encodeUtf8 } from '../../../../crdts/bytes.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import type { SpaceRight } from '../../../core/cluster/grants.ts';
 import { COPIES_MAX, type CopyCount } from '../../../core/protocol/spaces.ts';
 import type { NamesPage } from '../../../core/spaces/operations.ts';

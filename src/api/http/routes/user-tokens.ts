@@ -1,5 +1,5 @@
 /** Routes for an application's backend: issuing tokens to its users, and revoking them. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { type IssueOptions, SPACES_MAX } from '../../../platform/auth/issuer.ts';
 import { USER_TOKEN_MS_MAX } from '../../../core/cluster/revocations.ts';
 import { type Answer, type ApiUserTokens, type Call, json, type Route } from '../route.ts';

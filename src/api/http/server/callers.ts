@@ -12,7 +12,7 @@
  * Known limit: without TLS, anyone on the network path can read a token and use it.
  */
 import type { IncomingMessage } from 'node:http';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { refusalOf, type TokenCheck } from '../../../platform/auth/issuer.ts';
 import type { TokenClaims } from '../../../platform/auth/token.ts';
 import { writableOf } from '../../../core/cluster/grants.ts';

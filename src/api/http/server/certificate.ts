@@ -6,7 +6,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { asciiOf } from '../../../platform/system/ascii.ts';
 import { issuersExpiryOf } from './issuers.ts';
 

@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { Server as TcpServer } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Api } from '../api.ts';
 import type { Certificate } from './certificate.ts';
 import { limitIdle } from './idle-connections.ts';

@@ -2,7 +2,7 @@
  * Limits concurrent requests and streams, and the memory that they hold. A request or stream holds a *slot* while it
  * runs. Users share each limit by the rule of cluster/fair-share.ts.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { type Claim, FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import type { Caller } from '../route.ts';
 

@@ -4,7 +4,7 @@
  * A large file takes longer than the server's limit for a whole request. An upload has a least speed instead.
  */
 import type { IncomingMessage } from 'node:http';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 
 /** An upload fails if the node waits this long for `PROGRESS_BYTES`. A leaf's upload has the same limit. */
 const STALL_MS = 90_000;

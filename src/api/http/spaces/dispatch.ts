@@ -8,7 +8,7 @@
  *
  * Opening a space stores nothing, so a request that only reads never creates one.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { SpaceUser } from '../../../runtime/spaces/open-spaces.ts';
 import type { ApiSpaces } from '../../types/api-spaces.ts';
 import { type Answer, isWrite, type Route } from '../route.ts';

@@ -1,5 +1,5 @@
 /** The holder's side of a forwarded request (forwarding.ts): reads it from its tunnel, and writes the response. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { userOf } from '../../../core/cluster/fair-share.ts';
 import { unlessAborted } from '../../../platform/system/abort.ts';
 import { pump } from '../streams/events.ts';

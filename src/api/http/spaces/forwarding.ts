@@ -5,7 +5,7 @@
  * never sent to another holder. The client decides that, because even with an idempotency key, readers can see a
  * repeated write twice until the holders have met.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import type { ApiSpaces } from '../../types/api-spaces.ts';
 import type { RawBody } from '../request.ts';

@@ -9,7 +9,7 @@
  *     CREDIT count    the reader has taken this many bytes (4 bytes, big-endian)
  *     type bytes      the last piece of a message of this type
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { type Claim, FairShare, OWNER_USER } from '../../../core/cluster/fair-share.ts';
 import { OwedCredit, SendWindow } from '../../../core/protocol/credit.ts';
 import type { Channel } from '../../../core/spaces/contract.ts';

@@ -13,7 +13,7 @@ import type { IncomingMessage } from 'node:http';
 import { STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Api } from '../api.ts';
 import { frames, HEARTBEAT_MS, pump, STALL_MS } from './events.ts';
 import { jsonText, type Reply, refusalOf } from '../reply.ts';

@@ -8,7 +8,7 @@
  * If `since` is the word `start`, or a clock too old to resume from, all existing data is sent between the events
  * `listing-begins` and `listing-ends`. Anything missing from that listing has been removed.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { ListingBegins, ListingEnds, WatchChange, WatchItem } from '../../types/data.ts';
 import type { ApiStore, ApiWatchOptions } from '../../types/api-store.ts';
 import { type Json, toJson } from '../json.ts';

@@ -5,7 +5,7 @@
  * A space that the user may no longer read, or that was deleted, gets a grant without prefixes. Its replica then evicts
  * all data and withholds the user's unsent writes, as the default space does for a lost prefix.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { type Grant, writableOf } from '../../../core/cluster/grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';

@@ -4,7 +4,7 @@
  *
  * Invariant: `status().isSaved` is true only if the tally of every space is known and empty.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { grantIn } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import { storeClosed } from '../../../platform/storage/refusals.ts';

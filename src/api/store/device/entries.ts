@@ -5,7 +5,7 @@
  * a new one when the space has closed. After a crash, the spaces without a tally are loaded and counted. While the
  * list's storage stalls, the shelf must remember the spaces that it loads, for `discover`.
  */
-import { decodeUtf8, encodeUtf8 } from '../../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import { isCount } from '../../../platform/system/checks.ts';
 import { listKeyOf } from '../../../runtime/leaves/space-list.ts';
 import type { Tally } from '../../types/device.ts';

@@ -1,5 +1,5 @@
 /** `store.space` and `store.device` of a leaf whose spaces all run in this process. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import { invalid } from '../../../platform/system/checks.ts';
 import type { Network } from '../../../runtime/mesh/network.ts';

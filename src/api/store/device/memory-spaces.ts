@@ -1,5 +1,5 @@
 /** The spaces of a leaf with `storage: 'memory'`. They last as long as the store. */
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
 import { memoryStorage } from '../../../platform/storage/memory.ts';
 import type { SpaceStorages } from './leaf-spaces.ts';

@@ -1,5 +1,5 @@
 /** What `DeviceSpaces` needs from its platform: a place for each named space, and a way to load it. */
-import type { HearsayError } from '../../../../crdts/error.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Tally } from '../../types/device.ts';
 import type { LocalStocks } from '../space/local-stocks.ts';
 

@@ -1,5 +1,5 @@
 /** One named space of a device, loaded or not. Its loads, unloads and erasures run one after the other. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { failureOf } from '../../../runtime/node/failure.ts';
 import type { LostSpace, Tally } from '../../types/device.ts';
 import type { LocalSpace } from '../space/local-space.ts';

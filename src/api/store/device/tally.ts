@@ -1,5 +1,5 @@
 /** Counts the user's work in one space of a leaf that is on no member. */
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { REFUSED, UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../../../core/replica/outcomes/withholding.ts';
 import type { DeviceStatus, Tally, UnsavedCounts } from '../../types/device.ts';

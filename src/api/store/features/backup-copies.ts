@@ -4,8 +4,8 @@
  * requests.
  */
 import { statfsSync } from 'node:fs';
-import { Engine } from '../../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { StoredSpaces } from '../../../core/spaces/stored.ts';
 import type { Snapshot } from '../../../platform/storage/contract.ts';
 import { removePath } from '../../../platform/storage/held-files.ts';

@@ -1,6 +1,6 @@
 /** The backups that a member takes by itself, and what is read from them. It is loaded only with the option `backups`. */
 import { resolve } from 'node:path';
-import { keysPrefix } from '../../../../crdts/path.ts';
+import { keysPrefix } from '../../../../crdts/encoding/path.ts';
 import { changesBetween } from '../../../runtime/backup/history/changes.ts';
 import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
 import { expiredSince } from '../../../runtime/backup/history/deletes.ts';

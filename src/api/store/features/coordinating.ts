@@ -1,5 +1,5 @@
 /** The part of the agreement feature that members, leaves and pages share. A page loads it on first use. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { fitText } from '../../../core/protocol/agreement-check.ts';
 import { type Coordination, coordinate } from '../../../runtime/coordination/coordination.ts';
 import type { Gateway } from '../../../runtime/coordination/gateway.ts';

@@ -1,5 +1,5 @@
 /** The spaces of a leaf that has a directory. */
-import { decodeUtf8 } from '../../../../crdts/bytes.ts';
+import { decodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import { LEAF_SPACE_KEY } from '../../../core/cluster/identity.ts';
 import { eraseSpaceDirectory } from '../../../platform/storage/lmdb/erase.ts';
 import { openLmdb } from '../../../platform/storage/lmdb/lmdb.ts';

@@ -7,7 +7,7 @@
  * Two features need no hook. Write rules are part of the replica's role, and live values attach as an `ImportedFeature`
  * (imported.ts) and become the space's `Observer` (space/context.ts).
  */
-import type { Path } from '../../../../crdts/path.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
 import type { RuleIndexes } from '../../../core/replica/rules/reader.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';

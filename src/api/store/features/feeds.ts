@@ -1,8 +1,8 @@
 /** The change feeds of a member: `store.feed` and `store.feeds`. src/runtime/feed/ has the parts. */
 import { setMaxListeners } from 'node:events';
-import { PATHS_END } from '../../../../crdts/engine.ts';
-import { hasCode } from '../../../../crdts/error.ts';
-import { keysPrefix, type Path } from '../../../../crdts/path.ts';
+import { PATHS_END } from '../../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { storeClosed } from '../../../platform/storage/refusals.ts';
 import { systemEnvironment } from '../../../runtime/coordination/system.ts';
 import { feedOpener } from '../../../runtime/feed/consumer.ts';

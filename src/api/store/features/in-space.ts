@@ -4,8 +4,8 @@
  * Invariant: a store belongs to one space, or to the default space, from its first commit on. Its clock describes only
  * that space, so syncing it with another one would mix their data.
  */
-import { decodeUtf8, encodeUtf8 } from '../../../../crdts/bytes.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { IDENTITY_KEY, LEAF_SPACE_KEY } from '../../../core/cluster/identity.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import type { Grant } from '../../../core/cluster/grants.ts';

@@ -5,7 +5,7 @@
  * ⚑ whole-seat: the ids go only to a replica that starts in the state in which the previous one ended.
  * ⚑ one-seat: they are in one replica or here, never in both.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import type { ReturnedId } from '../../../core/replica/leaves/writer-ids.ts';
 
 /** The ids of all spaces together. Those of the space that was unloaded first are dropped first. About 10 MB. */

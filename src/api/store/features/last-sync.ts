@@ -7,7 +7,7 @@
  *
  * The wait is short, because a peer may be slow or far behind. Sessions then wait for this member, as after a crash.
  */
-import type { Clock } from '../../../../crdts/clock.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { Waiters } from '../../../platform/system/waiters.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 import type { LocalSpace } from '../space/local-space.ts';

@@ -1,5 +1,5 @@
 /** The agreement feature of a leaf on Node. Its view is kept in the store, under keys that are not records. */
-import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { LeafGateway, type LeafParts } from '../../../runtime/coordination/leaf/gateway.ts';
 import type { ViewStorage } from '../../../runtime/coordination/leaf/views.ts';
 import type { LocalSpace } from '../space/local-space.ts';

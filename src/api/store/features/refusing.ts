@@ -1,5 +1,5 @@
 /** Stand-ins for what only a member can do, on a leaf and in a read-only store. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { AgreementOperator, AgreementReport } from '../../../runtime/coordination/operator.ts';
 import type { SpacesFeature } from '../store.ts';
 

@@ -1,5 +1,5 @@
 /** Gives a member its schema, and publishes that of its rules for the members and commands that run without them. */
-import { toByteString } from '../../../../crdts/bytes.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import type { AnyRule } from '../../../core/replica/rules/rule.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';

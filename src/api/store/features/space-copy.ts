@@ -2,7 +2,7 @@
  * One loaded copy of a named space on a member: a `LocalSpace` with a storage inside the member's. The state machine of the
  * member's spaces starts it, connects it through channels, and ends it.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { backupOf } from '../../../runtime/backup/backup.ts';
 import { decodeSince } from '../../../runtime/backup/format.ts';
 import type { Proven } from '../../../core/cluster/grants.ts';

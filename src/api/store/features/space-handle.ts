@@ -2,11 +2,11 @@
  * The handle that `store.space` returns. Any number of them share one loaded copy (space-copy.ts). Each has its own watches,
  * listeners and waits, which end when it is closed.
  */
-import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { Lists } from '../../../../crdts/list-counts.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import type { Lists } from '../../../../crdts/lists/list-counts.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';

@@ -1,5 +1,5 @@
 /** The spaces feature of a member: `store.space` and `store.spaces`. src/runtime/spaces/ and space-copy.ts have the parts. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
 import { DOUBT_QUERY, LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
 import { WEIGHT_MAX, WEIGHT_STEPS, ZONE_BYTES_MAX } from '../../../core/protocol/spaces.ts';

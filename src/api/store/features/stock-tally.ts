@@ -2,9 +2,9 @@
  * Sums the overdrafts, shortfalls and stranded shares of all spaces on a member, for its status and metrics. Only a loaded space
  * reviews its stocks, so the last result of each is stored.
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import type { Key } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { Keeper } from '../../../core/replica/stock/keeper.ts';
 import type { StockStatus } from '../../../core/replica/stock/reviews.ts';
 import { readChecksummed, withChecksum } from '../../../core/sync/checksummed.ts';

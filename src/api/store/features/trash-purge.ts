@@ -17,13 +17,13 @@
  * The member that first accepts a purge stores its clock (purge-clocks.ts). The purge removes only the events in that clock. A device's
  * later rows, edits, files and document changes stay, and that device hands them back.
  */
-import { documentOf } from '../../../../crdts/chunk-path.ts';
-import type { Clock } from '../../../../crdts/clock.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { removalsUnder } from '../../../../crdts/host.ts';
-import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/path.ts';
-import { type Entry, ofKind, without } from '../../../../crdts/record.ts';
-import type { Edit } from '../../../../crdts/records.ts';
+import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { removalsUnder } from '../../../../crdts/handles/host.ts';
+import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind, without } from '../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
 import {
   EDITED_SUFFIX,
   ID,
@@ -33,7 +33,7 @@ import {
   suffixOf,
   TRASHED,
   TRASHED_SUFFIX,
-} from '../../../../crdts/row-layout.ts';
+} from '../../../../crdts/rows/row-layout.ts';
 import { removeRecord, rivals } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
 import { PURGE_CLOCKS, type Seen } from '../../../core/replica/data/purge-clocks.ts';

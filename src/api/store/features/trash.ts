@@ -6,7 +6,7 @@
  *       ▲                                                                              ▲            │
  *       └───────────────────────────no row is left─────────────────────────────────────┴─next due───┘
  */
-import { keysPrefix } from '../../../../crdts/path.ts';
+import { keysPrefix } from '../../../../crdts/encoding/path.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { LocalSpace } from '../space/local-space.ts';

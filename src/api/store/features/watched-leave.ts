@@ -1,5 +1,5 @@
 /** A departure without a timeout: it goes on for as long as data moves. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { SpacesWait } from '../../../runtime/spaces/operator.ts';
 import { type Departure, LEAVE_MS_MAX, LEAVE_STALL_MS, LeaveProgress } from '../../diagnosis/leave-progress.ts';
 

@@ -6,8 +6,8 @@
  *
  * Unlike over HTTP, a client on this machine needs a token too. Nothing tells it from a load balancer that forwards the whole LAN.
  */
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import { SYSTEM } from '../../../../crdts/path.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import { SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { userOf } from '../../../core/cluster/fair-share.ts';
 import type { Grant } from '../../../core/cluster/grants.ts';
 import type { Level } from '../../../core/quorum/levels.ts';

@@ -4,7 +4,7 @@
  * In this folder, what a client sends or gets is `Bytes`: a string with one character for each byte. That is binary-safe, and faster
  * than a buffer for each word.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 
 export type Bytes = string;
 

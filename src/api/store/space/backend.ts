@@ -3,7 +3,7 @@
  *
  *     local-space.ts                 in this process
  *     features/space-handle.ts       in a local space that other handles share
- *     src/browser/tab-space.ts       in whichever tab leads
+ *     src/browser/store/tab-space.ts       in whichever tab leads
  *
  * The methods have the contracts of those in space-api.ts.
  */

@@ -2,10 +2,10 @@
  * What a space shares with its handles and views. Entry points such as `hearsay/live` and `hearsay/files` get one of those,
  * and find the rest here.
  */
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import type { Overwrites } from '../../../core/sync/upload/overwrites.ts';
 import type { Identity } from '../../../core/cluster/identity.ts';
 import type { IndexSets } from '../../../core/replica/data/index-sets.ts';

@@ -5,10 +5,10 @@
  * is written into the position as the dots of a reserved actor. Older releases therefore accept these cursors, and theirs
  * have the number 0.
  */
-import type { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import { untagged } from '../../../core/quorum/space-tag.ts';
 import { decodePosition, encodePosition } from '../../../core/replica/data/feed.ts';
 import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';

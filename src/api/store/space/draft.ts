@@ -7,17 +7,17 @@
  * written. Nothing can intervene, because a batch is one synchronous call. A batch that reads no key after writing it,
  * such as a bulk load, builds no overlay.
  */
-import { readStored } from '../../../../crdts/corruption.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Decision, Edit } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { isHidden } from '../../../../crdts/hidden.ts';
-import type { Lists } from '../../../../crdts/list-counts.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { endOfPrefix, keyPrefixOf, type Path } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES } from '../../../../crdts/record.ts';
-import { runAt } from '../../../../crdts/run.ts';
-import { defaultTime, restoredTime } from '../../../../crdts/timestamp.ts';
+import { readStored } from '../../../../crdts/errors/corruption.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Decision, Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { isHidden } from '../../../../crdts/deadlines/hidden.ts';
+import type { Lists } from '../../../../crdts/lists/list-counts.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { endOfPrefix, keyPrefixOf, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES } from '../../../../crdts/records/record.ts';
+import { runAt } from '../../../../crdts/rows/run.ts';
+import { defaultTime, restoredTime } from '../../../../crdts/causality/timestamp.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 
 /** The data underneath the overlay. */

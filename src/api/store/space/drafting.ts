@@ -3,8 +3,8 @@
  * batch. A nested batch is part of the outer one, so an error in the nested batch fails the outer one too, even if the
  * caller catches the error.
  */
-import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { Draft, type DraftBase } from './draft.ts';
 
 interface Open {

@@ -5,8 +5,8 @@
  * The leaf reads an empty range from its connected members. Their answers advertise their clocks, and it then waits
  * until its own contains those. If that takes too long, the old clock is used: it is still true.
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Subject } from '../../../core/inspect/subject.ts';
 import type { Quorum } from '../../../runtime/node/quorum.ts';
 

@@ -5,11 +5,11 @@
  *
  * All results are plain data and may contain `Value`s.
  */
-import { Engine } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
-import { endOfPrefix, type TypeName, typed } from '../../../../crdts/path.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import { endOfPrefix, type TypeName, typed } from '../../../../crdts/encoding/path.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type {
   BucketDigests,
   ClockAnswer,

@@ -5,9 +5,9 @@
  *
  * Invariant: once the space has closed or failed, no new operation starts and every waiting caller has been notified.
  */
-import { PATHS_END } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { endOfPrefix, keyPrefix, keysPrefix, type Path } from '../../../../crdts/path.ts';
+import { PATHS_END } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { endOfPrefix, keyPrefix, keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { spaceTagOf } from '../../../core/quorum/space-tag.ts';

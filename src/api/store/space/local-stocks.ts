@@ -1,10 +1,10 @@
 /** The stocks of a space that runs in this process. It turns the keeper's outcomes (src/core/replica/stock) into promises. */
-import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { ReserveOptions } from '../../../../crdts/host.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { stockPrefix } from '../../../../crdts/stock-path.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import type { ReserveOptions } from '../../../../crdts/handles/host.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
 import type { Keeper } from '../../../core/replica/stock/keeper.ts';
 import type { Need } from '../../../core/replica/stock/wants.ts';
 import { check, checkWait } from '../../../platform/system/checks.ts';

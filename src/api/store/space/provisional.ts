@@ -7,7 +7,7 @@
  *
  * It appears in the tab's reads and orders, and is never the dot of an event.
  */
-import type { Actor, Dot } from '../../../../crdts/dot.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 
 const EDITS_MAX = 2 ** 20;
 

@@ -7,7 +7,7 @@
  * Invariant: checking the state of the links has a small cost, so it is done only while a caller is waiting or
  * listening.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { isCurrent } from '../../../core/cluster/membership.ts';
 import type { Config } from '../../../runtime/options/options.ts';
 import type { Node } from '../../../runtime/node/node.ts';

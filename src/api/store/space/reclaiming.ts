@@ -1,5 +1,5 @@
 /** Carries out `reclaimStock`. It is loaded on first use. src/core/replica/stock/reclaims.ts has the guards. */
-import { isHolder, placeOfStock } from '../../../../crdts/stock-path.ts';
+import { isHolder, placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
 import { stocksUnder } from '../../../core/inspect/stocks.ts';
 import { check, checkNames, checkWait } from '../../../platform/system/checks.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';

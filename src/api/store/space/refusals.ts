@@ -2,9 +2,9 @@
  * Reads the refused writes that a leaf has stored (src/core/replica/outcomes/refusal-inbox.ts), in whichever tab it runs. Documents,
  * undo and `hearsay/accounts` build on it. A member and a closed store have none.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import {
   refusalsIn,
   refusedDotsOf,

@@ -2,12 +2,12 @@
  * A write skips what is already stored, such as the delete of a deleted record. It then *relies on* the earlier events,
  * and its quorum must cover them. Otherwise the retry of a write that missed its quorum would succeed at once.
  */
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { type Host, isRemovedWith, removalOf } from '../../../../crdts/host.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { type Host, isRemovedWith, removalOf } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 
 /** The prefixes under which the write or batch that is being composed has skipped something. */
 export class Skipped {

@@ -9,9 +9,9 @@
  * without knowing it. So after a start, the store does not accept a partial token until it has caught up with another
  * member. Tokens that it has issued since that start are exempt, because it still has everything they cover.
  */
-import { NO_BYTES } from '../../../../crdts/record.ts';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import type { Clock } from '../../../../crdts/clock.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';

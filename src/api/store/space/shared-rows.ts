@@ -4,11 +4,11 @@
  *
  * Invariant: the cache lasts for one call of `during`, in which nothing is written, so it is never stale.
  */
-import type { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import type { HeldDot } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { StoredRecord } from '../../../../crdts/record.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import type { HeldDot } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../../crdts/records/record.ts';
 import type { FeedSource } from '../../../core/replica/data/feed.ts';
 
 /** The maximum number of cached rows. Each watch reads any further rows itself. */

@@ -2,7 +2,7 @@
  * The data API of a space: handles, batches, quorums, watches, backups, status and events. A `Store` is this class for the
  * default space, and `store.space(name)` returns it for a named one. A backend (backend.ts) reaches the data.
  */
-import { Handles } from '../../../../crdts/handles.ts';
+import { Handles } from '../../../../crdts/handles/handles.ts';
 import type { PresenceUpdate } from '../../../core/protocol/terms.ts';
 import type { BackupOptions } from '../../../runtime/backup/backup.ts';
 import type { ExportedItem } from '../../../runtime/backup/export.ts';
@@ -25,7 +25,7 @@ import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
 import { withShares } from './taking.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 
 type ReadMethods = 'watch' | 'refresh' | 'copies' | 'inspect' | 'export' | 'backup' | 'status' | 'watchStatus';
 type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share' | 'reclaimStock';

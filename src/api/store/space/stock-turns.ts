@@ -3,7 +3,7 @@
  * ledger, so two at once would both write it. A turn is a claim (src/core/replica/stock/reclaims.ts), and begins once this
  * member has what the others had.
  */
-import { hasCode, type HearsayError } from '../../../../crdts/error.ts';
+import { hasCode, type HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Keeper } from '../../../core/replica/stock/keeper.ts';
 import { TURN } from '../../../core/replica/stock/reclaims.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';

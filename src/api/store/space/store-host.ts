@@ -3,16 +3,16 @@
  * writes to the node or, inside `batch()`, to the batch being built. It also applies write options such as quorums and
  * operation ids.
  */
-import type { Actor, Dot } from '../../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { type Host, removalOf } from '../../../../crdts/handles.ts';
-import { unhide } from '../../../../crdts/hidden.ts';
-import { type BiasOption, isRemovedWith, type TtlOption } from '../../../../crdts/host.ts';
-import type { Lists } from '../../../../crdts/list-counts.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
-import type { RowRecords } from '../../../../crdts/row-access.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { type Host, removalOf } from '../../../../crdts/handles/handles.ts';
+import { unhide } from '../../../../crdts/deadlines/hidden.ts';
+import { type BiasOption, isRemovedWith, type TtlOption } from '../../../../crdts/handles/host.ts';
+import type { Lists } from '../../../../crdts/lists/list-counts.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import type { RowRecords } from '../../../../crdts/rows/row-access.ts';
 import { ShownRecords } from '../../../core/replica/data/shown-records.ts';
 import { Commit } from '../../../runtime/node/group-commit.ts';
 import { type Replicate, Write } from '../../../runtime/node/write.ts';

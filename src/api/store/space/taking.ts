@@ -3,13 +3,13 @@
  *
  *     attempt ──a share is too small──▶ fetch the shares ──▶ attempt again, in the turn in which they are here
  *
- * In a follower tab, the leader decides each attempt (src/browser/orders.ts), so its answer can start another one.
+ * In a follower tab, the leader decides each attempt (src/browser/orders/orders.ts), so its answer can start another one.
  */
-import type { Dot } from '../../../../crdts/dot.ts';
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { ReserveOptions, StockKeeper } from '../../../../crdts/host.ts';
-import { type Path, typed } from '../../../../crdts/path.ts';
-import { Ledger, type LedgerSource } from '../../../../crdts/stock-ledger.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import type { ReserveOptions, StockKeeper } from '../../../../crdts/handles/host.ts';
+import { type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { Ledger, type LedgerSource } from '../../../../crdts/stocks/stock-ledger.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import type { Need, WantOptions } from '../../../core/replica/stock/wants.ts';
 import type { WaitOptions } from '../../../platform/system/waiters.ts';

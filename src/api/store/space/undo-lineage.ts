@@ -4,12 +4,12 @@
  *
  *     h n <number>    one lineage, as JSON
  */
-import { decodeUtf8 } from '../../../../crdts/bytes.ts';
-import { clockOf } from '../../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../../crdts/dot.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { decodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
+import { clockOf } from '../../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 
 const LINEAGES: Key = 'h\0\0n';

@@ -2,11 +2,11 @@
  * Views and sessions. `store.with({ w: 'quorum' })` returns a view of the store whose writes use those options. A
  * session is a view that can carry what it has seen to another node.
  */
-import type { Edit } from '../../../../crdts/engine.ts';
-import { Handles, type Host } from '../../../../crdts/handles.ts';
-import type { Lists } from '../../../../crdts/list-counts.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { Handles, type Host } from '../../../../crdts/handles/handles.ts';
+import type { Lists } from '../../../../crdts/lists/list-counts.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { check, checkNames, checkWait } from '../../../platform/system/checks.ts';
 import type { Level } from '../../../core/quorum/levels.ts';

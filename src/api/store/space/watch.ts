@@ -6,14 +6,14 @@
  * item, so a slow app uses no more memory than the feed's buffer. It also reads only between batches of writes, never
  * while one is open. Everything in the page is then durable after a single commit.
  */
-import { readStored } from '../../../../crdts/corruption.ts';
-import { isCorruptionError } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { keyRange, type ParsedPath, type Path, parsePath } from '../../../../crdts/path.ts';
-import { type Entry, liveEntries } from '../../../../crdts/record.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { isTransferPath, stockRecordAt } from '../../../../crdts/stock-path.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { readStored } from '../../../../crdts/errors/corruption.ts';
+import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { keyRange, type ParsedPath, type Path, parsePath } from '../../../../crdts/encoding/path.ts';
+import { type Entry, liveEntries } from '../../../../crdts/records/record.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { isTransferPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Commit } from '../../../runtime/node/group-commit.ts';
 import { soon } from '../../../platform/system/timers.ts';
 import { check, isCount } from '../../../platform/system/checks.ts';

@@ -5,9 +5,9 @@
  * Invariant: without watches, a batch costs nothing here and no timer runs. A batch wakes only the watches that hold
  * one of its paths.
  */
-import type { Engine } from '../../../../crdts/engine.ts';
-import type { HearsayError } from '../../../../crdts/error.ts';
-import { keysPrefix, type Path } from '../../../../crdts/path.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import { keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 import type { Prefixes } from '../../../core/cluster/prefixes.ts';
 import type { FeedPositions, FeedSource } from '../../../core/replica/data/feed.ts';

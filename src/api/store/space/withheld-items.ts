@@ -1,15 +1,15 @@
 /** Decodes the writes that a leaf has withheld (src/core/replica/outcomes/withholding.ts). */
-import { Reader } from '../../../../crdts/bytes.ts';
-import { documentsAt } from '../../../../crdts/chunk-path.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { type ParsedPath, parsePath } from '../../../../crdts/path.ts';
-import { type Entry, readStoredRecord } from '../../../../crdts/record.ts';
-import { dotOfKey } from '../../../../crdts/records.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { Reader } from '../../../../crdts/encoding/bytes.ts';
+import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { type ParsedPath, parsePath } from '../../../../crdts/encoding/path.ts';
+import { type Entry, readStoredRecord } from '../../../../crdts/records/record.ts';
+import { dotOfKey } from '../../../../crdts/records/records.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { chainOf } from '../../../../crdts/types/counter.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import { isOff } from '../../../../crdts/types/toggle.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { UNSENT_KEY } from '../../../runtime/leaves/unsent-writes.ts';
 import { DELIVERED, FINAL, UNCHECKED, WITHHELD, WITHHELD_END } from '../../../core/replica/outcomes/withholding.ts';
 

@@ -1,7 +1,7 @@
 /** Reads the entries that a query's fit selects (fit.ts). They describe the stored rows, and may be out of date (finder.ts). */
-import { meetsAll } from '../conditions.ts';
-import type { QueryPlan } from '../query-plan.ts';
-import { rowOfValues, type ValidRow } from '../row-list.ts';
+import { meetsAll } from '../queries/conditions.ts';
+import type { QueryPlan } from '../queries/query-plan.ts';
+import { rowOfValues, type ValidRow } from '../queries/row-list.ts';
 import { type Fit, isCollated, rangeOf, type Run } from './fit.ts';
 import { PartReader } from './keys.ts';
 import type { StoredSet } from './stored-set.ts';

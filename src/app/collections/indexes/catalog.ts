@@ -1,7 +1,7 @@
 /** The index sets of a space as a whole: numbering them, dropping those that no app uses, and deleting their keys. */
-import type { Path } from '../../../../crdts/path.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { HEADS, type IndexSets, keysOfSet, PREFIX_AT, STAMP_KEY } from '../../../core/replica/data/index-sets.ts';
 import { readHead } from './stored-set.ts';
 

@@ -13,23 +13,23 @@
  *
  * Invariant: the result is the same either way.
  */
-import { Reader } from '../../../../crdts/bytes.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import type { HearsayError } from '../../../../crdts/error.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { TRASHED } from '../../../../crdts/row-layout.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { Reader } from '../../../../crdts/encoding/bytes.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-sets.ts';
-import type { Column } from '../column.ts';
-import type { Reference } from '../definition.ts';
-import { type Finder, isSelected } from '../query.ts';
-import { dependsOnEmpty, type QueryPlan } from '../query-plan.ts';
-import { isCascading } from '../relations.ts';
-import { type ValidRow, valueIn } from '../row-list.ts';
-import type { AnyRow, StoredRow } from '../rows.ts';
-import type { Table, TableCursor } from '../table.ts';
-import { canLookUp, type Group } from '../unique-groups.ts';
+import type { Column } from '../schema/column.ts';
+import type { Reference } from '../schema/definition.ts';
+import { type Finder, isSelected } from '../queries/query.ts';
+import { dependsOnEmpty, type QueryPlan } from '../queries/query-plan.ts';
+import { isCascading } from '../relations/relations.ts';
+import { type ValidRow, valueIn } from '../queries/row-list.ts';
+import type { AnyRow, StoredRow } from '../reading/rows.ts';
+import type { Table, TableCursor } from '../reading/table.ts';
+import { canLookUp, type Group } from '../relations/unique-groups.ts';
 import { allCandidates, type Candidate, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit } from './fit.ts';
 import { hasSameDefaults } from './keeper.ts';

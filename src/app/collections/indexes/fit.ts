@@ -11,12 +11,12 @@
  * Entries are in the order of the query only as far as the sorted fields go. Text counts only with the locale 'binary',
  * because `Intl` has no sort keys to store. Entries that agree up to that point are a *group*, which is sorted in memory.
  */
-import type { Key } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
-import type { Condition } from '../conditions.ts';
-import type { QueryPlan } from '../query-plan.ts';
-import { type ValidRow, valueIn } from '../row-list.ts';
-import { BINARY, isRaw } from '../sorting.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
+import type { Condition } from '../queries/conditions.ts';
+import type { QueryPlan } from '../queries/query-plan.ts';
+import { type ValidRow, valueIn } from '../queries/row-list.ts';
+import { BINARY, isRaw } from '../queries/sorting.ts';
 import { extremesOf, partOf } from './keys.ts';
 import { type Index, PARTS_BYTES_MAX } from './layout.ts';
 

@@ -8,8 +8,8 @@
  * and indexing the words that a large batch has deferred (word-keeper.ts).
  * A step stores its progress with its entries, so a build continues after a crash.
  */
-import type { Engine } from '../../../../crdts/engine.ts';
-import { endOfPrefix, keyPrefixOf } from '../../../../crdts/path.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, keyPrefixOf } from '../../../../crdts/encoding/path.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexSets, MARKS_MAX, type WordBudget } from '../../../core/replica/data/index-sets.ts';
 import { newHeadKey, today } from './catalog.ts';

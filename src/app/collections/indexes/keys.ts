@@ -12,8 +12,8 @@
  *
  * Values that are ties have the same bytes, such as `false` and 0. A letter for the *kind* tells them apart.
  */
-import { malformed } from '../../../../crdts/bytes.ts';
-import { type Direction, rankOf, RANKS } from '../sorting.ts';
+import { malformed } from '../../../../crdts/encoding/bytes.ts';
+import { type Direction, rankOf, RANKS } from '../queries/sorting.ts';
 
 const ABSENT = 0x10;
 const ZERO = 0x21;

@@ -12,14 +12,14 @@
  * A row is *irregular* if entries cannot describe it: a field that matters expires or is corrupt, an indexed value is an
  * object or too long for a key, a set is too large, or it shows a default that varies. Such a row keeps a stale mark, so queries read it directly.
  */
-import { readStored } from '../../../../crdts/corruption.ts';
-import { DEADLINE_SUFFIX } from '../../../../crdts/deadline-path.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import type { HearsayError } from '../../../../crdts/error.ts';
-import { isPresent } from '../../../../crdts/host.ts';
-import { endOfPrefix, keysPrefix, nameAt, parsePath, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
-import { isPosition } from '../../../../crdts/positions.ts';
-import { EMPTY_RECORD, type Entry, expiryOf } from '../../../../crdts/record.ts';
+import { readStored } from '../../../../crdts/errors/corruption.ts';
+import { DEADLINE_SUFFIX } from '../../../../crdts/deadlines/deadline-path.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import { isPresent } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, keysPrefix, nameAt, parsePath, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
+import { isPosition } from '../../../../crdts/lists/positions.ts';
+import { EMPTY_RECORD, type Entry, expiryOf } from '../../../../crdts/records/record.ts';
 import {
   ID_SUFFIX,
   isTrashMark,
@@ -27,16 +27,16 @@ import {
   suffixOf,
   TRASHED,
   TRASHED_SUFFIX,
-} from '../../../../crdts/row-layout.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
+} from '../../../../crdts/rows/row-layout.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { IndexEntry } from '../../../core/replica/data/index-sets.ts';
-import type { Column, Definition } from '../definition.ts';
-import { outputsOf } from '../rows.ts';
-import { POSITION, type Sorts, withTies } from '../sorting.ts';
-import { isValid, type Reading, readingOf } from '../validation.ts';
+import type { Column, Definition } from '../schema/definition.ts';
+import { outputsOf } from '../reading/rows.ts';
+import { POSITION, type Sorts, withTies } from '../queries/sorting.ts';
+import { isValid, type Reading, readingOf } from '../schema/validation.ts';
 import { kindOf, partOf } from './keys.ts';
 import { signatureOf, withWords } from './signature.ts';
 

@@ -6,16 +6,16 @@
  * are then read. Without an index, the candidates of all values are collected once and kept up to date, so that a loop
  * of inserts does not scan again and again.
  */
-import { hasCode } from '../../../../crdts/error.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import { ID_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import { ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import { Cursor } from '../../live/hub.ts';
-import type { Column } from '../column.ts';
-import type { Table } from '../table.ts';
-import { type Group, keyIn, type Values } from '../unique-groups.ts';
-import { readingOf } from '../validation.ts';
+import type { Column } from '../schema/column.ts';
+import type { Table } from '../reading/table.ts';
+import { type Group, keyIn, type Values } from '../relations/unique-groups.ts';
+import { readingOf } from '../schema/validation.ts';
 import { partOf, PartReader } from './keys.ts';
 import { type Index, PARTS_BYTES_MAX } from './layout.ts';
 import type { StoredSet } from './stored-set.ts';

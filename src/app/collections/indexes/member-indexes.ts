@@ -5,15 +5,15 @@
  * asked for and is not small. So a space without such rows stores nothing, and costs one lookup per collection when it is loaded.
  * A build does not keep the space loaded. It continues at the next load.
  */
-import { hasCode } from '../../../../crdts/error.ts';
-import { endOfPrefix, keysPrefix, type Path } from '../../../../crdts/path.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { endOfPrefix, keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { IndexesFeature } from '../../../api/store/features/feature.ts';
 import type { IndexedSpace } from '../../../api/store/space/context.ts';
 import { INDEX_ENTRIES_MAX, type IndexAnswer, type IndexRequest } from '../../../api/types/api-indexes.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
-import type { Definition } from '../definition.ts';
-import type { QueryPlan } from '../query-plan.ts';
-import type { ValidRow } from '../row-list.ts';
+import type { Definition } from '../schema/definition.ts';
+import type { QueryPlan } from '../queries/query-plan.ts';
+import type { ValidRow } from '../queries/row-list.ts';
 import { SETS_MAX } from './catalog.ts';
 import type { Keeper } from './keeper.ts';
 import { idOfName, Layout } from './layout.ts';

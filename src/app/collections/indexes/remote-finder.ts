@@ -5,9 +5,9 @@
  * Each result comes from one answer, which describes one instant. If that has too few entries, the next request starts again with a higher
  * limit. Joining pages instead would miss a row that moves between them.
  */
-import { PATH_BYTES_MAX } from '../../../../crdts/path.ts';
-import { TRASHED } from '../../../../crdts/row-layout.ts';
-import { firstIndex } from '../../../../crdts/search.ts';
+import { PATH_BYTES_MAX } from '../../../../crdts/encoding/path.ts';
+import { TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import { firstIndex } from '../../../../crdts/ordered/search.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
 import type { RemoteRows } from '../../../api/client/rows.ts';
 import {
@@ -16,9 +16,9 @@ import {
   type IndexAnswer,
   type IndexRequest,
 } from '../../../api/types/api-indexes.ts';
-import type { Definition } from '../definition.ts';
-import { dependsOnEmpty, type QueryPlan } from '../query-plan.ts';
-import { rowOfValues, type ValidRow } from '../row-list.ts';
+import type { Definition } from '../schema/definition.ts';
+import { dependsOnEmpty, type QueryPlan } from '../queries/query-plan.ts';
+import { rowOfValues, type ValidRow } from '../queries/row-list.ts';
 import { allCandidates, sortedCandidates } from './candidates.ts';
 import { bestFit, type Fit, rangeOf } from './fit.ts';
 import { type Index, Layout } from './layout.ts';

@@ -5,10 +5,10 @@
  * the intersection of its prefixes. Each list can seek, so a rare word skips most entries of a common one, and the
  * first results cost the same in a collection of any size.
  */
-import type { Key } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
-import type { QueryPlan } from '../query-plan.ts';
-import type { ValidRow } from '../row-list.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
+import type { QueryPlan } from '../queries/query-plan.ts';
+import type { ValidRow } from '../queries/row-list.ts';
 import type { Fit } from './fit.ts';
 import { partOf, PartReader } from './keys.ts';
 import { type Layout, PARTS_BYTES_MAX } from './layout.ts';

@@ -8,9 +8,9 @@
  * Standard Schema does not describe a validator, so the signature takes what it can see: the validator's properties,
  * and the source text of its functions. It cannot see what a function refers to. That is what `indexVersion` is for.
  */
-import { inForm } from '../conversion.ts';
-import type { Column, Definition } from '../definition.ts';
-import { isValid } from '../validation.ts';
+import { inForm } from '../schema/conversion.ts';
+import type { Column, Definition } from '../schema/definition.ts';
+import { isValid } from '../schema/validation.ts';
 
 /** Raise it when the layout or the meaning of stored entries changes. */
 const LAYOUT_VERSION = 1;

@@ -3,11 +3,11 @@
  *
  * No peer has a copy of these values, so each starts with a checksum of itself and its key.
  */
-import { fromByteString, toByteString, Writer } from '../../../../crdts/bytes.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { fromByteString, toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import {
   CHECKSUM_BYTES,
   type IndexEntry,

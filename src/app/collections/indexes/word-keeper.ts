@@ -6,7 +6,7 @@
  * tests the rows that it finds, so it is right meanwhile. The wildcard is stored in the row's batch, so it survives a crash.
  * The row's other indexes are never deferred, because rules and unique fields rely on them being fast.
  */
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { WordBudget } from '../../../core/replica/data/index-sets.ts';
 import { keysIn, textsIn } from '../search/words.ts';
 import { partOf } from './keys.ts';

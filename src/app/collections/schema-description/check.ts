@@ -2,12 +2,12 @@
  * Checks the next version of a schema against the published one, and against the stored rows of all spaces. The rows are
  * read page by page and validated here, because only this process has the new validators.
  */
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import type { Client } from '../../../api/client/client.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
 import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { CollectionDescription, KnownCollection } from '../../../core/schema/description.ts';
-import { hasId, hasTrashMark } from '../remote-parents.ts';
+import { hasId, hasTrashMark } from '../remote/remote-parents.ts';
 import { type Difference, differencesOf, removalOf } from './differences.ts';
 import { Prober } from './probes.ts';
 import { describeAll, readSchema, type SchemaInput } from './publish.ts';

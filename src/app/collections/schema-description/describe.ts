@@ -1,6 +1,6 @@
 /** Turns the definition of a collection into its description (src/core/schema/description.ts), with the code of its fields. */
 import { encodeValue } from '../../../../crdts/types/register.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type {
   FieldCode,
   FieldDescription,
@@ -8,14 +8,14 @@ import type {
   Reading,
   ValueType,
 } from '../../../core/schema/description.ts';
-import type { Column } from '../column.ts';
-import { inForm, storedFor } from '../conversion.ts';
-import type { Definition } from '../definition.ts';
-import { isPlain, isSame } from '../equality.ts';
-import { inputFor } from '../inputs.ts';
-import { outputKindsOf } from '../output-kinds.ts';
-import { type Issue, isValid, readingOf, validate } from '../validation.ts';
-import type { Validator } from '../validator.ts';
+import type { Column } from '../schema/column.ts';
+import { inForm, storedFor } from '../schema/conversion.ts';
+import type { Definition } from '../schema/definition.ts';
+import { isPlain, isSame } from '../schema/equality.ts';
+import { inputFor } from '../writing/inputs.ts';
+import { outputKindsOf } from '../schema/output-kinds.ts';
+import { type Issue, isValid, readingOf, validate } from '../schema/validation.ts';
+import type { Validator } from '../schema/validator.ts';
 import { type Findings, SAFE_INTEGER, unknownType } from './findings.ts';
 import { jsonSchemaAccepts } from './json-schema.ts';
 import { type Valibot, valibotAccepts } from './valibot.ts';

@@ -1,5 +1,5 @@
 /** What the readers of zod, valibot and JSON Schema have in common. Each turns a validator into a `ValueType`. */
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ValueKind, ValueType, Variant } from '../../../core/schema/description.ts';
 import { valueKindOf } from '../../../core/schema/value-types.ts';
 

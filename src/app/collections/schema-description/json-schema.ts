@@ -3,7 +3,7 @@
  * cannot express, so the result is always partial.
  */
 import { VALUE_KINDS, type ValueType, type Variant } from '../../../core/schema/description.ts';
-import type { Validator } from '../validator.ts';
+import type { Validator } from '../schema/validator.ts';
 import { choicesOf, type Findings, NESTING_MAX, unionOf, unknownType } from './findings.ts';
 
 interface JsonSchema {

@@ -1,6 +1,6 @@
 /** Describes only what a purge needs of a collection. Unlike describe.ts, it needs no code for the libraries of validators. */
 import type { CollectionDescription } from '../../../core/schema/description.ts';
-import type { Definition } from '../definition.ts';
+import type { Definition } from '../schema/definition.ts';
 
 export const outlineOf = ({ name, trash, references, documents, files }: Definition): CollectionDescription => ({
   name,

@@ -1,12 +1,12 @@
 /** Finds the stored rows that a difference between two versions concerns (differences.ts). A trashed row counts, because it may be restored. */
-import { ID, TRASHED } from '../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { ID, TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { FieldDescription } from '../../../core/schema/description.ts';
-import { keyOf } from '../equality.ts';
-import { hasId, hasTrashMark } from '../remote-parents.ts';
-import { isFilled } from '../unique-groups.ts';
+import { keyOf } from '../schema/equality.ts';
+import { hasId, hasTrashMark } from '../remote/remote-parents.ts';
+import { isFilled } from '../relations/unique-groups.ts';
 import { type Probe, twinIn } from './differences.ts';
 
 /** Some rows of one collection, with both of its versions. */

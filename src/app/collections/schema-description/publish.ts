@@ -4,9 +4,9 @@ import { publishedCollections } from '../../../api/client/schema.ts';
 import { toJson } from '../../../api/http/json.ts';
 import type { PublishedCollection } from '../../../api/types/api-schema.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
-import type { Definition } from '../definition.ts';
-import { definitionsIn, isDefinition, isSchema, type Schema } from '../schema.ts';
-import { invalidOption } from '../sorting.ts';
+import type { Definition } from '../schema/definition.ts';
+import { definitionsIn, isDefinition, isSchema, type Schema } from '../schema/schema.ts';
+import { invalidOption } from '../queries/sorting.ts';
 import { describeCollection } from './describe.ts';
 
 export type SchemaInput = Schema | Definition | readonly (Schema | Definition)[];

@@ -1,5 +1,5 @@
 /** The text of a row's `search` fields, as a search compares it. It is computed once per row, not at each keystroke. */
-import type { AnyRow } from '../rows.ts';
+import type { AnyRow } from '../reading/rows.ts';
 import { keystrokesOf } from './hangul.ts';
 import { textsIn, wordsOf } from './words.ts';
 

@@ -1,8 +1,8 @@
 /** Turns what a user has typed into the keys to look up, the test of a row, and the row's rank. */
-import type { Shape } from '../column.ts';
-import type { AnyRow } from '../rows.ts';
-import { invalidOption, RELEVANCE } from '../sorting.ts';
-import { mayHaveText } from '../value-kinds.ts';
+import type { Shape } from '../schema/column.ts';
+import type { AnyRow } from '../reading/rows.ts';
+import { invalidOption, RELEVANCE } from '../queries/sorting.ts';
+import { mayHaveText } from '../schema/value-kinds.ts';
 import { startOfReading, withoutDeadKey } from './composing.ts';
 import { hasHangul, keystrokesOf } from './hangul.ts';
 import { ranking, type Term } from './relevance.ts';

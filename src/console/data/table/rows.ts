@@ -2,7 +2,7 @@
  * Reads the maps under a prefix as rows. A column is a field name with a type, because one field can hold several types.
  *
  * A store need not have a schema, so this recognises the rows of a collection by their fields
- * (src/app/collections/definition.ts). Like a collection, it hides what remains of an edit that met a delete.
+ * (src/app/collections/schema/definition.ts). Like a collection, it hides what remains of an edit that met a delete.
  */
 import {
   type Json,

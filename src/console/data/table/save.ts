@@ -5,7 +5,7 @@
  * and that loses to a concurrent delete. Counters and sets get the difference from what the editor started with, so
  * concurrent changes survive. A register is replaced only if it still has the value that the editor started with.
  */
-import type { FieldEdit } from '../../../../crdts/row-layout.ts';
+import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
 import { type Json, type RemoteSpace, toJson, type Value } from '../../../api/client/index.ts';
 import { fromAnswer } from '../../../api/http/json.ts';
 import { request } from '../place.ts';

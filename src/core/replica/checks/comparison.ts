@@ -6,8 +6,8 @@
  * Both nodes are members. No anti-entropy round is running. And this node is not waiting for events that it knows of only
  * from the causal context of a record.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
-import type { SentRecord } from '../../../../crdts/record.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import type { SentRecord } from '../../../../crdts/records/record.ts';
 import { Candidates } from '../../repair/candidates.ts';
 import { PeerAudits } from '../../repair/peer-audits.ts';
 import type { RecordRepair } from '../../repair/record-repair.ts';

@@ -14,10 +14,10 @@
  * The fingerprint is stored with every batch that changes it. After a restart it therefore describes what was written,
  * even if the disk has corrupted the records.
  */
-import { hashBytes, isHashOf } from '../../../../crdts/hashed-clock.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { StoredRecord, SentRecord } from '../../../../crdts/record.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { hashBytes, isHashOf } from '../../../../crdts/causality/hashed-clock.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { StoredRecord, SentRecord } from '../../../../crdts/records/record.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { Fingerprint } from '../../repair/fingerprint.ts';
 import { type DataFile, Guard } from '../../repair/guard.ts';
 import { RecordRepair } from '../../repair/record-repair.ts';

@@ -8,9 +8,9 @@
  * - Another process is writing under the actor that this process uses. This process then switches to a new actor, so
  *   that no two events share a dot.
  */
-import { type Actor, type Dot, formatActor } from '../../../../crdts/dot.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { namesOf, type StoredRecord } from '../../../../crdts/record.ts';
+import { type Actor, type Dot, formatActor } from '../../../../crdts/causality/dot.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { namesOf, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { notPermitted } from '../../cluster/grants.ts';
 import { pathOfNode } from '../../cluster/node-record.ts';
 import type { Core } from '../../sync/core.ts';

@@ -9,8 +9,8 @@
  * waking from sleep, so nothing is reported until the wall clock is set back again. What this file has noticed is
  * forgotten at a restart.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import { AHEAD_MAX_MS } from '../../../../crdts/timestamp.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { AHEAD_MAX_MS } from '../../../../crdts/causality/timestamp.ts';
 import type { Core, Now } from '../../sync/core.ts';
 
 export interface ClockTrouble {

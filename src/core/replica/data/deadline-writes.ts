@@ -1,5 +1,5 @@
 /**
- * Keeps a key's deadline (crdts/deadline.ts) true to its data when the key is written. Most writers know nothing of deadlines, such as
+ * Keeps a key's deadline (crdts/deadlines/deadline.ts) true to its data when the key is written. Most writers know nothing of deadlines, such as
  * plain handles and HTTP. So the replica adds edits of its own, which are in the same commit but no part of the caller's batch:
  *
  *     the key                            the write            the replica also             or else
@@ -10,12 +10,12 @@
  *
  * This file never calls an edit's `decide`. Tabs and operation ids wrap that function, and record each call.
  */
-import { type Deadline, deadlineOf, isHiddenBy, isNewer, latestWriteOf } from '../../../../crdts/deadline.ts';
-import { deadlinePath } from '../../../../crdts/deadline-path.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { isPresent, removalOf } from '../../../../crdts/host.ts';
-import { endOfPrefix, keyPrefixOf, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/path.ts';
-import { type Entry, expiryOf, hasLiveEntry } from '../../../../crdts/record.ts';
+import { type Deadline, deadlineOf, isHiddenBy, isNewer, latestWriteOf } from '../../../../crdts/deadlines/deadline.ts';
+import { deadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { isPresent, removalOf } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, keyPrefixOf, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, hasLiveEntry } from '../../../../crdts/records/record.ts';
 import { turnOff, turnOn } from '../../../../crdts/types/toggle.ts';
 
 /** A write reads at most so many other records of its key, in about 5 ms. */
@@ -64,7 +64,7 @@ class KeyWrite {
   before(): Edit[] {
     if (expiryOf(this.#read(this.#flag)) === 0) return [];
     const flagEdit = this.edits.find(({ path }) => path === this.#flag);
-    // Such a writer has decided a moment ago whether the key had expired. If so, it writes a tombstone (crdts/deadline-host.ts).
+    // Such a writer has decided a moment ago whether the key had expired. If so, it writes a tombstone (crdts/deadlines/deadline-host.ts).
     if (flagEdit !== undefined) return flagEdit.isTombstone ? this.#removalsOfHidden() : [];
     const deadline = this.#deadline;
     if (deadline === undefined) return [turnOff(this.#flag)];

@@ -11,7 +11,7 @@
  *     B: [base] ── edit ── [base] [edit] ── delete arrives: write base again
  *
  * Compacting a document also removes chunks. To tell the two apart, each document has a *root marker*, a record that
- * only a delete removes (crdts/chunk-path.ts).
+ * only a delete removes (crdts/documents/chunk-path.ts).
  *
  * The replica that wrote a surviving chunk restores the document. Because that replica may stay offline, any member
  * that is left with chunks but no root marker restores it too.
@@ -22,12 +22,12 @@
  * restore. Meanwhile the removed chunks exist only in memory. A crash in that interval leaves the edit unreadable,
  * unless another replica restores the document.
  */
-import { documentOf, isMarker, markerPath } from '../../../../crdts/chunk-path.ts';
-import type { Clock } from '../../../../crdts/clock.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/record.ts';
+import { documentOf, isMarker, markerPath } from '../../../../crdts/documents/chunk-path.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

@@ -7,9 +7,9 @@
  * operation ids to make retries idempotent. It must remove those itself, because members do not send it their deletes
  * of them.
  */
-import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { isExpired } from '../../../../crdts/record.ts';
+import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { isExpired } from '../../../../crdts/records/record.ts';
 import { removeRecord } from '../../../../crdts/types/register.ts';
 import { OPERATIONS } from '../../cluster/grants.ts';
 import { REVOKED } from '../../cluster/revocations.ts';

@@ -1,6 +1,6 @@
 /** The items that src/runtime/backup/export.ts writes and import-items.ts reads. */
-import type { ParsedPath } from '../../../../crdts/path.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { ParsedPath } from '../../../../crdts/encoding/path.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { descriptionIn } from '../../protocol/files.ts';
 
 /** One line of an export: a register, a counter, a stock, a flag, one element of a set, or a part of a file's contents. */

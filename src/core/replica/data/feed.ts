@@ -33,14 +33,14 @@
  * `durable`. The expiry of a record does not count as a change. The feed reports an expired record when it is removed,
  * or when the caller passes its path to `changed`.
  */
-import { malformed, Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import type { HeldDot } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Entry, StoredRecord } from '../../../../crdts/record.ts';
-import { WIDE_DOTS } from '../../../../crdts/records.ts';
+import { malformed, Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import type { HeldDot } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
+import { WIDE_DOTS } from '../../../../crdts/records/records.ts';
 import { POSITION_INTERVALS_MAX } from '../../sync/clock-bases.ts';
 
 /** What a feed reads from: the engine. */

@@ -6,14 +6,14 @@
  * offer the items that were sold meanwhile. A document keeps its existing content and gains the imported content.
  * Only a member imports files (file-items.ts).
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
-import { documentsAt } from '../../../../crdts/chunk-path.ts';
-import { readStored } from '../../../../crdts/corruption.ts';
-import { DeadlineHost } from '../../../../crdts/deadline-host.ts';
-import { DEADLINE_FIELD, deadlinePath, isDeadlinePath } from '../../../../crdts/deadline-path.ts';
-import { deadlineOf } from '../../../../crdts/deadline.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { type Host, isPresent } from '../../../../crdts/handles.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
+import { readStored } from '../../../../crdts/errors/corruption.ts';
+import { DeadlineHost } from '../../../../crdts/deadlines/deadline-host.ts';
+import { DEADLINE_FIELD, deadlinePath, isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import { deadlineOf } from '../../../../crdts/deadlines/deadline.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { type Host, isPresent } from '../../../../crdts/handles/handles.ts';
 import {
   checkedPath,
   elementPath,
@@ -22,11 +22,11 @@ import {
   type Path,
   TYPE_BYTES,
   typed,
-} from '../../../../crdts/path.ts';
-import { type Entry, expiryOf, liveEntries } from '../../../../crdts/record.ts';
-import { StockHandle } from '../../../../crdts/stock.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { isStockField } from '../../../../crdts/stock-path.ts';
+} from '../../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, liveEntries } from '../../../../crdts/records/record.ts';
+import { StockHandle } from '../../../../crdts/stocks/stock.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { isStockField } from '../../../../crdts/stocks/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
 import { byPrecedence, encodeValue, overwrite } from '../../../../crdts/types/register.ts';

@@ -19,12 +19,12 @@
  * Invariant: while a set has its head, each row is indexed, marked, changed in the open batch, or ahead of the build.
  * Deleting the head drops the set. A keeper deletes the other keys later.
  */
-import { hasPrefix, toByteString } from '../../../../crdts/bytes.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import { hashBytes } from '../../../../crdts/hashed-clock.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { hasPrefix, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { hashBytes } from '../../../../crdts/causality/hashed-clock.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 
 export const STAMP_KEY = 'q\0\0';
 export const HEADS = 'q\0\0\0';

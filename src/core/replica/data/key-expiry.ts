@@ -1,5 +1,5 @@
 /**
- * Deletes the keys whose deadline has passed (crdts/deadline.ts).
+ * Deletes the keys whose deadline has passed (crdts/deadlines/deadline.ts).
  *
  * An extension of a deadline rewrites no value, so the values would not survive a concurrent delete. A member therefore first reads
  * from all other holders, and so learns of each extension that one of them has accepted. While a holder is off, expired keys stay
@@ -11,12 +11,12 @@
  *
  * A key's flag goes last, so the rest of a large key stays hidden, and any member continues after a crash.
  */
-import { deadlineOf, isHiddenBy } from '../../../../crdts/deadline.ts';
-import { isDeadlinePath } from '../../../../crdts/deadline-path.ts';
-import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
-import { hasCode } from '../../../../crdts/error.ts';
-import { isPresent, removalOf } from '../../../../crdts/host.ts';
-import { endOfPrefix, keyPrefixOf, keyRange, type Path } from '../../../../crdts/path.ts';
+import { deadlineOf, isHiddenBy } from '../../../../crdts/deadlines/deadline.ts';
+import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { isPresent, removalOf } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, keyPrefixOf, keyRange, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Outcome } from '../../protocol/terms.ts';
 import type { Requests } from '../../quorum/requests.ts';
 import type { Core, Now } from '../../sync/core.ts';

@@ -6,15 +6,15 @@
  * running node, to a tool that inspects a killed node's directory, and to the export of a snapshot. A record under the
  * prefix is still to be removed if it holds a value whose dot is in that clock.
  */
-import { outlivesRemovalOf } from '../../../../crdts/deadline-path.ts';
+import { outlivesRemovalOf } from '../../../../crdts/deadlines/deadline-path.ts';
 import type { RemovalId } from '../../protocol/terms.ts';
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { type Engine, keyOfNumber, numberOfKey } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Entry, StoredRecord } from '../../../../crdts/record.ts';
-import { isLedgerPath } from '../../../../crdts/stock-path.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { type Engine, keyOfNumber, numberOfKey } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
+import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 
 export interface PendingRemoval {
   /** Everything under this prefix is removed. */

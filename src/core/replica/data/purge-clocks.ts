@@ -18,14 +18,14 @@
  *
  * A clock takes about 12 bytes per actor, until the last of its flags is gone. A leaf pays for that (sync/rewrite-budget.ts).
  */
-import { concat, Reader } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { isCorruptionError, unlessMalformed } from '../../../../crdts/corruption.ts';
-import { type Dot, formatDot } from '../../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/record.ts';
-import { dotOfKey, keyOfDot, keyOfNumber } from '../../../../crdts/records.ts';
+import { concat, Reader } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { isCorruptionError, unlessMalformed } from '../../../../crdts/errors/corruption.ts';
+import { type Dot, formatDot } from '../../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { dotOfKey, keyOfDot, keyOfNumber } from '../../../../crdts/records/records.ts';
 import { addValue, decodeValue, encodeValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import type { PathRange } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';

@@ -15,14 +15,14 @@
  * interrupted removal resumes after a restart.
  */
 import type { RemovalId, Removed } from '../../protocol/terms.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { type Edit, type Engine, isCorruptionError } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { isPresent, removalOf } from '../../../../crdts/handles.ts';
-import { endOfName, endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import type { StoredRecord, SentRecord } from '../../../../crdts/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { type Edit, type Engine, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { isPresent, removalOf } from '../../../../crdts/handles/handles.ts';
+import { endOfName, endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import type { StoredRecord, SentRecord } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { type Claim, FairShare, OWNER_USER } from '../../cluster/fair-share.ts';
 import { PendingRemovals } from './pending-removals.ts';
 

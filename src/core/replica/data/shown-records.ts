@@ -1,15 +1,15 @@
 /**
  * The records of a replica as its users read them. Two kinds are stored but not shown: those that a large delete has yet to remove
- * (pending-removals.ts), and those that have ended with their key (crdts/deadline.ts).
+ * (pending-removals.ts), and those that have ended with their key (crdts/deadlines/deadline.ts).
  *
  * Finding a key's deadline costs a read, so a store that is known to have none skips it.
  */
-import { type Deadline, deadlineOf, isHiddenBy } from '../../../../crdts/deadline.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import { hide } from '../../../../crdts/hidden.ts';
-import { keyPrefixOf, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import type { Entry, StoredRecord } from '../../../../crdts/record.ts';
-import { isLedgerPath } from '../../../../crdts/stock-path.ts';
+import { type Deadline, deadlineOf, isHiddenBy } from '../../../../crdts/deadlines/deadline.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { hide } from '../../../../crdts/deadlines/hidden.ts';
+import { keyPrefixOf, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
+import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
 import type { PendingRemovals } from './pending-removals.ts';
 
 export class ShownRecords {

@@ -1,5 +1,5 @@
 /**
- * What a member stores about the rows in a trash (src/app/collections/trash.ts). The notes are not replicated, unlike the
+ * What a member stores about the rows in a trash (src/app/collections/writing/trash.ts). The notes are not replicated, unlike the
  * clocks of purges (purge-clocks.ts).
  *
  *     h T <path of the row's map> → when this member last got a mark for the row
@@ -10,12 +10,12 @@
  *
  * Invariant: a row with `~trashed` or `~purged` has a note. A note may outlast its mark, until the purge looks at it.
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import { endOfName, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
-import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import { endOfName, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import { SKEW_MAX_MS } from '../checks/wall-clock.ts';

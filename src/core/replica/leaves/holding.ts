@@ -24,14 +24,14 @@
  * earlier actors. Some of their events were evicted, so the leaf cannot send them. A `complete` would make a member add
  * those events to its clock without having received them.
  */
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { endOfPrefix, keyRange, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { EMPTY_RECORD } from '../../../../crdts/record.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { endOfPrefix, keyRange, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { EMPTY_RECORD } from '../../../../crdts/records/record.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
-import type { Value } from '../../../../crdts/value.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { type Grant, prefixesOf } from '../../cluster/grants.ts';
 import { bothOf, eitherOf, holdsAll, type Prefixes } from '../../cluster/prefixes.ts';
 import type { Core, Now } from '../../sync/core.ts';

@@ -12,8 +12,8 @@
  * A leaf has one question about writes at a time, and repeats it while it waits. So a link's state has a fixed size,
  * however many writes are pending.
  */
-import { type Clock, dotCountOf } from '../../../../crdts/clock.ts';
-import { hasCode } from '../../../../crdts/error.ts';
+import { type Clock, dotCountOf } from '../../../../crdts/causality/clock.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
 import { type Claim, FairShare, userOf } from '../../cluster/fair-share.ts';
 import { writeIds } from '../../protocol/ids.ts';
 import { type Fetch, type Holds, LINKED_MAX } from '../../protocol/messages.ts';

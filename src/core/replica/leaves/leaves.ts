@@ -8,7 +8,7 @@
  *
  * In a cluster without a key, leaves have no tokens and get the widest rights that a leaf can have.
  */
-import type { Path } from '../../../../crdts/path.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import { LeafRights, notPermitted } from '../../cluster/grants.ts';
 import { REVOKED } from '../../cluster/revocations.ts';
 import type { Core } from '../../sync/core.ts';

@@ -22,9 +22,9 @@
  * writer-ids.ts is the member's side.
  */
 import { hex, unhex } from '../../protocol/terms.ts';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import type { WriterId } from '../../cluster/identity.ts';
 import type { Prefixes } from '../../cluster/prefixes.ts';
 import type { WriterId as SeatMessage } from '../../protocol/messages.ts';

@@ -8,10 +8,10 @@
  * Members enforce the same rules (leaves.ts) and close the link of a leaf that breaks them. To avoid that, a leaf
  * checks here before it writes or sends.
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { type Path, SYSTEM } from '../../../../crdts/path.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { checkHeld, type Grant, isForLeaves, OPERATIONS, permits } from '../../cluster/grants.ts';
 import { pathOfNode } from '../../cluster/node-record.ts';
 import type { Prefixes } from '../../cluster/prefixes.ts';

@@ -14,8 +14,8 @@
  *
  * Catching up may reveal more members. The poll starts again if the set of members changes or one of their links closes.
  */
-import { Clock, dotsOf } from '../../../../crdts/clock.ts';
-import { toByteString } from '../../../../crdts/bytes.ts';
+import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { NODES, pathOfNode } from '../../cluster/node-record.ts';
 import type { Fetch } from '../../protocol/messages.ts';
 import { bytesOf } from '../../sync/answers.ts';

@@ -17,8 +17,8 @@
  * same token or user, or in a cluster without a key.
  */
 import { hex, unhex } from '../../protocol/terms.ts';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { notPermitted } from '../../cluster/grants.ts';
 import type { WriterId } from '../../cluster/identity.ts';
 import type { WriterId as SeatMessage, WriterIdLeft } from '../../protocol/messages.ts';

@@ -17,12 +17,12 @@
  * Invariant: every dot that a peer has not been told about is either in `unadvertised` on that peer's link, or will be
  * covered by the answer to the peer's `ask`.
  */
-import type { Clock } from '../../../../crdts/clock.ts';
-import { type ClockDifference, readSketch } from '../../../../crdts/clock-sketch.ts';
-import { hashBytes, isHashOf } from '../../../../crdts/hashed-clock.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { type ClockDifference, readSketch } from '../../../../crdts/causality/clock-sketch.ts';
+import { hashBytes, isHashOf } from '../../../../crdts/causality/hashed-clock.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import type { Ask, Entries, Hello } from '../../protocol/messages.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { isInBuckets } from '../../repair/bucket-digest.ts';
 import { digestOf, entriesFor, SKETCH_CELLS_MAX, sketchFor } from '../../repair/digest.ts';
 import type { Core, Now } from '../../sync/core.ts';

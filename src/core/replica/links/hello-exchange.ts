@@ -19,11 +19,11 @@
  * because it says nothing about data.
  */
 import { type Effect, hex, type Role, unhex } from '../../protocol/terms.ts';
-import { Reader, refuseUnless, toByteString, Writer } from '../../../../crdts/bytes.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { PATHS_END } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { endOfPrefix, SYSTEM } from '../../../../crdts/path.ts';
+import { Reader, refuseUnless, toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { PATHS_END } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { endOfPrefix, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { ClusterClaim } from '../../cluster/identity.ts';
 import { type Hello, VERSION_MAX, VERSION_MIN } from '../../protocol/messages.ts';
 import type { Core, Now } from '../../sync/core.ts';

@@ -4,10 +4,10 @@
  * A member may have thousands of links to leaves. Most of them are parked (parking.ts), and only the others are
  * *awake*. Work that is done per event must loop over `awake` or `members`, never over `all`.
  */
-import type { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { StoredRecord, SentRecord } from '../../../../crdts/record.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { StoredRecord, SentRecord } from '../../../../crdts/records/record.ts';
 import type { LinkId } from '../../protocol/terms.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

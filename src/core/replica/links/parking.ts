@@ -17,10 +17,10 @@
  *
  * Limitation: waking takes time and bytes for each actor that has written since the link was parked.
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type StoredRecord, without } from '../../../../crdts/record.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type StoredRecord, without } from '../../../../crdts/records/record.ts';
 import { isAuthorNote } from '../../cluster/authors.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from '../../cluster/node-record.ts';
 import type { Message } from '../../protocol/messages.ts';

@@ -2,11 +2,11 @@
  * A member's part in naming clocks (sync/clock-bases.ts): it creates a base whenever its clock has moved far enough
  * from the last one, and passes bases on. A store with few actors gets no base, and its cursors list the whole clock.
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import type { Clock } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { type Base, MARKERS, writeBase } from '../../sync/clock-bases.ts';
 import { type Core, jittered, type Now } from '../../sync/core.ts';

@@ -18,8 +18,8 @@
  * Entries change rarely, so all work happens in `tick` or after a system record changes, never on a hot path.
  */
 import type { Effect, Now } from '../../protocol/terms.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Identity } from '../../cluster/identity.ts';
 import type { Link } from '../../sync/link.ts';

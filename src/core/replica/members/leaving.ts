@@ -5,7 +5,7 @@
  *        ▲                                      │                              │
  *        └───────────────── stay: writes `up` ──┴──────────────────────────────┘
  */
-import type { Clock } from '../../../../crdts/clock.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { MemberStatus } from '../../cluster/membership.ts';
 import type { Effect } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';

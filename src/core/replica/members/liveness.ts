@@ -18,7 +18,7 @@
  */
 import type { LinkStatus, Now, PeerReport, SyncState } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
-import { dotCountOf } from '../../../../crdts/clock.ts';
+import { dotCountOf } from '../../../../crdts/causality/clock.ts';
 import type { Link } from '../../sync/link.ts';
 import type { PeerClock } from '../../sync/peer-clock.ts';
 import type { DetectorOptions, FailureDetector } from '../../cluster/detector.ts';

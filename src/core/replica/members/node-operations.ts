@@ -2,8 +2,8 @@
  * The operations that concern a node as a whole: its membership in the cluster, its view of other members, and tokens.
  * Their records are in the default space, so call them only on that space's replica.
  */
-import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { ListedToken, TokenEntry } from '../../cluster/tokens.ts';
 import type { Now } from '../../protocol/terms.ts';
 import type { Components } from '../components.ts';

@@ -4,8 +4,8 @@
  * A session's token names the events seen here, so that the session can continue on another node without reading older
  * data (quorum/session.ts).
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { notEverywhere } from '../../quorum/session.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Tombstones } from '../../sync/tombstones.ts';

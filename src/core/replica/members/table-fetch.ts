@@ -1,5 +1,5 @@
 /** A member asks a peer for the membership table as soon as they connect. roster.ts explains why it needs the table. */
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { NODES, REMOVALS } from '../../cluster/node-record.ts';
 import { bytesOf } from '../../sync/answers.ts';
 import type { Core } from '../../sync/core.ts';

@@ -2,7 +2,7 @@
  * Hands back a leaf's edits of a row that somebody else has deleted concurrently.
  *
  * A delete removes the values that it has seen. So the leaf's own values in a row with `~edited` and no `id` are exactly
- * the lost ones, whichever write reached a member first. Other replicas leave them to it (src/app/collections/leftovers.ts).
+ * the lost ones, whichever write reached a member first. Other replicas leave them to it (src/app/collections/writing/leftovers.ts).
  *
  *     suspected ──the row lacks no cause──▶ copied ──accepted, and the member's data is here──▶ listed
  *                                              ├──refused or withheld, and so listed already──▶ forgotten
@@ -14,13 +14,13 @@
  * The batch stays accepted, and its other writes stand. A member without rules could not refuse it: it gets merged
  * batches, as do the other members, and cannot tell a deleted row from one that has yet to arrive without waiting for them.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
-import { isCorruptionError } from '../../../../crdts/engine.ts';
-import { endOfName, endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { endOfName, endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { batchOf, dotOfId, timeOf } from '../../cluster/notices.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

@@ -4,13 +4,13 @@
  *
  *     h s l <path of the row's map> → checksum, then for each edit: is it listed, its path, its refused record
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import { documentOf } from '../../../../crdts/chunk-path.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import { type Host, isPresent, removalsUnder } from '../../../../crdts/host.ts';
-import { endOfPrefix, parsePath, type Path, typeOf } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
-import type { Edit } from '../../../../crdts/records.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { type Host, isPresent, removalsUnder } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, parsePath, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
 import {
   EDITED,
   EDITED_SUFFIX,
@@ -20,10 +20,10 @@ import {
   PURGED,
   PURGED_SUFFIX,
   TRASHED,
-} from '../../../../crdts/row-layout.ts';
-import { stockRecordAt } from '../../../../crdts/stock-path.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
-import { isEntered } from '../../../../crdts/timestamp.ts';
+} from '../../../../crdts/rows/row-layout.ts';
+import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { isOn } from '../../../../crdts/types/toggle.ts';

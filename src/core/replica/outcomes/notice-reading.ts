@@ -2,12 +2,12 @@
  * Decodes the notices among a replica's records. src/core/cluster/notices.ts has their format. A notice with a corrupt payload
  * is read as a refusal whose content is missing, because there may be no intact copy to fetch.
  */
-import { concat } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { crc32 } from '../../../../crdts/crc32.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { NO_BYTES, ofKind } from '../../../../crdts/record.ts';
+import { concat } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { crc32 } from '../../../../crdts/encoding/crc32.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
 import { byPrecedence, decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import {
   crcAt,

@@ -10,10 +10,10 @@
  * Those are stored, and outlast a dismissal. Only the latest are kept, so an older batch may be `forgotten`. So is one
  * that was overwritten and sent without its history (src/core/sync/upload/unjudged.ts).
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { isCorruptionError } from '../../../../crdts/engine.ts';
-import { SYSTEM } from '../../../../crdts/path.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { WriteFailure } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { History } from '../../sync/upload/history.ts';

@@ -5,11 +5,11 @@
  * A batch that sets the same records as the previous refused one is *folded* into it, as if both had been accepted: the
  * later values replace the earlier ones, and additions to a counter are summed. Typing thus leaves one item.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { type Engine, isCorruptionError } from '../../../../crdts/engine.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import type { SentRecord } from '../../../../crdts/record.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { type Engine, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import type { SentRecord } from '../../../../crdts/records/record.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import {
   batchOf,
@@ -179,7 +179,7 @@ export class RefusalInbox {
     const dropped: RefusedBatch[] = [];
     for (const records of [...batches.values()].slice(0, -1)) {
       if (state.bytes <= 0.75 * this.#bytesMax) break;
-      // A note without its items would say that the app has dismissed them (src/app/collections/orphans.ts).
+      // A note without its items would say that the app has dismissed them (src/app/collections/orphans/orphans.ts).
       const notes = UNLISTED + batchOf((records[0] as StoredRefusal).id);
       for (const { id } of [...records, ...refusalsIn(this.#engine.store, notes, `${notes}~`)]) this.#delete(state, id);
       dropped.push({ ...(records[0] as StoredRefusal), dots, records });

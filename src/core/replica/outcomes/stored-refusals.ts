@@ -8,11 +8,11 @@
  *
  * All have a checksum. A corrupt record is listed as one whose content is missing, and a corrupt state starts anew.
  */
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import {
   readRecord,
   readBatchRefusal,
@@ -31,7 +31,7 @@ export const RUNS_MAX = 2_000;
 /** An id that starts with this is not listed, by any release. */
 export const UNLISTED = '~';
 
-/** A record with this reason has no change of its own. It stands for the stored document (src/app/collections/orphan-documents.ts). */
+/** A record with this reason has no change of its own. It stands for the stored document (src/app/collections/orphans/orphan-documents.ts). */
 export const ORPHAN_DOCUMENT_REASON = 'What the document belongs to was deleted, or was never saved.';
 
 export interface StoredRefusal extends RefusedRecord, BatchRefusal {}

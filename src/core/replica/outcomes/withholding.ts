@@ -15,21 +15,21 @@
  * ⚑ write-off: only a member that vouches completes the debt. It has each of the leaf's events that any member has.
  * While a member is down, none vouches.
  */
-import { fromByteString, Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock, dotsOf } from '../../../../crdts/clock.ts';
-import type { Engine, HeldDot } from '../../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, writeStoredRecord } from '../../../../crdts/record.ts';
-import { dotOfKey, keyOfDot } from '../../../../crdts/records.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
-import { DEFAULT, isEntered, rankOf } from '../../../../crdts/timestamp.ts';
+import { fromByteString, Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
+import type { Engine, HeldDot } from '../../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, writeStoredRecord } from '../../../../crdts/records/record.ts';
+import { dotOfKey, keyOfDot } from '../../../../crdts/records/records.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { DEFAULT, isEntered, rankOf } from '../../../../crdts/causality/timestamp.ts';
 import { pathOfNode } from '../../cluster/node-record.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { type History, WITHHELD_PATH } from '../../sync/upload/history.ts';
 import { encodeClock } from '../../sync/wire-clock.ts';
 import { noteWithheld } from './stored-refusals.ts';
-import { isTransferPath } from '../../../../crdts/stock-path.ts';
+import { isTransferPath } from '../../../../crdts/stocks/stock-path.ts';
 
 /** Followed by a dot. The value is a state byte, the path, and a row with that dot's entry. */
 export const WITHHELD = 'h\0\0w';
@@ -176,7 +176,7 @@ function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   const key = WITHHELD + keyOfDot(dot.actor, dot.n);
   const entry = engine.storedEntry(dot.path, dot);
   if (!entry || engine.store.get(key) !== undefined) return false;
-  // The tombstone before a restored value is no delete (crdts/origin.ts). Of a delete's several, the last is listed.
+  // The tombstone before a restored value is no delete (crdts/records/origin.ts). Of a delete's several, the last is listed.
   const next = entry.kind === 'ghost' && engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n + 1 });
   if (next && (!isEntered(next) || next.kind === 'ghost')) return false;
   // An insert's default is nobody's work, so it is not listed. One that an undo has restored follows a tombstone.

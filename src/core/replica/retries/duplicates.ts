@@ -18,11 +18,11 @@
  * The notes are the only stored state. After a start, one pass over them finds the work that is left.
  * See docs/internals/decisions/0035.
  */
-import { gapsIn } from '../../../../crdts/clock.ts';
-import { unlessMalformed } from '../../../../crdts/corruption.ts';
-import { type Edit, keyOfNumber } from '../../../../crdts/engine.ts';
-import { endOfPrefix, nameAt, type Path } from '../../../../crdts/path.ts';
-import { hasLiveEntry, type StoredRecord } from '../../../../crdts/record.ts';
+import { gapsIn } from '../../../../crdts/causality/clock.ts';
+import { unlessMalformed } from '../../../../crdts/errors/corruption.ts';
+import { type Edit, keyOfNumber } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
+import { hasLiveEntry, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { removeRecord } from '../../../../crdts/types/register.ts';
 import { type Attempt, attemptIn, idPrefixOf, MEMBER_ATTEMPTS } from '../../quorum/attempt-notes.ts';
 import { OPERATION_TTL_MS } from '../../quorum/operations.ts';

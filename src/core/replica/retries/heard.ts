@@ -5,8 +5,8 @@
  * Under constant writes, this replica always lacks something of the latest clocks. It therefore notes the clocks at one
  * moment, and waits until it has caught up with those.
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Other } from '../../sync/tombstones.ts';
 
 /** After this time the clocks are noted again, because an awaited event may have been lost with a disk. */

@@ -3,9 +3,9 @@
  *
  * A report is a system record of the default space, so every member shows it, also for a space that it does not hold.
  */
-import { unlessMalformed } from '../../../../crdts/corruption.ts';
-import { type Edit, type Engine, keyOfNumber } from '../../../../crdts/engine.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
+import { unlessMalformed } from '../../../../crdts/errors/corruption.ts';
+import { type Edit, type Engine, keyOfNumber } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { registerValue, setRegister } from '../../../../crdts/types/register.ts';
 import { MOVE_NOTES } from '../data/expiry.ts';
 

@@ -10,15 +10,15 @@
  * ⚑ retry-repeated: only an effect that the winner has too is reverted. Attempts can differ. A PUT writes only what is not
  * stored yet, so a winner that has seen a part of the loser relies on that part.
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { isPresent, removalOf } from '../../../../crdts/host.ts';
-import { isCounterPath } from '../../../../crdts/large-counters.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { entryOf, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
-import { spanOfAddition, takeBack } from '../../../../crdts/restore.ts';
-import { linePath, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { isPresent, removalOf } from '../../../../crdts/handles/host.ts';
+import { isCounterPath } from '../../../../crdts/engine/large-counters.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { entryOf, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import { spanOfAddition, takeBack } from '../../../../crdts/records/restore.ts';
+import { linePath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { addToCounter, resetCounter } from '../../../../crdts/types/counter.ts';
 import { type Span, spansOf, sumOf } from '../../../../crdts/types/counter-links.ts';
 import { type Addition, type Attempt, digestOf, type Effects, type Insertion } from '../../quorum/attempt-notes.ts';

@@ -12,11 +12,11 @@
  * ⚑ refusal-follows: a concurrent reset knows nothing of either correction. `settle` raises the tombstones to what the
  * reset would have subtracted without the refused write.
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/record.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import {
   type Chain,
   chainOf,

@@ -7,11 +7,11 @@
  * A spent note is kept, because another member may have noted the same delete concurrently. A note that is expired,
  * evicted or corrupt proves nothing.
  */
-import { fromByteString, Reader, Writer } from '../../../../crdts/bytes.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import { hasCode } from '../../../../crdts/error.ts';
-import { endOfName, endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../../crdts/record.ts';
+import { fromByteString, Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { endOfName, endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { decodeValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import type { Write } from './notes.ts';

@@ -2,11 +2,11 @@
  * Hashes of what a record holds, for restores.ts. A digest covers the path, the value and its expiry. It leaves out the
  * dot and the timestamp, which a restore changes.
  */
-import { toByteString, Writer } from '../../../../crdts/bytes.ts';
-import { documentsAt } from '../../../../crdts/chunk-path.ts';
-import { readStored } from '../../../../crdts/corruption.ts';
-import { endOfName, type Path, typeOf } from '../../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/record.ts';
+import { toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
+import { readStored } from '../../../../crdts/errors/corruption.ts';
+import { endOfName, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { byPrecedence, decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { descriptionIn } from '../../protocol/files.ts';

@@ -13,11 +13,11 @@
  * A batch with a root marker holds a whole document, and passes. The barriers of a leaf are one note (notes.ts), so all
  * members have them.
  */
-import { fromByteString } from '../../../../crdts/bytes.ts';
-import { documentOf, isMarker, markerPath, refusalTimeAt } from '../../../../crdts/chunk-path.ts';
-import { crc32 } from '../../../../crdts/crc32.ts';
-import { parsePath, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/record.ts';
+import { fromByteString } from '../../../../crdts/encoding/bytes.ts';
+import { documentOf, isMarker, markerPath, refusalTimeAt } from '../../../../crdts/documents/chunk-path.ts';
+import { crc32 } from '../../../../crdts/encoding/crc32.ts';
+import { parsePath, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { registerConflicts, setRegister } from '../../../../crdts/types/register.ts';
 import type { Core } from '../../sync/core.ts';
 import { NOTE_MS, type Write } from './notes.ts';

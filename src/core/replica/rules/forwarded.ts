@@ -7,9 +7,9 @@
  * The records are still joined or reverted whole. All parts are judged with the sender's token, each after the earlier
  * ones, so forged events achieve no more than several batches would.
  */
-import type { Actor } from '../../../../crdts/dot.ts';
-import { type Entry, ofKind } from '../../../../crdts/record.ts';
-import { isEntered } from '../../../../crdts/timestamp.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { chainBegin, readMark } from '../../../../crdts/types/counter.ts';
 import { isLink } from '../../../../crdts/types/counter-links.ts';
 import { type Change, isCounter } from './rule.ts';

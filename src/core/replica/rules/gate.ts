@@ -7,12 +7,12 @@
  *
  * A write to the ledger of a stock is judged even without rules (stocks.ts).
  */
-import { Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
-import { batchTimeAt } from '../../../../crdts/origin.ts';
-import { type Path, SYSTEM } from '../../../../crdts/path.ts';
-import type { SentRecord } from '../../../../crdts/record.ts';
-import { WideContext } from '../../../../crdts/wide-context.ts';
-import { isEntered } from '../../../../crdts/timestamp.ts';
+import { Clock, clockOf, type DotSet } from '../../../../crdts/causality/clock.ts';
+import { batchTimeAt } from '../../../../crdts/records/origin.ts';
+import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import type { SentRecord } from '../../../../crdts/records/record.ts';
+import { WideContext } from '../../../../crdts/engine/wide-context.ts';
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import type { Link } from '../../sync/link.ts';
 import type { Apply, Gate } from '../../sync/receiver.ts';
 import type { Seen } from '../../sync/trust.ts';
@@ -23,7 +23,7 @@ import { either, Judge, SURPLUS } from './judge.ts';
 import { isNote } from './notes.ts';
 import { PreJoinStates } from './pre-join.ts';
 import type { Unsettled } from './unsettled.ts';
-import { isLedgerPath } from '../../../../crdts/stock-path.ts';
+import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
 
 const NOTHING = new Clock();
 

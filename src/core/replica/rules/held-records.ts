@@ -12,12 +12,12 @@
  * If the rules cannot judge a batch, the batches after it are postponed too (waiting-batches.ts). A take from a
  * stock may depend on a later batch (take-covers.ts).
  */
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, type SentRecord } from '../../../../crdts/record.ts';
-import { WideContext } from '../../../../crdts/wide-context.ts';
-import { isEntered } from '../../../../crdts/timestamp.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, type SentRecord } from '../../../../crdts/records/record.ts';
+import { WideContext } from '../../../../crdts/engine/wide-context.ts';
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { byDot } from './values.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -73,7 +73,7 @@ interface Held extends Arrival {
 const lastMessageOf = (batch: readonly Held[]): number =>
   batch.reduce((last, { message }) => Math.max(last, message.number), 0);
 
-/** Gives each default the timestamp of its batch, which is that of the event before it (crdts/origin.ts). */
+/** Gives each default the timestamp of its batch, which is that of the event before it (crdts/records/origin.ts). */
 function withBatchTimes(held: readonly Held[]): readonly Held[] {
   let last: Entry | undefined;
   for (const each of held.filter(({ event }) => event).sort((a, b) => byDot(a.event!, b.event!))) {

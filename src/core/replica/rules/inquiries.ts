@@ -4,8 +4,8 @@
  * A member's advertised clock does not tell: its messages may be late, for any time. So it is sent a `fetch` for an empty
  * range, whose answer brings its clock. One question is open per member, and serves all leaves that were waiting by then.
  */
-import type { Clock } from '../../../../crdts/clock.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 

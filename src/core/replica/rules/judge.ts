@@ -10,12 +10,12 @@
  * A batch is also postponed while the rules' reads have spent the leaf's budget (src/core/sync/rewrite-budget.ts), or
  * if they meet a corrupt record or need an index that is being built.
  */
-import { Clock, type DotSet } from '../../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../../crdts/dot.ts';
-import { isCorruptionError } from '../../../../crdts/engine.ts';
-import { nameAt, type Path } from '../../../../crdts/path.ts';
-import { type Entry, join, type SentRecord } from '../../../../crdts/record.ts';
-import type { WideContext } from '../../../../crdts/wide-context.ts';
+import { Clock, type DotSet } from '../../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
+import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, join, type SentRecord } from '../../../../crdts/records/record.ts';
+import type { WideContext } from '../../../../crdts/engine/wide-context.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

@@ -2,16 +2,16 @@
  * Applies a leaf's removal of a row's tag or optional value to what another device's undo has restored meanwhile.
  *
  * A delete removes only the dots that it has seen, and a restored value has a new one. But a leaf's tombstone has the
- * timestamp of what it deleted (crdts/deleted-names.ts), from which a restore's is derived. So the member that receives the
+ * timestamp of what it deleted (crdts/records/deleted-names.ts), from which a restore's is derived. So the member that receives the
  * tombstone repeats the removal. The delete of a whole row is not repeated: the undo brings that row back whole.
  */
-import { isDotName } from '../../../../crdts/deleted-names.ts';
-import { endOfName, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { isCounterPath } from '../../../../crdts/large-counters.ts';
-import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../../../../crdts/record.ts';
-import type { Edit } from '../../../../crdts/records.ts';
-import { EDITED_SUFFIX } from '../../../../crdts/row-layout.ts';
-import { restoredTime } from '../../../../crdts/timestamp.ts';
+import { isDotName } from '../../../../crdts/records/deleted-names.ts';
+import { endOfName, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { isCounterPath } from '../../../../crdts/engine/large-counters.ts';
+import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import { EDITED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { restoredTime } from '../../../../crdts/causality/timestamp.ts';
 import type { Core } from '../../sync/core.ts';
 import { isSameDot } from './notes.ts';
 import type { Change } from './rule.ts';

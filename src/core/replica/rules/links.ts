@@ -4,9 +4,9 @@
  *
  * Known limit: a chain that has been reset here may still grow on its writer, and nothing tells by how much.
  */
-import type { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { ofKind } from '../../../../crdts/record.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { ofKind } from '../../../../crdts/records/record.ts';
 import { chainKey, chainOf, greatest, readMark } from '../../../../crdts/types/chains.ts';
 import { isLink, readLink } from '../../../../crdts/types/counter-links.ts';
 import { type Change, isCounter } from './rule.ts';

@@ -5,12 +5,12 @@
  *     e <dot>            this dot is a *reissue* of a value that a refused write had replaced
  *     E <chain> <from>   this stretch of a counter's chain was refused
  */
-import { type Actor, type Dot, formatActor } from '../../../../crdts/dot.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
+import { type Actor, type Dot, formatActor } from '../../../../crdts/causality/dot.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Totals } from '../../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 
 const REISSUES: Path = `${SYSTEM}e`;
 const SEGMENTS: Path = `${SYSTEM}E`;

@@ -11,16 +11,16 @@
  *
  * record-notices.ts serves the leaves that keep no copy.
  */
-import { type Clock, clockOf } from '../../../../crdts/clock.ts';
-import { crc32 } from '../../../../crdts/crc32.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import { endOfPrefix, parsePath, type Path } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES, ofKind, type StoredRecord } from '../../../../crdts/record.ts';
-import { DEFAULT, rankOf, wallMsOf } from '../../../../crdts/timestamp.ts';
+import { type Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import { crc32 } from '../../../../crdts/encoding/crc32.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
+import { DEFAULT, rankOf, wallMsOf } from '../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { encodeValue, overwrite, removeRecord } from '../../../../crdts/types/register.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { type Claim, FairShare, userOf } from '../../cluster/fair-share.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import {
@@ -41,7 +41,7 @@ import { noticeAt, noticeIn, outlineOf, refusedAt } from '../outcomes/notice-rea
 import { NOTE_MS, type Write } from './notes.ts';
 import { reportedChanges, surplusOf, writeRecordNotice } from './record-notices.ts';
 import { type Change, type Refusal, writesOf } from './rule.ts';
-import { isAllowancePath, isTransferPath } from '../../../../crdts/stock-path.ts';
+import { isAllowancePath, isTransferPath } from '../../../../crdts/stocks/stock-path.ts';
 
 /** Bytes of notices for all leaves. Each counts at least `NOTICE_BYTES_MIN`, which also limits their number. */
 const ALL_BYTES_MAX = 160 * 2 ** 20;

@@ -2,10 +2,10 @@
  * Notes what a member knows about a record just before it joins it. The corrections need that afterwards, to tell
  * whether the sender had replaced the original of a reissue (values.ts).
  */
-import { type Clock, clockOf, type DotSet } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { type Entry, ofKind, type SentRecord } from '../../../../crdts/record.ts';
-import { ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { type Clock, clockOf, type DotSet } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { type Entry, ofKind, type SentRecord } from '../../../../crdts/records/record.ts';
+import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { unitOf } from './delete-notes.ts';

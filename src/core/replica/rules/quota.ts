@@ -4,10 +4,10 @@
  *
  * A prefix is scanned when a token first writes under it. From then on its size follows the changes.
  */
-import type { Engine } from '../../../../crdts/engine.ts';
-import { endOfPrefix, keysPrefix, type Path } from '../../../../crdts/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import { bytesOf } from '../../inspect/record-bytes.ts';
 import { markedRowAt } from '../data/trash-notes.ts';

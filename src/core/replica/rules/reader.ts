@@ -8,12 +8,12 @@
  * Rules run on the member's only thread, so all reads for one batch share a limit. A leaf also pays for them
  * (src/core/sync/rewrite-budget.ts), which bounds the reads for many batches.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import { Handles, type Host } from '../../../../crdts/handles.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
-import { SortedMap } from '../../../../crdts/sorted-map.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { Handles, type Host } from '../../../../crdts/handles/handles.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import { SortedMap } from '../../../../crdts/ordered/sorted-map.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 
 /** Records that the rules may read for one batch: 20 for each record of the largest batch. */
 export const READS_MAX = 200_000;

@@ -2,9 +2,9 @@
  * Notices for a leaf of release 0.1.0c or earlier, which keeps no copy of them (notices.ts). It gets a notice per refused
  * record, which stays until the leaf dismisses it or a limit is reached.
  */
-import type { Path } from '../../../../crdts/path.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import { decodeValue, encodeValue, overwrite } from '../../../../crdts/types/register.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { noticesOf, type RefusedRecord, type StoredNotice } from '../../cluster/notices.ts';
 import { BATCH_NOTICES_MAX } from '../outcomes/notice-reading.ts';
 import { NOTE_MS, type Write } from './notes.ts';

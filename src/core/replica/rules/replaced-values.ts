@@ -4,20 +4,20 @@
  *
  *     the title is "a"      Bob: "b"      Ann, offline: deletes the row, and undoes that, which writes "a"
  *
- * A leaf's tombstone names the timestamp of the value that it saw (crdts/deleted-names.ts), so that is the key of one table.
+ * A leaf's tombstone names the timestamp of the value that it saw (crdts/records/deleted-names.ts), so that is the key of one table.
  * It may name a refused edit, which no member has stored. The undo then writes some earlier value, so a second table has the
  * *origin* of each value: its record. Both include the dots of the row's id, so a value never passes for one of a later row.
  *
  * Each member sees the edits itself, so the tables are local. They have fixed slots and need no sweep: a new value takes the
  * place of an arbitrary old one. A slot that is lost or corrupt matches nothing.
  */
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import { documentsAt } from '../../../../crdts/chunk-path.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { type Entry, namesOf, ofKind } from '../../../../crdts/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, namesOf, ofKind } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { unitOf } from './delete-notes.ts';
 import { type Digest, DIGEST_BYTES, type Digests } from './digests.ts';
 import { isCounter } from './rule.ts';

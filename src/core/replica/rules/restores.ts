@@ -10,15 +10,15 @@
  *
  * Known limit: a member cannot tell whether a device has really missed an edit. So the rule learns what is not exact.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
-import { readStored } from '../../../../crdts/corruption.ts';
-import { isDotName } from '../../../../crdts/deleted-names.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { type Engine, isCorruptionError } from '../../../../crdts/engine.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, namesOf, ofKind, type StoredRecord } from '../../../../crdts/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/row-layout.ts';
-import { isEntered } from '../../../../crdts/timestamp.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { readStored } from '../../../../crdts/errors/corruption.ts';
+import { isDotName } from '../../../../crdts/records/deleted-names.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { type Engine, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, namesOf, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { userOf } from '../../cluster/fair-share.ts';

@@ -1,13 +1,13 @@
 /** What a write rule is given and may answer, and how the change of one record is put to it. */
-import { documentsAt } from '../../../../crdts/chunk-path.ts';
-import { corruptRecordError, readStored } from '../../../../crdts/corruption.ts';
-import { hasCode } from '../../../../crdts/error.ts';
-import { parsePath, type ParsedPath, type Path } from '../../../../crdts/path.ts';
-import { type Entry, liveEntries } from '../../../../crdts/record.ts';
+import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
+import { corruptRecordError, readStored } from '../../../../crdts/errors/corruption.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { parsePath, type ParsedPath, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, liveEntries } from '../../../../crdts/records/record.ts';
 import { counterValue, isCounterPresent } from '../../../../crdts/types/counter.ts';
 import { decodeValue, registerValue } from '../../../../crdts/types/register.ts';
 import { isOn } from '../../../../crdts/types/toggle.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { RuleIndexes, SpaceReader } from './reader.ts';
 

@@ -6,15 +6,15 @@
  *
  * A member without rules has this component too. It enforces quotas, and completes the corrections of other members.
  */
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
-import { readStored, unlessCorrupt } from '../../../../crdts/corruption.ts';
-import { isDeadlinePath } from '../../../../crdts/deadline-path.ts';
-import type { Actor, Dot } from '../../../../crdts/dot.ts';
-import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { nameAt, type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, namesOf, ofKind, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
-import { EDITED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import { readStored, unlessCorrupt } from '../../../../crdts/errors/corruption.ts';
+import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
+import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, namesOf, ofKind, type StoredRecord, type SentRecord } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { resetCounter } from '../../../../crdts/types/counter.ts';
 import type { Grant } from '../../cluster/grants.ts';
@@ -57,7 +57,7 @@ import {
 import { Restores } from './restores.ts';
 import { Unsettled } from './unsettled.ts';
 import { type AddAll, except, type PreJoinState, ValueCorrections } from './values.ts';
-import { isTransferPath } from '../../../../crdts/stock-path.ts';
+import { isTransferPath } from '../../../../crdts/stocks/stock-path.ts';
 import { HappenedTakes } from '../../inspect/happened-takes.ts';
 import { writesIn } from './stocks.ts';
 

@@ -1,13 +1,13 @@
 /**
- * A leaf's writes to stocks (crdts/stock-ledger.ts). A member checks them with or without write rules.
+ * A leaf's writes to stocks (crdts/stocks/stock-ledger.ts). A member checks them with or without write rules.
  *
  * Known limit: a leaf also forwards the lines of other holders, and a member cannot tell those from forged ones. It checks
  * only that they grow and that their events belong to their writers. Refusing more could cancel a real sale.
  */
-import { readStored } from '../../../../crdts/corruption.ts';
-import { endOfPrefix, nameAt, type Path } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
-import type { Ledger, Totals } from '../../../../crdts/stock-ledger.ts';
+import { readStored } from '../../../../crdts/errors/corruption.ts';
+import { endOfPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import type { Ledger, Totals } from '../../../../crdts/stocks/stock-ledger.ts';
 import {
   isAllowance,
   isHappened,
@@ -16,8 +16,8 @@ import {
   placeOfStock,
   stockPrefix,
   stockRecordAt,
-} from '../../../../crdts/stock-path.ts';
-import { ledgerIn } from '../../../../crdts/stock-records.ts';
+} from '../../../../crdts/stocks/stock-path.ts';
+import { ledgerIn } from '../../../../crdts/stocks/stock-records.ts';
 import { chainOf, counterValue } from '../../../../crdts/types/counter.ts';
 import type { Core } from '../../sync/core.ts';
 import { endsChain } from './forwarded.ts';

@@ -10,7 +10,7 @@
  *
  * A postponed take is neither joined nor held, so a device gains nothing from the wait.
  */
-import type { Path } from '../../../../crdts/path.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Arrival, Judge, JudgeParts, Verdict } from './judge.ts';
 import { stockCoveredBy, stockLackingCover } from './stocks.ts';
 

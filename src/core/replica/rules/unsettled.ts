@@ -7,12 +7,12 @@
  *
  *     h s u <leaf> → its dots, the awaited events      committed with the counter, so it outlasts a restart
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { ofKind, type SentRecord } from '../../../../crdts/record.ts';
-import type { Key } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { ofKind, type SentRecord } from '../../../../crdts/records/record.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

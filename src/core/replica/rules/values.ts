@@ -8,18 +8,18 @@
  * ⚑ refusal-follows: a write or delete that replaced the original has not seen the reissue. A member that finds the two
  * together removes the reissue.
  *
- * A delete names the values that it has seen (crdts/deleted-names.ts). That does not tell a default from a restore of it.
+ * A delete names the values that it has seen (crdts/records/deleted-names.ts). That does not tell a default from a restore of it.
  * But an undo restores a row whole, so a delete that has missed a restored id has missed the row's other restored values
  * too. test/daily/core/replica/reissue-model.test.ts checks this.
  */
-import { clockOf, type DotSet } from '../../../../crdts/clock.ts';
-import { dotNameOf, isDotName } from '../../../../crdts/deleted-names.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { type Entry, namesOf, NO_BYTES, ofKind } from '../../../../crdts/record.ts';
-import type { TimedValue } from '../../../../crdts/records.ts';
-import { isEntered, rankOf, RESTORED } from '../../../../crdts/timestamp.ts';
+import { clockOf, type DotSet } from '../../../../crdts/causality/clock.ts';
+import { dotNameOf, isDotName } from '../../../../crdts/records/deleted-names.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, namesOf, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import type { TimedValue } from '../../../../crdts/records/records.ts';
+import { isEntered, rankOf, RESTORED } from '../../../../crdts/causality/timestamp.ts';
 import { type Reissue, isSameDot, type Notes, type Write } from './notes.ts';
 
 /** The timestamp of a tombstone that is a correction. It tells such a tombstone from a delete. */

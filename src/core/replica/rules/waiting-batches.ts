@@ -6,8 +6,8 @@
  * a batch that arrives for the second time waits no longer: whatever is left of the earlier ones has come before it.
  * For the same reason, nothing waits once a later round has delivered all its records without the first one failing again.
  */
-import type { DotSet } from '../../../../crdts/clock.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import type { DotSet } from '../../../../crdts/causality/clock.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 
 /** Beyond this many batches, the oldest is forgotten. */
 const BATCHES_MAX = 10_000;

@@ -1,5 +1,5 @@
 /**
- * The keeper of a replica's shares of stocks (crdts/stock-ledger.ts). It passes the replica's events on:
+ * The keeper of a replica's shares of stocks (crdts/stocks/stock-ledger.ts). It passes the replica's events on:
  *
  *     wants.ts      fetches shares for takes, and gives them to peers that ask
  *     reviews.ts    evens out, returns and hands over shares in the background
@@ -11,12 +11,12 @@
  *
  * Known limit: a rolled-back or cloned disk cannot know that before it meets a peer.
  */
-import { gapsIn } from '../../../../crdts/clock.ts';
-import { type Edit, isCorruptionError } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { StoredRecord } from '../../../../crdts/record.ts';
-import type { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { gapsIn } from '../../../../crdts/causality/clock.ts';
+import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { StoredRecord } from '../../../../crdts/records/record.ts';
+import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import type { Now } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';

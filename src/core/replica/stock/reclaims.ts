@@ -12,10 +12,10 @@
  *
  * Only an operator starts a claim, even on a member that has left. That member may return behind a partition, and sell its share.
  */
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Path } from '../../../../crdts/path.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Consent, Reclaim } from '../../protocol/messages.ts';
 import type { Now } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';

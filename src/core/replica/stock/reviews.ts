@@ -9,10 +9,10 @@
  * - A member that leaves, or does not hold the space, returns everything.
  * - The richest member pays an overdraft, or the debt of a take that had already happened, so that the shares add up to the amount again.
  */
-import { isCorruptionError } from '../../../../crdts/engine.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import type { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { placeOfStock, stockPrefix } from '../../../../crdts/stock-path.ts';
+import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { placeOfStock, stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
 import type { Now } from '../../protocol/terms.ts';
 import { clamped, type Shares } from './shares.ts';
 import type { Wants } from './wants.ts';

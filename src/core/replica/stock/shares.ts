@@ -1,7 +1,7 @@
 /** What the parts of the keeper (keeper.ts) have in common: the ledgers, this replica's shares, and its peers. */
-import type { Edit } from '../../../../crdts/engine.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { Ledger, type LedgerSource } from '../../../../crdts/stock-ledger.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { Ledger, type LedgerSource } from '../../../../crdts/stocks/stock-ledger.ts';
 import type { MemberEntry } from '../../cluster/membership.ts';
 import type { Message } from '../../protocol/messages.ts';
 import type { Core } from '../../sync/core.ts';

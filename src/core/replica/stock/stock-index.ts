@@ -7,11 +7,11 @@
  *
  * Without the list, finding the stocks would take a scan of all records.
  */
-import type { Path } from '../../../../crdts/path.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
-import { type Reader, Writer } from '../../../../crdts/bytes.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 
 /** In the key space of a replica's own state (sync/key-spaces.ts). Earlier releases ignore these keys. */

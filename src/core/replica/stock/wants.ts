@@ -13,12 +13,12 @@
  * ⚑ stock-oldest: all replicas order wants by their start, and keep from a want what older ones need. Otherwise two takes
  * of the last items could swap their shares for ever.
  */
-import { fromByteString, refuseUnless, toByteString } from '../../../../crdts/bytes.ts';
-import { isCorruptionError } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import type { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { isStockPlace, placeOfStock } from '../../../../crdts/stock-path.ts';
+import { fromByteString, refuseUnless, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { isStockPlace, placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
 import type { Gave, Want as WantMessage } from '../../protocol/messages.ts';
 import { hex, type Now, unhex } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';

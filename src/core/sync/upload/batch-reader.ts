@@ -13,19 +13,19 @@
  * For a member with rules, an event that the history has dropped counts as an event without effect in a neighbouring
  * batch. No member has it, and the event that replaced it covers all that it had replaced.
  */
-import { Clock, dotsOf } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { batchTimeAt } from '../../../../crdts/origin.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { type Entry, entryOf, type StoredRecord, type SentRecord } from '../../../../crdts/record.ts';
-import { isEntered, type Timestamp } from '../../../../crdts/timestamp.ts';
+import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { batchTimeAt } from '../../../../crdts/records/origin.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, entryOf, type StoredRecord, type SentRecord } from '../../../../crdts/records/record.ts';
+import { isEntered, type Timestamp } from '../../../../crdts/causality/timestamp.ts';
 import type { Core } from '../core.ts';
 import type { Link } from '../link.ts';
 import { omitted, type Outbox } from '../outbox.ts';
 import { isBelow } from '../watermarks.ts';
 import type { Batch } from './format.ts';
 import { type History, type Replaced, WITHHELD_PATH } from './history.ts';
-import { isLedgerPath, stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { isLedgerPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 
 /** Events read for one message, unless a single batch has more: about 20 ms. */
 const EVENTS_MAX = 4_096;

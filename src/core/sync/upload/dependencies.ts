@@ -13,13 +13,13 @@
  *
  * There is at most one entry for each unsent batch. It is deleted once the connected members have the batch.
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
-import { dotOfKey, keyOfDot } from '../../../../crdts/records.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { dotOfKey, keyOfDot } from '../../../../crdts/records/records.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../checksummed.ts';
 import type { OwnRuns } from './own-runs.ts';
 

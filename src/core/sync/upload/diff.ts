@@ -2,7 +2,7 @@
  * Encodes a payload as its difference from another: the lengths of their common start and end, and the bytes in between.
  * One keystroke in a long text then takes a few bytes.
  */
-import { concat, Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
+import { concat, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 
 const writer = new Writer();
 

@@ -8,10 +8,10 @@
  * A path that an earlier record of the message has is written as the byte 0xff and that record's distance. The payload of
  * the first dot is then a difference from the first payload of that record. A keystroke thus takes about 30 bytes.
  */
-import { fromByteString, Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
-import { type Actor, NUMBERS_END } from '../../../../crdts/dot.ts';
-import { PATH_BYTES_MAX, type Path } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES, readRecords, type SentRecord, writeRecords } from '../../../../crdts/record.ts';
+import { fromByteString, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { type Actor, NUMBERS_END } from '../../../../crdts/causality/dot.ts';
+import { PATH_BYTES_MAX, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, readRecords, type SentRecord, writeRecords } from '../../../../crdts/records/record.ts';
 import { FRAME_BYTES_MAX } from '../../protocol/messages.ts';
 import { sizeOf } from '../sizes.ts';
 import { diff, patch } from './diff.ts';

@@ -11,17 +11,23 @@
  * An event is forgotten once all connected members have it. Beyond `bytesMax`, the history *overflows*: the replaced
  * events so far are *dropped*, and the upload sends what is left of each batch. No current value is lost.
  */
-import { type Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock, clockOf, dotsOf } from '../../../../crdts/clock.ts';
-import { crc32 } from '../../../../crdts/crc32.ts';
-import type { Actor, Dot } from '../../../../crdts/dot.ts';
-import type { Decision, Edit } from '../../../../crdts/engine.ts';
-import { type Path, SYSTEM } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES, readStoredRecord, without, writeStoredRecord } from '../../../../crdts/record.ts';
-import { dotOfKey, keyOfDot } from '../../../../crdts/records.ts';
-import type { Key } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
-import type { Timestamp } from '../../../../crdts/timestamp.ts';
+import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
+import { crc32 } from '../../../../crdts/encoding/crc32.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
+import type { Decision, Edit } from '../../../../crdts/engine/engine.ts';
+import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import {
+  type Entry,
+  NO_BYTES,
+  readStoredRecord,
+  without,
+  writeStoredRecord,
+} from '../../../../crdts/records/record.ts';
+import { dotOfKey, keyOfDot } from '../../../../crdts/records/records.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
+import type { Timestamp } from '../../../../crdts/causality/timestamp.ts';
 import { NODES } from '../../cluster/node-record.ts';
 import { readChecksummed } from '../checksummed.ts';
 import type { Core } from '../core.ts';

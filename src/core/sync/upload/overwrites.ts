@@ -1,8 +1,8 @@
 /**
  * What a leaf's latest events have replaced, in memory. If a member refuses such an event, these are the values that it
- * puts back. A leader tab needs them to apply the removal of a tab that lags behind (src/browser/shown.ts).
+ * puts back. A leader tab needs them to apply the removal of a tab that lags behind (src/browser/orders/shown.ts).
  */
-import type { Dot } from '../../../../crdts/dot.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
 
 /** A tab usually lags by a few events. */
 const OVERWRITES_MAX = 256;

@@ -5,9 +5,9 @@
  * A restored or copied store also finds there the runs of its other copy, in no useful order. So the store notes which
  * runs it wrote itself, and where they ended. All other events are sent like those of another node.
  */
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock, gapsIn } from '../../../../crdts/clock.ts';
-import type { Actor, Dot } from '../../../../crdts/dot.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock, gapsIn } from '../../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Run } from '../../cluster/node-record.ts';
 import type { Core } from '../core.ts';
 import type { PeerClock } from '../peer-clock.ts';

@@ -6,9 +6,9 @@
  * ⚑ upload-order: the first batch that cannot be taken ends the message. Messages that the leaf sent before it heard of
  * that are refused too.
  */
-import { refuseUnless } from '../../../../crdts/bytes.ts';
-import { isWellFormed } from '../../../../crdts/check.ts';
-import { Clock, type DotSet } from '../../../../crdts/clock.ts';
+import { refuseUnless } from '../../../../crdts/encoding/bytes.ts';
+import { isWellFormed } from '../../../../crdts/records/check.ts';
+import { Clock, type DotSet } from '../../../../crdts/causality/clock.ts';
 import { withChainContext } from '../../../../crdts/types/counter.ts';
 import { writeIds } from '../../protocol/ids.ts';
 import { LINKED_MAX, type Upload } from '../../protocol/messages.ts';

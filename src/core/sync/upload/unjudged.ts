@@ -6,10 +6,10 @@
  *
  *     s j → dots      at most one range for each of the leaf's actors
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
-import { type Engine, isCorruptionError } from '../../../../crdts/engine.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import { type Engine, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { readChecksummed, withChecksum } from '../checksummed.ts';
 import type { OwnRuns } from './own-runs.ts';
 

@@ -13,9 +13,9 @@
  * ⚑ upload-one-judge: of the members that judge its writes, the leaf uploads to one. Another would judge a batch against
  * the later ones that it has from the first. It gets its turn when it has made no progress for `UPLOAD_STALL_MS`.
  */
-import { Clock, clockOf, dotsOf } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Path } from '../../../../crdts/path.ts';
+import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import { MESSAGE_BYTES_MAX } from '../../protocol/messages.ts';
 import type { Core } from '../core.ts';
 import type { Link } from '../link.ts';

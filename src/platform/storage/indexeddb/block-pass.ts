@@ -11,8 +11,8 @@
  *
  * Invariant: the stored segments and the frames still needed give the state of the store at the last durable commit.
  */
-import { KEYS_END } from '../../../../crdts/key-layout.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { soon } from '../../system/timers.ts';
 import type { Database } from './indexeddb-frames.ts';
 import type { Durable, LoadedStore } from './loaded-store.ts';

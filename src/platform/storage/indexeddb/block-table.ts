@@ -2,10 +2,10 @@
  * All segments (segment.ts) of a store in memory, as one sorted table. A read finds its segment and its block by binary
  * search, and decompresses the block unless it is cached. A rewrite encodes only the blocks that change.
  */
-import { copyOf } from '../../../../crdts/bytes.ts';
-import { KEYS_END } from '../../../../crdts/key-layout.ts';
-import { firstIndex } from '../../../../crdts/search.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { copyOf } from '../../../../crdts/encoding/bytes.ts';
+import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';
+import { firstIndex } from '../../../../crdts/ordered/search.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { type Entry, overlaid, TOMBSTONE } from '../wal/overlay.ts';
 import { type Block, blocksOf } from './block.ts';
 import { PlainBlock } from './plain-block.ts';

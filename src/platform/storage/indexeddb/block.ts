@@ -8,8 +8,8 @@
  * hold the dot, and rows differ in their dots but not in the steps between them. These *plain* bytes are then compressed
  * like a message, because neighbours repeat field names and timestamps. plain-block.ts reads a block.
  */
-import { Writer } from '../../../../crdts/bytes.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { compress } from '../../../core/protocol/compression.ts';
 import type { Entry } from '../wal/overlay.ts';
 import { evenGroups } from './even-groups.ts';

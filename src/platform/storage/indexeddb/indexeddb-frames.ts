@@ -16,8 +16,8 @@
  * checks the ownership, so two tabs never write the same log. Over the quota even the owner cannot be written. The first
  * successful append then takes ownership, provided that nothing was written since the store was read.
  */
-import { concat } from '../../../../crdts/bytes.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { concat } from '../../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Durability } from '../contract.ts';
 import { messageOf } from '../refusals.ts';
 import type { Frame } from './rolling-log.ts';
@@ -49,7 +49,7 @@ export type ParentStore = Pick<DatabaseOptions, 'name' | 'storeId'>;
 export type StoreId = string | null;
 
 /**
- * Version 2 has grouped dot-index entries (crdts/dot-index.ts). For a new format, add a version of the frames instead
+ * Version 2 has grouped dot-index entries (crdts/engine/dot-index.ts). For a new format, add a version of the frames instead
  * (rolling-log.ts). An upgrade of the database waits for every hung tab, cannot be cancelled, and blocks all writes.
  */
 const VERSION = 2;

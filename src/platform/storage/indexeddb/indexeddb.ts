@@ -13,8 +13,8 @@
  * Invariant: opening a store takes it over from its previous writer, such as another tab. The new storage contains
  * everything that the previous writer wrote, and is the only writer from then on (indexeddb-frames.ts).
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Key, RangeOptions } from '../../../../crdts/store.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import type { Snapshot, Storage } from '../contract.ts';
 import { BlockPass, type LogSizes } from './block-pass.ts';
 import { type StoreId, Database, type DatabaseOptions } from './indexeddb-frames.ts';

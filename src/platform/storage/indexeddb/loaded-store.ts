@@ -9,10 +9,10 @@
  * Invariant: the blocks hold only durable values.
  * Known limit: a range passes over deleted entries one by one until they are folded.
  */
-import { copyOf } from '../../../../crdts/bytes.ts';
-import { KEYS_END } from '../../../../crdts/key-layout.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
+import { copyOf } from '../../../../crdts/encoding/bytes.ts';
+import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { type Entry, overlaid, TOMBSTONE, visible } from '../wal/overlay.ts';
 import { sizeOfEntry } from './block.ts';
 import { BlockTable } from './block-table.ts';

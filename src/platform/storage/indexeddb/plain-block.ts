@@ -2,9 +2,9 @@
  * A decompressed block (block.ts), ready for reads. Only every eighth key is made into a string. A search finds the
  * nearest of those, and goes on in the bytes.
  */
-import { byteStringAt, Reader } from '../../../../crdts/bytes.ts';
-import { firstIndex } from '../../../../crdts/search.ts';
-import { KEY_BYTES_MAX, type Key } from '../../../../crdts/store.ts';
+import { byteStringAt, Reader } from '../../../../crdts/encoding/bytes.ts';
+import { firstIndex } from '../../../../crdts/ordered/search.ts';
+import { KEY_BYTES_MAX, type Key } from '../../../../crdts/ordered/store.ts';
 import { decompress } from '../../../core/protocol/compression.ts';
 import type { Entry } from '../wal/overlay.ts';
 import { type Block, headBytesOf, sharedLength } from './block.ts';

@@ -17,9 +17,9 @@
  * Invariant: replaying the oldest needed frame and all later ones, over any blocks, gives the state of the store at the
  * last commit.
  */
-import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { KEY_BYTES_MAX, type Key, type OrderedStore } from '../../../../crdts/store.ts';
+import { copyOf, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { KEY_BYTES_MAX, type Key, type OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { LoadedStore } from './loaded-store.ts';
 
 export interface Frame {
@@ -30,7 +30,7 @@ export interface Frame {
 }
 
 const VERSION = 1;
-/** The version of frames once the store has split a large counter (crdts/large-counters.ts). Older code refuses them. */
+/** The version of frames once the store has split a large counter (crdts/engine/large-counters.ts). Older code refuses them. */
 const SPLIT_VERSION = 2;
 /** The version of frames once the store may have blocks. It may also have split counters. */
 const BLOCKS_VERSION = 3;

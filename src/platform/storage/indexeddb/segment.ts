@@ -6,9 +6,9 @@
  *
  * Invariant: the ranges of a store's segments cover all keys exactly once. So a lost segment is detected.
  */
-import { Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
-import { KEYS_END } from '../../../../crdts/key-layout.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { KEYS_END } from '../../../../crdts/engine/key-layout.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import type { Block } from './block.ts';
 import { evenGroups } from './even-groups.ts';
 

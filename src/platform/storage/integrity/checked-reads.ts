@@ -9,8 +9,8 @@
  * Once a leaf page is checked, every key in its range is safe to read. The pages of the last committed state must
  * not be reused until `close`.
  */
-import { firstIndex } from '../../../../crdts/search.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { firstIndex } from '../../../../crdts/ordered/search.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { isKnownHere, LmdbFile } from './lmdb-file.ts';
 import { type Branch, type Step, Walk } from './soundness.ts';
 

@@ -6,10 +6,10 @@
  * The file must not be written meanwhile.
  */
 import { storageClosed, storageReadOnly } from '../refusals.ts';
-import { toByteString } from '../../../../crdts/bytes.ts';
-import type { HearsayError } from '../../../../crdts/error.ts';
-import { firstIndex } from '../../../../crdts/search.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import { firstIndex } from '../../../../crdts/ordered/search.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import type { Storage } from '../contract.ts';
 import { isPackedFormat } from '../packed/keys.ts';
 import { PackedStore } from '../packed/packed-store.ts';

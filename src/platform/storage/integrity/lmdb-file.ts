@@ -10,7 +10,7 @@
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 
 /** The word size of this process, which is 4 for a 32-bit Node on any kernel. */
 export const WORD_BYTES = /64|s390x/.test(process.arch) ? 8 : 4;

@@ -10,7 +10,7 @@
  * If the free list is corrupt too, nothing is recovered, because a freed leaf with old data cannot be told from a
  * current one.
  */
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { type LmdbFile, type Meta, WORD_BYTES, wordAt } from './lmdb-file.ts';
 import { isTreeSound } from './soundness.ts';
 

@@ -9,7 +9,7 @@
  *   every reachable page is in the file.
  * - *Corrupt pages.* `leafRangesOf` walks the tree of records to find the key ranges that invalid pages make unreadable.
  */
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { isKnownHere, LmdbFile, type Meta, type PageNode } from './lmdb-file.ts';
 import { KnownPages, type LostPages, lostPages } from './lost-pages.ts';
 

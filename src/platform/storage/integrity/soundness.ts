@@ -14,7 +14,7 @@
  * Limitation: it does not detect changed bytes inside a value. Those show up when the record is decoded, or in the
  * fingerprint (src/core/repair/guard.ts).
  */
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { idle, soon } from '../../system/timers.ts';
 import {
   HEAD,

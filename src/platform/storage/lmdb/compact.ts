@@ -16,8 +16,8 @@
  */
 import { chmod, mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { Key, OrderedStore } from '../../../../crdts/store.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { noteLeft } from '../integrity/clean-shutdown.ts';
 import type { Storage } from '../contract.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';

@@ -5,7 +5,7 @@
 import { accessSync, type Stats, statfsSync, statSync } from 'node:fs';
 import { constants, mkdir, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { syncDirectory } from '../fsync.ts';
 import { messageOf } from '../refusals.ts';
 import { isFull, storageFull, unreadable } from '../storage-errors.ts';

@@ -12,7 +12,7 @@
  */
 import { constants } from 'node:os';
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Root } from './lmdb-tree.ts';
 import type { Environment, Lmdb } from './platform.ts';
 

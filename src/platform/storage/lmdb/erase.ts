@@ -1,7 +1,7 @@
 /** Removes a store's files, and those of its spaces. The directory stays, and so does everything else in it. */
 import { rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { syncDirectory } from '../fsync.ts';
 import { removePath } from '../held-files.ts';
 import { forgetLeft } from '../integrity/clean-shutdown.ts';

@@ -9,8 +9,8 @@
  *
  *     hearsay 1    no WAL; each dot-index entry is stored separately
  *     hearsay 2    the same, with a WAL that may hold data that LMDB lacks
- *     hearsay 3    an optional WAL, and grouped dot-index entries (crdts/dot-index.ts)
- *     hearsay 4    the same, once a large counter is split (crdts/large-counters.ts)
+ *     hearsay 3    an optional WAL, and grouped dot-index entries (crdts/engine/dot-index.ts)
+ *     hearsay 4    the same, once a large counter is split (crdts/engine/large-counters.ts)
  *     hearsay 5    the same, once spaces are enabled (src/core/spaces/keys.ts)
  *     hearsay 6    the same, once the number of copies has changed: holder lists then name it
  *     hearsay 7    all of that in the packed layout (../packed/packed-store.ts), without spaces
@@ -19,7 +19,7 @@
  * A new store has the packed layout. An older one keeps its layout until it is compacted (compact.ts).
  */
 import { closeSync, openSync, readSync } from 'node:fs';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { FORMAT_KEY, headBytesOf, MAGIC, WORD_BYTES } from '../integrity/lmdb-file.ts';
 import { isPackedFormat } from '../packed/keys.ts';
 import { extentOf, isKnown } from '../integrity/page-check.ts';

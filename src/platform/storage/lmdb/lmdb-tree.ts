@@ -13,8 +13,8 @@
 import { storageClosed, storageReadOnly } from '../refusals.ts';
 import { statSync } from 'node:fs';
 import type { Database, PutOptions, RootDatabase, Transaction } from 'lmdb';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../../crdts/store.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { decodePosition, encodePosition, type CheckpointPosition } from '../wal/log-frames.ts';
 import { KeptFile } from './kept-file.ts';

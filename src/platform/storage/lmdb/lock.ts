@@ -28,7 +28,7 @@ import { mkdtemp, rm, rmdir, symlink, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { removePath } from '../held-files.ts';
 
 export interface DirectoryLock {

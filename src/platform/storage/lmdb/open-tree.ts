@@ -7,8 +7,8 @@
  */
 import { join } from 'node:path';
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
-import { copyOf } from '../../../../crdts/bytes.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { copyOf } from '../../../../crdts/encoding/bytes.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { PageLookahead } from '../integrity/checked-reads.ts';
 import { isAsLeft } from '../integrity/clean-shutdown.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';

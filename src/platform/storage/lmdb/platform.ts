@@ -2,7 +2,7 @@
  * What opening a store needs from the machine: the native lmdb module, the boot id and some sizes. Tests replace them.
  */
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { WORD_BYTES } from '../integrity/lmdb-file.ts';
 import { MAPPED_BYTES_MAX } from '../storage-errors.ts';
 import type { LogPace } from '../wal/logged-storage.ts';

@@ -1,5 +1,5 @@
 /**
- * The short form of a group of the dot index (crdts/dot-index.ts). A group lists the paths of up to 16 consecutive dots.
+ * The short form of a group of the dot index (crdts/engine/dot-index.ts). A group lists the paths of up to 16 consecutive dots.
  * Such a path mostly starts like the one before it, which is in the same row, and ends like an earlier one, which names
  * the same field. After a tag, the short form has for each dot:
  *
@@ -10,7 +10,7 @@
  *
  * A group that would not get shorter is stored as it is. It starts with a slot, which is below both tags.
  */
-import { Writer } from '../../../../crdts/bytes.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
 
 const SHORT = 0xff;
 /** Precedes a value that is no group but starts with a tag, so that any bytes can be stored. */

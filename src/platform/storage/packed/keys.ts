@@ -1,12 +1,12 @@
 /**
- * What the packed layout applies to: which store formats (../lmdb/format.ts), and which two kinds of key (crdts/key-layout.ts,
- * crdts/path.ts). Either kind may follow the prefix of a space's copy (src/core/spaces/keys.ts).
+ * What the packed layout applies to: which store formats (../lmdb/format.ts), and which two kinds of key (crdts/engine/key-layout.ts,
+ * crdts/encoding/path.ts). Either kind may follow the prefix of a space's copy (src/core/spaces/keys.ts).
  *
  *     r shard "0" name 00 "m" …      a record of a map
  *     i shard dot                    a group of the dot index
  */
-import type { Path } from '../../../../crdts/path.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 
 export const isPackedFormat = (format: string): boolean => format === 'hearsay 7' || format === 'hearsay 8';
 

@@ -7,12 +7,12 @@
  *     mask       3 bytes; bit i is set if byte i of the record equals byte i of the record before it
  *     bytes      the record without those bytes
  *
- * A record starts with its causal context, its actor, its event number and its time (crdts/record.ts). The fields of a
+ * A record starts with its causal context, its actor, its event number and its time (crdts/records/record.ts). The fields of a
  * row were mostly written together, so about 19 of those 21 bytes repeat. The encoding does not depend on that: it
  * returns any bytes unchanged.
  */
-import { Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
-import { type StoredRecord, writeStoredRecord } from '../../../../crdts/record.ts';
+import { Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { type StoredRecord, writeStoredRecord } from '../../../../crdts/records/record.ts';
 
 export interface Pack {
   /** Sorted. */

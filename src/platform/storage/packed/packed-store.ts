@@ -19,13 +19,19 @@
  * range yields such a record under the key of the map. Deleting that key drops the pack, which is how the engine
  * recovers (`Engine.shrinkToHeld`).
  */
-import { copyOf, hasPrefix } from '../../../../crdts/bytes.ts';
-import { corruptRecordError } from '../../../../crdts/corruption.ts';
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { StoredRecord } from '../../../../crdts/record.ts';
-import type { RowAccess, RowValues } from '../../../../crdts/row-access.ts';
-import { checkKey, type Key, KEY_BYTES_MAX, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
-import { endOfKeys } from '../../../../crdts/stored-map.ts';
+import { copyOf, hasPrefix } from '../../../../crdts/encoding/bytes.ts';
+import { corruptRecordError } from '../../../../crdts/errors/corruption.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import type { StoredRecord } from '../../../../crdts/records/record.ts';
+import type { RowAccess, RowValues } from '../../../../crdts/rows/row-access.ts';
+import {
+  checkKey,
+  type Key,
+  KEY_BYTES_MAX,
+  type OrderedStore,
+  type RangeOptions,
+} from '../../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { type Entry, overlaid, visible } from '../wal/overlay.ts';
 import { longGroup, shortGroup } from './dot-group.ts';
 import { isGroupKey, mapKeyOf, pathOfKey } from './keys.ts';

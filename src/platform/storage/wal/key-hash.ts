@@ -2,7 +2,7 @@
  * A 32-bit hash of a key, for an in-memory table (pending.ts). Hashes are never stored. Each process uses a
  * random seed, so an attacker cannot prepare colliding keys.
  */
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 
 const SEED = (Math.random() * 2 ** 32) | 0;
 

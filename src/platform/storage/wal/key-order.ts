@@ -14,8 +14,8 @@
  * Source: Idreos, Kersten, Manegold, *Database cracking* (2007). Unlike the paper, this splits at random keys and not
  * at the queried ones.
  */
-import { firstIndex } from '../../../../crdts/search.ts';
-import type { Key } from '../../../../crdts/store.ts';
+import { firstIndex } from '../../../../crdts/ordered/search.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 
 /** A comparison is negative if the first key sorts before the second. */
 export interface NumberedKeys {

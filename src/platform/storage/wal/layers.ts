@@ -2,7 +2,7 @@
  * Combines LMDB with *layers* (pending.ts) for reading. A layer holds, in memory, newer entries that have not reached
  * LMDB yet. In a list of layers, the newest is last.
  */
-import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/store.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import type { Snapshot } from '../contract.ts';
 import { type Entry, overlaid, TOMBSTONE, visible } from './overlay.ts';
 import { Pending } from './pending.ts';

@@ -20,7 +20,7 @@
  * WAL.
  */
 import { crc32 } from 'node:zlib';
-import { Reader, refuseUnless, Writer } from '../../../../crdts/bytes.ts';
+import { Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Pending } from './pending.ts';
 
 /** Eight random bytes, as a byte string. The chance that a stored value contains them is negligible. */

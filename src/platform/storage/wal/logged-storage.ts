@@ -25,9 +25,15 @@
  *   For 5 MB batches of 10 kB values that are inserted and then overwritten, this saves about a third of the CPU time
  *   and of the bytes written.
  */
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import type { RowAccess } from '../../../../crdts/row-access.ts';
-import { checkKey, KEY_BYTES_MAX, type Key, type OrderedStore, type RangeOptions } from '../../../../crdts/store.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import type { RowAccess } from '../../../../crdts/rows/row-access.ts';
+import {
+  checkKey,
+  KEY_BYTES_MAX,
+  type Key,
+  type OrderedStore,
+  type RangeOptions,
+} from '../../../../crdts/ordered/store.ts';
 import { idle, type Timer } from '../../system/timers.ts';
 import type { Snapshot, Storage } from '../contract.ts';
 import type { DiskRoom } from '../disk-room.ts';

@@ -7,7 +7,7 @@
  * An entry is identified by its offset, so it needs no objects of its own. Keeping a string, an array and a Map slot
  * for each entry would take several times the memory, and the garbage collector would copy each of them twice.
  */
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { hashOfKeyIn } from './key-hash.ts';
 import { TOMBSTONE } from './overlay.ts';
 

@@ -11,8 +11,8 @@
  *
  * Invariant: at most half of the slots are in use. Collisions are resolved by linear probing.
  */
-import { copyOf } from '../../../../crdts/bytes.ts';
-import type { Key, RangeOptions } from '../../../../crdts/store.ts';
+import { copyOf } from '../../../../crdts/encoding/bytes.ts';
+import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { hashOfKey } from './key-hash.ts';
 import { KeyOrder, type NumberedKeys } from './key-order.ts';
 import { type Entry, TOMBSTONE } from './overlay.ts';

@@ -10,9 +10,9 @@
  * to checkpoint it, so the snapshot can need a frame that step 1 did not find. The reader then starts again. If the
  * same frame is missing twice in a row, the WAL is corrupt.
  */
-import type { HearsayError } from '../../../../crdts/error.ts';
-import type { RowAccess } from '../../../../crdts/row-access.ts';
-import type { Key, RangeOptions } from '../../../../crdts/store.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { RowAccess } from '../../../../crdts/rows/row-access.ts';
+import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { soon } from '../../system/timers.ts';
 import type { Snapshot, Storage } from '../contract.ts';
 import { packedSnapshot } from '../packed/packed-snapshot.ts';

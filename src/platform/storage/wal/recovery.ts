@@ -11,7 +11,7 @@
  * Recovery discards the frames after such a gap. Their numbers must not be reused, because a read-only view may have
  * seen those frames. In this case recovery therefore checkpoints and deletes the WAL before the store opens.
  */
-import { hasCode } from '../../../../crdts/error.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
 import type { LogFiles } from './log-files.ts';
 import { type Logged, type CheckpointPosition, readLogged } from './log-frames.ts';
 import { moveInto } from './checkpoint.ts';

@@ -2,8 +2,8 @@
  * The interface of the ordered store behind the write-ahead log (WAL). LMDB implements it. Tests substitute a disk that
  * can lose power.
  */
-import type { HearsayError } from '../../../../crdts/error.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { Snapshot } from '../contract.ts';
 import type { CheckpointPosition } from './log-frames.ts';
 import type { Entry } from './overlay.ts';

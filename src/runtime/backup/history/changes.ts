@@ -2,13 +2,13 @@
  * Lists the records whose values differ between a backup and the present. It compares contents, because clocks no longer
  * show a delete once its tombstone is collected.
  */
-import type { Engine } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { isPresent } from '../../../../crdts/host.ts';
-import { endOfPrefix, keyRange, type Path, parsePath, typeOf } from '../../../../crdts/path.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { stockPrefix, stockRecordAt } from '../../../../crdts/stock-path.ts';
-import { isStockFlag } from '../../../../crdts/stock-records.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { isPresent } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, keyRange, type Path, parsePath, typeOf } from '../../../../crdts/encoding/path.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { stockPrefix, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, rivals } from '../../../../crdts/types/register.ts';
 import type { RecordReader } from '../../files/stored-contents.ts';

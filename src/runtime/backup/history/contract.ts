@@ -1,5 +1,5 @@
 /** What a member reports about the backups that it takes by itself, and about what they bring back. */
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 
 export interface KeptBackup {
   /** 32 hexadecimal digits. */

@@ -5,15 +5,15 @@
  * the key was lost. Restoring every backup would take hours. So each chain is replayed once, in memory, with only the
  * dots under the prefix and without their values.
  */
-import { copyFilter } from '../../../../crdts/deadline.ts';
-import { isDeadlinePath } from '../../../../crdts/deadline-path.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { documentOf, isMarker } from '../../../../crdts/chunk-path.ts';
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
-import { isPresent } from '../../../../crdts/host.ts';
-import { keyPrefixOf, type Path, PATH_BYTES_MAX, typeOf } from '../../../../crdts/path.ts';
-import { type Entry, isExpired, ofKind } from '../../../../crdts/record.ts';
-import { isLedgerPath } from '../../../../crdts/stock-path.ts';
+import { copyFilter } from '../../../../crdts/deadlines/deadline.ts';
+import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { documentOf, isMarker } from '../../../../crdts/documents/chunk-path.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import { isPresent } from '../../../../crdts/handles/host.ts';
+import { keyPrefixOf, type Path, PATH_BYTES_MAX, typeOf } from '../../../../crdts/encoding/path.ts';
+import { type Entry, isExpired, ofKind } from '../../../../crdts/records/record.ts';
+import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { shardOf } from '../../../core/cluster/placement.ts';
 import { sha256 } from '../../../platform/system/hash.ts';

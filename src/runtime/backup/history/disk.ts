@@ -10,7 +10,7 @@
  */
 import { readFile, realpath, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { syncDirectory, syncFile } from '../../../platform/storage/fsync.ts';
 import { renamePath } from '../../../platform/storage/held-files.ts';
 import { messageOf } from '../../../platform/storage/refusals.ts';

@@ -4,19 +4,19 @@
  * A key was deleted if it has lost all records that it had, whatever was added to it since. A row of a collection was
  * deleted if it has lost its `id`, which only an insert writes. What is absent inside any other key is taken for an edit.
  *
- * The edits are those of an undo (crdts/restore.ts). A restored value loses to any concurrent write, and a restored counter
+ * The edits are those of an undo (crdts/records/restore.ts). A restored value loses to any concurrent write, and a restored counter
  * names the additions that it brings back. So two members may restore the same record.
  */
-import { toByteString } from '../../../../crdts/bytes.ts';
-import { documentOf, markerPath } from '../../../../crdts/chunk-path.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import { isPresent } from '../../../../crdts/host.ts';
-import { endOfPrefix, keyPrefixOf, nameAt, type Path, TYPE_BYTES, typeOf } from '../../../../crdts/path.ts';
-import { type Entry, expiryOf, ofKind } from '../../../../crdts/record.ts';
-import { restoreCounter, restoreRival, restoreSpans, restoreValue } from '../../../../crdts/restore.ts';
-import { ID_SUFFIX, PURGED_SUFFIX, REMAINS_SUFFIXES, TRASHED_SUFFIX } from '../../../../crdts/row-layout.ts';
-import { Ledger } from '../../../../crdts/stock-ledger.ts';
-import { stockRecordAt } from '../../../../crdts/stock-path.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { documentOf, markerPath } from '../../../../crdts/documents/chunk-path.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { isPresent } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, keyPrefixOf, nameAt, type Path, TYPE_BYTES, typeOf } from '../../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf, ofKind } from '../../../../crdts/records/record.ts';
+import { restoreCounter, restoreRival, restoreSpans, restoreValue } from '../../../../crdts/records/restore.ts';
+import { ID_SUFFIX, PURGED_SUFFIX, REMAINS_SUFFIXES, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { type Span, spansOf } from '../../../../crdts/types/counter-links.ts';
 import { registerValue, rivals } from '../../../../crdts/types/register.ts';

@@ -4,7 +4,7 @@
  * The interval is measured by the monotonic clock, so a wall clock that is set back stops nothing. The wall clock counts
  * too, because the monotonic one stands still while a machine sleeps, and does not span a restart.
  */
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { messageOf, storeClosed } from '../../../platform/storage/refusals.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { Logger } from '../../node/logger.ts';

@@ -14,7 +14,7 @@ import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { mkdir, open, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { syncDirectory } from '../../../platform/storage/fsync.ts';
 import { removePath, renamePath } from '../../../platform/storage/held-files.ts';
 import type { Logger } from '../../node/logger.ts';

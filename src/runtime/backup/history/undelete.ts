@@ -7,14 +7,21 @@
  * A *note* remembers the backup that was last used for a prefix. Without it, repeating the command would find the
  * delete before the mistake, and undo that too. Marks and notes are system records, so other members see them.
  */
-import { DeadlineHost } from '../../../../crdts/deadline-host.ts';
-import { copyFilter, deadlineOf } from '../../../../crdts/deadline.ts';
-import { deadlinePath } from '../../../../crdts/deadline-path.ts';
-import type { Edit, Engine } from '../../../../crdts/engine.ts';
-import type { Host } from '../../../../crdts/host.ts';
-import { endOfPrefix, keyPrefixOf, keysPrefix, nameAt, type Path, TYPE_BYTES } from '../../../../crdts/path.ts';
-import { type Entry, expiryOf } from '../../../../crdts/record.ts';
-import { restoreRival, restoreValue } from '../../../../crdts/restore.ts';
+import { DeadlineHost } from '../../../../crdts/deadlines/deadline-host.ts';
+import { copyFilter, deadlineOf } from '../../../../crdts/deadlines/deadline.ts';
+import { deadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import type { Host } from '../../../../crdts/handles/host.ts';
+import {
+  endOfPrefix,
+  keyPrefixOf,
+  keysPrefix,
+  nameAt,
+  type Path,
+  TYPE_BYTES,
+} from '../../../../crdts/encoding/path.ts';
+import { type Entry, expiryOf } from '../../../../crdts/records/record.ts';
+import { restoreRival, restoreValue } from '../../../../crdts/records/restore.ts';
 import { decodeValue, registerValue, removeRecord, rivals, setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';

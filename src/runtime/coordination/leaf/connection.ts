@@ -2,7 +2,7 @@
  * A leaf's agreement connection to one member (src/core/protocol/agreement-leaf.ts). It closes when it has been idle for a
  * while, and when the member is silent. Silence is counted in ticks, so that a pause of this process blames no member.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import {
   AGREEMENT_QUERY,
   classOf,

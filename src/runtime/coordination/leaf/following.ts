@@ -1,5 +1,5 @@
 /** Keeps one range of a leaf's view current, through one member after another, until it is stopped. */
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { Rows } from '../../../core/agreement/table-rows.ts';
 import { TABLE_BYTES_MAX } from '../../../core/protocol/agreement.ts';
 import type { RowRange, ViewedRows } from '../../../core/protocol/agreement.ts';

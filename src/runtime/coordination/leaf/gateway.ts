@@ -1,5 +1,5 @@
 /** The gateway of a leaf, or of one tab of a page. It connects to a member on first use. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { changesBetween } from '../../../core/agreement/table-rows.ts';
 import { checkRange } from '../../../core/protocol/agreement-check.ts';
 import { checkRequest } from '../../../core/protocol/agreement-codec.ts';

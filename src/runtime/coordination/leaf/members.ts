@@ -2,7 +2,7 @@
  * Keeps one connection to a member while a leaf needs it, and moves to another member when that one fails. It follows the
  * store's status: a leaf without a sync link is offline, and dials nobody.
  */
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { Changes } from '../../../platform/system/changes.ts';
 import type { Timers } from '../../../platform/system/timers.ts';
 import type { DialOnce } from '../../../platform/transport/contract.ts';

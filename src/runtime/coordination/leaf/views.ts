@@ -4,7 +4,7 @@
  *
  * The view is a cache. A failure to load or save it costs only offline reads, and is not reported.
  */
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { bytesOf, isInRange, keyOf } from '../../../core/agreement/table-rows.ts';
 import { readList, readRow, writeList, writeRow } from '../../../core/protocol/agreement-codec.ts';
 import { readRange, writeRange } from '../../../core/protocol/agreement-leaf.ts';

@@ -12,7 +12,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { AppClaims } from '../../../core/cluster/grants.ts';
 import { isRevoked, USER_TOKEN_MS_MAX } from '../../../core/cluster/revocations.ts';
 import { createToken, issueUserToken, isUser } from '../../../platform/auth/issuer.ts';

@@ -17,7 +17,7 @@ import {
   type JWTVerifyOptions,
   type ProtectedHeaderParameters,
 } from 'jose';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { USER_TOKEN_MS_MAX } from '../../../core/cluster/revocations.ts';
 import { isUser } from '../../../platform/auth/issuer.ts';
 import { quoted } from './fetch-keys.ts';

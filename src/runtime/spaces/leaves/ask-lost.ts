@@ -1,5 +1,5 @@
 /** The asking side of protocol/lost-spaces.ts, for a leaf and for the member that asks holders on its behalf. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { decodeLosses, encodeNames, type Loss } from '../../../core/protocol/lost-spaces.ts';
 import { idle } from '../../../platform/system/timers.ts';
 import type { Connection } from '../../../platform/transport/contract.ts';

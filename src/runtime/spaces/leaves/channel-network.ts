@@ -7,7 +7,7 @@
  * An earlier release has neither channels nor those quorums. The space dials such a member with a connection of its own.
  * If it reaches such a holder, it connects through the other links too.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { Connection, Dial, DialOnce } from '../../../platform/transport/contract.ts';
 import { ended, NEVER_DIALLED, opened, REDIAL_CAP_MS } from '../../../platform/transport/redial.ts';

@@ -2,7 +2,7 @@
  * Dials a member for a leaf that was opened with `space`, and exchanges the preamble (protocol/space-preamble.ts). The
  * dial succeeds only once a holder has answered, so the leaf's replica never sees any other connection.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { NO_ACCESS, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import {
   decodeAccess,

@@ -7,7 +7,7 @@
  *
  * A token that does not list the space takes nothing away, because `authorize` may grant it.
  */
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { Grant } from '../../../core/cluster/grants.ts';
 import { grantIn, grantWith, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { decodeAccess, encodeAccess } from '../../../core/protocol/space-preamble.ts';

@@ -4,7 +4,7 @@
  *
  * Invariant: a space is reported as lost or deleted only if that is certain. `Partial` only makes the device sync it.
  */
-import { HearsayError, hasCode } from '../../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { grantIn, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { isSpaceName } from '../../../core/cluster/space-name.ts';
 import { decodeNames, encodeLosses, type Loss } from '../../../core/protocol/lost-spaces.ts';

@@ -4,7 +4,7 @@
  *
  * Limits: the leaf's connection bounds what is queued for the leaf, and `BUFFER_BYTES_MAX` what is queued for the holder.
  */
-import { decodeUtf8, encodeUtf8 } from '../../../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
 import type { Grant } from '../../../core/cluster/grants.ts';
 import { isSpaceName } from '../../../core/cluster/space-name.ts';
 import { FRAME_BYTES_MAX } from '../../../core/protocol/messages.ts';

@@ -12,7 +12,7 @@
  *
  * Limits: the port limits the connections that it accepts. A holder also takes up to `connectionsMax` relayed leaves.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
 import { spaceNotCovered } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';

@@ -4,7 +4,7 @@
  *
  * A page loads this file on demand.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { ASK_AGAIN, DOUBT_QUERY, type Loss, LOST_QUERY, NAMES_MAX } from '../../../core/protocol/lost-spaces.ts';
 import { openChannel } from '../../mesh/channel-dial.ts';
 import type { DialledLink, Mesh } from '../../mesh/mesh.ts';

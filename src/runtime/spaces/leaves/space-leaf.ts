@@ -9,7 +9,7 @@
  * has ever seen, a member that lost its disk or a restored cluster could lock it out for good.
  */
 
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { MemberEntry } from '../../../core/cluster/membership.ts';
 import { grantIn, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';

@@ -4,7 +4,7 @@
  *
  * The leaf has no membership table, so the member that it has dialled keeps this list up to date (server.ts).
  */
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { decodeMembers, type Holder } from '../../../core/protocol/space-preamble.ts';
 import { idle } from '../../../platform/system/timers.ts';
 import type { Mesh } from '../../mesh/mesh.ts';

@@ -4,9 +4,9 @@
  *
  * Members that have the function renew the record. So it expires a week after the last of them has stopped.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Path } from '../../../../crdts/path.ts';
-import { expiryOf } from '../../../../crdts/record.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { expiryOf } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { REVOKED } from '../../../core/cluster/revocations.ts';
 import type { Node } from '../../node/node.ts';

@@ -5,7 +5,7 @@
  * Users take turns, and each has a few calls running at most. Each also has a budget of questions, which refills slowly
  * (a token bucket). It lets a user with a thousand spaces ask about all of them at once.
  */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import type { Logger } from '../../node/logger.ts';
 import { type Authorize, type AuthorizeRequest, accessFrom } from './authorize.ts';

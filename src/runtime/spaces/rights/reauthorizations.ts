@@ -5,11 +5,11 @@
  *
  * A record outlives every answer that was cached before it, and then expires. There is one per user and space.
  */
-import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import type { Engine } from '../../../../crdts/engine.ts';
-import { hasCode } from '../../../../crdts/error.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/path.ts';
-import { ofKind, type StoredRecord } from '../../../../crdts/record.ts';
+import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import { ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { REVOKED } from '../../../core/cluster/revocations.ts';
 import type { Node } from '../../node/node.ts';

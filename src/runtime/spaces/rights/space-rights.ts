@@ -12,8 +12,8 @@
  * An answer is not used if its question began before a `reauthorize` that this member knows of.
  */
 import { createHash } from 'node:crypto';
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { Path } from '../../../../crdts/path.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { AppClaims, Grant } from '../../../core/cluster/grants.ts';
 import { holdsAll } from '../../../core/cluster/prefixes.ts';
 import {

@@ -4,14 +4,14 @@
  *
  * Known limit: tabs are always visible, and are never frozen or told that they will close.
  */
-import type { Engine } from '../../../../crdts/engine.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
 import type { Platform } from '../../../api/store/platform.ts';
 import type { Store } from '../../../api/store/store.ts';
 import type { Upload } from '../../../app/files/outbox.ts';
 import { databaseNameOf } from '../../../app/files/page-database.ts';
 import { openOn, PAGE } from '../../../browser/open.ts';
-import { nameInSpace } from '../../../browser/space-names.ts';
-import type { Order, ToLeader } from '../../../browser/tabs.ts';
+import { nameInSpace } from '../../../browser/spaces/space-names.ts';
+import type { Order, ToLeader } from '../../../browser/tabs/tabs.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import type { Line } from '../network.ts';
 import type { Process } from '../scheduler.ts';
@@ -24,9 +24,9 @@ import { KEY_RANGES } from './table.ts';
 /** A page loads these on demand. Reading their files during a run would take real time. */
 export const preloadPage = (): Promise<unknown> =>
   Promise.all([
-    import('../../../browser/seal.ts'),
-    import('../../../browser/space.ts'),
-    import('../../../browser/agreement.ts'),
+    import('../../../browser/sign-in/seal.ts'),
+    import('../../../browser/spaces/space.ts'),
+    import('../../../browser/store/agreement.ts'),
     import('../../../browser/spaces/spaces.ts'),
     import('../../../browser/spaces/outbox-upload.ts'),
   ]);

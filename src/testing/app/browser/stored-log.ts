@@ -1,5 +1,5 @@
 /** Reads what is durable of one space in a simulated browser, without the help of any tab. */
-import { Engine } from '../../../../crdts/engine.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
 import { RollingLog } from '../../../platform/storage/indexeddb/rolling-log.ts';
 import { LoadedStore } from '../../../platform/storage/indexeddb/loaded-store.ts';
 import { Segment } from '../../../platform/storage/indexeddb/segment.ts';

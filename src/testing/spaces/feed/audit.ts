@@ -7,9 +7,9 @@
  *
  * The counters `g…` only grow. Each key `t…` is set once, and deleted at most once.
  */
-import { Engine } from '../../../../crdts/engine.ts';
-import { Handles } from '../../../../crdts/handles.ts';
-import { keyRange, nameAt } from '../../../../crdts/path.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { Handles } from '../../../../crdts/handles/handles.ts';
+import { keyRange, nameAt } from '../../../../crdts/encoding/path.ts';
 import type { FeedChange } from '../../../core/feed/change.ts';
 import type { Level } from '../../../core/quorum/levels.ts';
 import { failure } from '../../kit/failure.ts';

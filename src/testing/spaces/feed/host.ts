@@ -5,10 +5,10 @@
  * of a feed are stored by real replicas and quorums, and suffer the same faults as the data.
  */
 import { setMaxListeners } from 'node:events';
-import type { Clock } from '../../../../crdts/clock.ts';
-import { PATHS_END } from '../../../../crdts/engine.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { keysPrefix, type Path } from '../../../../crdts/path.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { PATHS_END } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { keysPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { Retention } from '../../../core/feed/retention.ts';
 import { hex, type Now, type RequestId } from '../../../core/protocol/terms.ts';
 import type { IsUnread } from '../../../core/replica/contract.ts';

@@ -1,5 +1,5 @@
 /** One feed in a simulated cluster: its hosts on the members, its consumers' shared storage, and the checks at the end. */
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { abortWith, unlessAborted } from '../../../platform/system/abort.ts';
 import type { FeedBatch, FeedScope, FeedSession, SessionOptions } from '../../../runtime/feed/contract.ts';
 import type { FeedLimits } from '../../../runtime/feed/member.ts';

@@ -5,7 +5,7 @@
 import 'fake-indexeddb/auto';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { collection, counter, defineCollection, field, set } from '../../../../src/app/collections/index.ts';
 import { live, undoHistory } from '../../../../src/app/live/index.ts';

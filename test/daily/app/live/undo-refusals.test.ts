@@ -18,7 +18,7 @@ import { type UndoOptions, undoHistory } from '../../../../src/app/live/index.ts
 import { GroupCommit } from '../../../../src/runtime/node/group-commit.ts';
 import { History } from '../../../../src/core/sync/upload/history.ts';
 import { Node } from '../../../../src/runtime/node/node.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { runs } from '../../../support/effort.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openLeaf, openProxied } from '../../../support/files.ts';

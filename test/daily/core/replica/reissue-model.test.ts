@@ -5,10 +5,10 @@
  * Every short story runs in the simulator, on a row of its own.
  */
 import { expect, test } from 'vitest';
-import { keyPrefix, type Path, typed } from '../../../../crdts/path.ts';
-import { ofKind } from '../../../../crdts/record.ts';
-import { restoreValue } from '../../../../crdts/restore.ts';
-import { suffixOf } from '../../../../crdts/row-layout.ts';
+import { keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { ofKind } from '../../../../crdts/records/record.ts';
+import { restoreValue } from '../../../../crdts/records/restore.ts';
+import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { removeRecord } from '../../../../crdts/types/register.ts';
 import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.ts';
 import { isThorough } from '../../../support/effort.ts';

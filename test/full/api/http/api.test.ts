@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { createApi } from '../../../../src/api/http/api.ts';
 import { isOnThisMachine, isOwnHost, refusalOfUpgrade } from '../../../../src/api/http/server/browsers.ts';
 import { Frames } from '../../../../src/api/http/streams/frames.ts';

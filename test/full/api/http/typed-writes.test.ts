@@ -1,7 +1,7 @@
 /** Writes over HTTP under a described collection: the app shows what was confirmed, or the error names the row and field. */
 import { describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { type BatchOperation, Client } from '../../../../src/api/client/index.ts';
 import { toJson } from '../../../../src/api/http/json.ts';
 import { schemaOf } from '../../../../src/api/types/api-schema.ts';

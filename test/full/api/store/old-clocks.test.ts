@@ -2,9 +2,9 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { Engine } from '../../../../crdts/engine.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { restore, type Store } from '../../../../src/index.ts';
 import { encodeSession } from '../../../../src/core/quorum/session.ts';

@@ -1,7 +1,7 @@
 /** A member's own corruption is no reason to refuse a write. */
 import { expect, test } from 'vitest';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import { fieldPrefix, keyPrefix, typed } from '../../../../crdts/path.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { fieldPrefix, keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { issueToken } from '../../../../src/platform/auth/issuer.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';

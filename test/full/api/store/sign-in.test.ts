@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { issueToken } from '../../../../src/platform/auth/issuer.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';

@@ -2,8 +2,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { Commit } from '../../../../src/runtime/node/group-commit.ts';
 import { Write } from '../../../../src/runtime/node/write.ts';
 import { open as openInPage } from '../../../../src/browser/open.ts';

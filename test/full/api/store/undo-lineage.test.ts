@@ -1,8 +1,8 @@
 /** The notes about undos that release 0.2.0 has stored, or that its follower tabs send. */
 import { expect, test } from 'vitest';
-import { encodeUtf8 } from '../../../../crdts/bytes.ts';
-import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/path.ts';
-import { keyOfNumber } from '../../../../crdts/records.ts';
+import { encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
+import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { keyOfNumber } from '../../../../crdts/records/records.ts';
 import { runsOf } from '../../../../src/api/store/space/undo-lineage.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import { generateKey, issueToken } from '../../../../src/index.ts';

@@ -2,11 +2,11 @@
 import 'fake-indexeddb/auto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import { ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { type RefusedActions, refusedActions, type UnsavedFile } from '../../../../src/app/accounts/index.ts';
 import { collection, defineCollection, defineRules, defineSchema } from '../../../../src/app/collections/index.ts';
-import { OrphanFiles } from '../../../../src/app/collections/orphan-files.ts';
+import { OrphanFiles } from '../../../../src/app/collections/orphans/orphan-files.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';

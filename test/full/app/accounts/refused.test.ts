@@ -1,7 +1,7 @@
 /** Refused work is handed back whole, once per action, and before the store says that it is saved. */
 import { expect, test } from 'vitest';
-import { endOfPrefix } from '../../../../crdts/path.ts';
-import { liveEntries } from '../../../../crdts/record.ts';
+import { endOfPrefix } from '../../../../crdts/encoding/path.ts';
+import { liveEntries } from '../../../../crdts/records/record.ts';
 import { describeWithheld, refusedActions, refusedWrites, withheldWrites } from '../../../../src/app/accounts/index.ts';
 import { issueToken } from '../../../../src/platform/auth/issuer.ts';
 import { NOTICES } from '../../../../src/core/cluster/notices.ts';

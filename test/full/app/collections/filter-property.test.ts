@@ -13,7 +13,7 @@ import {
   startsWith,
 } from '../../../../src/app/collections/index.ts';
 import { Keeper } from '../../../../src/app/collections/indexes/keeper.ts';
-import { keyOfQuery } from '../../../../src/app/collections/query-key.ts';
+import { keyOfQuery } from '../../../../src/app/collections/queries/query-key.ts';
 import { runs } from '../../../support/effort.ts';
 import { indexed, indexKeysOf } from '../../../support/indexes.ts';
 import { afterEachTidy, openStore, temporaryDir, tidy } from '../../../support/stores.ts';

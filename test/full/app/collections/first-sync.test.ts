@@ -1,6 +1,6 @@
 /** The cost of a leaf's first sync. Each edited row leaves a gap in the clocks until the round completes. */
 import { expect, test } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
 import { collection, defineCollection, field } from '../../../../src/app/collections/index.ts';
 import { openLeaf, openMember } from '../../../support/files.ts';
 import { afterEachTidy } from '../../../support/stores.ts';

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { collection, counter, defineCollection, field } from '../../../../src/app/collections/index.ts';
 import { Keeper } from '../../../../src/app/collections/indexes/keeper.ts';
 import { PartReader, kindOf, partOf } from '../../../../src/app/collections/indexes/keys.ts';
-import { compareRaw, orderOfValues } from '../../../../src/app/collections/sorting.ts';
+import { compareRaw, orderOfValues } from '../../../../src/app/collections/queries/sorting.ts';
 import type { Store, Value } from '../../../../src/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { indexed } from '../../../support/indexes.ts';

@@ -1,8 +1,8 @@
 /** Defaults and restored values beside concurrent edits, on real leaves and a member. */
 import { describe, expect, test } from 'vitest';
-import { endOfPrefix, typeOf } from '../../../../crdts/path.ts';
-import { ofKind } from '../../../../crdts/record.ts';
-import { restoreCounter, restoreValue } from '../../../../crdts/restore.ts';
+import { endOfPrefix, typeOf } from '../../../../crdts/encoding/path.ts';
+import { ofKind } from '../../../../crdts/records/record.ts';
+import { restoreCounter, restoreValue } from '../../../../crdts/records/restore.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';

@@ -707,7 +707,7 @@ test('a bundle with a client and a collection has no replica, storage or transpo
   );
   expect(modules.some((id) => id.endsWith('remote-collection.ts'))).toBe(true);
   const heavy =
-    /crdts\/(engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node\/(?!limits)|mesh)|platform\/(storage|transport)|node_modules|node:/;
+    /crdts\/(engine\/engine|replica)\.ts|replica\/replica\.ts|src\/runtime\/(node\/(?!limits)|mesh)|platform\/(storage|transport)|node_modules|node:/;
   expect(modules.filter((id) => heavy.test(id))).toEqual([]);
   const bytes = output.reduce((sum, chunk) => sum + ('code' in chunk ? gzipSync(chunk.code).length : 0), 0);
   expect(bytes).toBeLessThan(105_000);

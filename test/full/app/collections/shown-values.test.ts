@@ -13,7 +13,7 @@ import {
   type Fields,
   set,
 } from '../../../../src/app/collections/index.ts';
-import type { Validator } from '../../../../src/app/collections/validator.ts';
+import type { Validator } from '../../../../src/app/collections/schema/validator.ts';
 import type { Store, Value } from '../../../../src/index.ts';
 import { openPair } from '../../../support/pair.ts';
 import { afterEachTidy, codeThrown, later, openStore } from '../../../support/stores.ts';

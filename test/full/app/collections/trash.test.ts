@@ -3,9 +3,9 @@ import 'fake-indexeddb/auto';
 import { writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { overwrite, removeRecord } from '../../../../crdts/types/register.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import {
@@ -20,7 +20,7 @@ import {
   schemaRule,
   unique,
 } from '../../../../src/app/collections/index.ts';
-import { OrphanRows } from '../../../../src/app/collections/orphan-rows.ts';
+import { OrphanRows } from '../../../../src/app/collections/orphans/orphan-rows.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
-import { DocumentLog } from '../../../../crdts/document-log.ts';
+import { DocumentLog } from '../../../../crdts/documents/document-log.ts';
 import { document } from '../../../../src/app/documents/automerge.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import type { OpenOptions, Store } from '../../../../src/index.ts';

@@ -3,7 +3,7 @@
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
-import { DocumentLog } from '../../../../crdts/document-log.ts';
+import { DocumentLog } from '../../../../crdts/documents/document-log.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { document } from '../../../../src/app/documents/automerge.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';

@@ -4,8 +4,8 @@
  */
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
-import { keyPrefix } from '../../../../crdts/path.ts';
-import { fromByteString } from '../../../../crdts/bytes.ts';
+import { keyPrefix } from '../../../../crdts/encoding/path.ts';
+import { fromByteString } from '../../../../crdts/encoding/bytes.ts';
 import { presence } from '../../../../src/app/documents/presence.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { type OpenOptions, open, type Store } from '../../../../src/index.ts';

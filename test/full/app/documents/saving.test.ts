@@ -3,7 +3,7 @@ import * as Automerge from '@automerge/automerge';
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
-import { DocumentLog } from '../../../../crdts/document-log.ts';
+import { DocumentLog } from '../../../../crdts/documents/document-log.ts';
 import { document } from '../../../../src/app/documents/automerge.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { open, type Store } from '../../../../src/index.ts';

@@ -2,8 +2,8 @@
 import 'fake-indexeddb/auto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { SYSTEM } from '../../../../crdts/path.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';

@@ -6,12 +6,12 @@ import type { ExplainedRecord, FindOptions, Found } from '../../../../src/core/i
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Clock, dotsOf } from '../../../../crdts/clock.ts';
-import { formatDot } from '../../../../crdts/dot.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, parsePath } from '../../../../crdts/path.ts';
-import { PATHS_END } from '../../../../crdts/engine.ts';
-import { EMPTY_RECORD, type Entry } from '../../../../crdts/record.ts';
+import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
+import { formatDot } from '../../../../crdts/causality/dot.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, parsePath } from '../../../../crdts/encoding/path.ts';
+import { PATHS_END } from '../../../../crdts/engine/engine.ts';
+import { EMPTY_RECORD, type Entry } from '../../../../crdts/records/record.ts';
 import { encodeValue, setRegister } from '../../../../crdts/types/register.ts';
 import { OPERATIONS } from '../../../../src/core/cluster/grants.ts';
 import { clockReport } from '../../../../src/core/inspect/clocks.ts';

@@ -6,9 +6,9 @@
  */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { compact, type ExportedItem, open, openReadOnly, type Store, type WatchChange } from '../../../../src/index.ts';
 import { FaultStorage } from '../../../support/fault-storage.ts';

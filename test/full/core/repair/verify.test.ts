@@ -1,14 +1,14 @@
 /** Verify and repair on connected replicas. Each kind of corruption is identified, and repaired from a peer. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
-import { type Actor } from '../../../../crdts/dot.ts';
-import { Engine, keyOfNumber } from '../../../../crdts/engine.ts';
-import type { MemoryStore } from '../../../../crdts/memory.ts';
-import { elementPath, keyPrefix, type Path, SYSTEM, typed } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES, readStoredRecord, writeStoredRecord } from '../../../../crdts/record.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import { keyOfDot } from '../../../../crdts/records.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { type Actor } from '../../../../crdts/causality/dot.ts';
+import { Engine, keyOfNumber } from '../../../../crdts/engine/engine.ts';
+import type { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { elementPath, keyPrefix, type Path, SYSTEM, typed } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, readStoredRecord, writeStoredRecord } from '../../../../crdts/records/record.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { keyOfDot } from '../../../../crdts/records/records.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { bucketOf } from '../../../../src/core/repair/fingerprint.ts';
 import { corruptionOf } from '../../../../src/core/inspect/corruption.ts';

@@ -1,7 +1,7 @@
 /** A member postpones refusals while their notices are on the way. That must not make the leaf give up its upload. */
 import { expect, test } from 'vitest';
-import { corruptRecordError } from '../../../../crdts/corruption.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { corruptRecordError } from '../../../../crdts/errors/corruption.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import type { ReadingRule, Rule } from '../../../../src/core/replica/rules/rule.ts';

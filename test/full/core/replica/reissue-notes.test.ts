@@ -1,6 +1,6 @@
 /** Members store and replicate the notes about their reissues of overridden values, so other releases read those fields. */
 import { expect, test } from 'vitest';
-import { endOfPrefix, SYSTEM } from '../../../../crdts/path.ts';
+import { endOfPrefix, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import { generateKey, issueToken } from '../../../../src/index.ts';
 import { engineOf } from '../../../../src/testing/app/ledger.ts';

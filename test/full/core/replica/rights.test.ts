@@ -1,7 +1,7 @@
 /** A leaf whose token changes. Rules and states: src/core/replica/leaves/holding.ts and withholding.ts. */
 import { describe, expect, it } from 'vitest';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, keyRange } from '../../../../crdts/path.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, keyRange } from '../../../../crdts/encoding/path.ts';
 import { withheldIn } from '../../../../src/api/store/space/withheld-items.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';

@@ -1,6 +1,6 @@
 /** Nodes without a cluster key become one cluster in any order of starting, and established clusters stay apart. */
 import { describe, expect, test } from 'vitest';
-import { MemoryStore } from '../../../../crdts/memory.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import type { LinkId, Role } from '../../../../src/core/protocol/terms.ts';
 import { runs } from '../../../support/effort.ts';
 import { type Sent, type WireNode, World } from '../../../support/wire.ts';

@@ -1,11 +1,11 @@
 /** The keeper of stocks on real replicas with a manual clock: single situations, and a seeded simulation. */
 import { describe, expect, test } from 'vitest';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import { linePath } from '../../../../crdts/stock-path.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { linePath } from '../../../../crdts/stocks/stock-path.ts';
 import { addToCounter, resetCounter } from '../../../../crdts/types/counter.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import { holderOf } from '../../../../src/core/inspect/stocks.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';

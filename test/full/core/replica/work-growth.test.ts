@@ -1,10 +1,10 @@
 /** The work that a peer's input causes grows no faster than the input. */
 import { describe, expect, it } from 'vitest';
-import { Writer } from '../../../../crdts/bytes.ts';
-import { slotPath } from '../../../../crdts/chunk-path.ts';
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
-import { elementPath, fieldPrefix, keyPrefix, type Path, typed } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES, type SentRecord, writeStoredRecord } from '../../../../crdts/record.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import { slotPath } from '../../../../crdts/documents/chunk-path.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import { elementPath, fieldPrefix, keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, type SentRecord, writeStoredRecord } from '../../../../crdts/records/record.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { encodeRuns, pathOfNode } from '../../../../src/core/cluster/node-record.ts';
 import { differences } from '../../../../src/core/inspect/differences.ts';

@@ -1,9 +1,9 @@
 /** A first sync is compressed for peers that can read it, and goes on where it was interrupted. */
 import { describe, expect, test } from 'vitest';
-import { Writer } from '../../../../crdts/bytes.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import { type SentRecord, writeRecords } from '../../../../crdts/record.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { type SentRecord, writeRecords } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { compress } from '../../../../src/core/protocol/compression.ts';

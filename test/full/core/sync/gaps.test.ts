@@ -3,8 +3,8 @@
  * and nothing else may grow with their number.
  */
 import { describe, expect, test } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import { PATHS_END } from '../../../../crdts/engine.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { PATHS_END } from '../../../../crdts/engine/engine.ts';
 import { FRAME_BYTES_MAX } from '../../../../src/core/protocol/messages.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { actorOf } from '../../../support/arbitraries.ts';

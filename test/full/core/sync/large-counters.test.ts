@@ -1,12 +1,12 @@
 /** Syncing counters with many chains: the cost of an addition, resets, older peers, and the simulator. */
 import { describe, expect, it } from 'vitest';
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { actorFrom } from '../../../../crdts/dot.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, PATH_BYTES_MAX, typed } from '../../../../crdts/path.ts';
-import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../../crdts/record.ts';
-import type { Key, RangeOptions } from '../../../../crdts/store.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { actorFrom } from '../../../../crdts/causality/dot.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, PATH_BYTES_MAX, typed } from '../../../../crdts/encoding/path.ts';
+import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../../crdts/records/record.ts';
+import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { CauseWait } from '../../../../src/app/live/cause-wait.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { Replica } from '../../../../src/core/replica/replica.ts';

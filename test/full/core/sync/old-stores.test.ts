@@ -2,9 +2,9 @@
  * A store that has seen thousands of writer runs costs what a new one does, except in a replica's first sync.
  */
 import { describe, expect, test } from 'vitest';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import type { Key, RangeOptions } from '../../../../crdts/store.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import type { Key, RangeOptions } from '../../../../crdts/ordered/store.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { Message } from '../../../../src/core/protocol/messages.ts';
 import { age } from '../../../support/ageing.ts';

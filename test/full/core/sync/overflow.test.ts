@@ -1,7 +1,7 @@
 /** Random stories of leaves whose history overflows, with restarts, broken links and two members with rules. */
 import { expect, test } from 'vitest';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';

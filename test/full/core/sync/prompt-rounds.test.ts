@@ -1,6 +1,6 @@
 /** A keystroke reaches another device's view without waiting for the delay of a round. All times are simulated. */
 import { expect, test } from 'vitest';
-import { Handles } from '../../../../crdts/handles.ts';
+import { Handles } from '../../../../crdts/handles/handles.ts';
 import type { Cluster } from '../../../../src/testing/core/cluster.ts';
 import { runSchedule } from '../../../../src/testing/core/run.ts';
 import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.ts';

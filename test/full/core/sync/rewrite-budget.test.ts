@@ -1,9 +1,9 @@
 /** Limits on the work that a leaf causes with small messages, and that they lose no write of an honest leaf. */
 import { describe, expect, it, vi } from 'vitest';
-import { Writer } from '../../../../crdts/bytes.ts';
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
-import { keyPrefix, type Path, SYSTEM, typed } from '../../../../crdts/path.ts';
-import { type Entry, NO_BYTES, type SentRecord, writeRecords } from '../../../../crdts/record.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import { keyPrefix, type Path, SYSTEM, typed } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, type SentRecord, writeRecords } from '../../../../crdts/records/record.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { encodeClock } from '../../../../src/core/sync/wire-clock.ts';

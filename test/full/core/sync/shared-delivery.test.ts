@@ -1,7 +1,7 @@
 /** A member that lacks much receives each record once, from however many members, and does not depend on any one of them. */
 import { expect, test } from 'vitest';
-import { Reader } from '../../../../crdts/bytes.ts';
-import { readRecords } from '../../../../crdts/record.ts';
+import { Reader } from '../../../../crdts/encoding/bytes.ts';
+import { readRecords } from '../../../../crdts/records/record.ts';
 import { type WireNode, World } from '../../../support/wire.ts';
 
 const RECORDS = 6_000;

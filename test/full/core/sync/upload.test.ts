@@ -1,10 +1,10 @@
 /** A leaf uploads its batches: what that costs, its bound, and input that no honest leaf sends. The laws are in testing/rules.test.ts. */
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import { type Actor, actorFrom } from '../../../../crdts/dot.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { type Actor, actorFrom } from '../../../../crdts/causality/dot.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { encodeValue, setRegister } from '../../../../crdts/types/register.ts';
 

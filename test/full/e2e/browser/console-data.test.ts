@@ -2,7 +2,7 @@
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import { Doc } from 'yjs';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { generateKey } from '../../../../src/index.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { consoleBrowser, hasChromium, openNode } from '../../../support/console.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { parse } from 'csv-parse/sync';
 import type { Locator, Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { collection, counter, defineCollection, field, rowRules, set } from '../../../../src/app/collections/index.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { run } from '../../../support/cli-process.ts';

@@ -1,7 +1,7 @@
 /** Writes that a page makes while it is being left are kept, and applied once. */
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { Rescue, rescued } from '../../../../src/browser/rescue.ts';
-import type { Order } from '../../../../src/browser/tabs.ts';
+import { Rescue, rescued } from '../../../../src/browser/storage/rescue.ts';
+import type { Order } from '../../../../src/browser/tabs/tabs.ts';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import { findWholeBrowser, openTab, Profile, serveSite, type Site, type Tab } from '../../../support/browser.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -1,7 +1,7 @@
 /** The commands for agreed keys, locks and queues, as processes. Their members run in the test's process. */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { tableText } from '../../../../bin/agreement-text.ts';
+import { tableText } from '../../../../bin/formats/agreement-text.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { countWaits, intercept, soleVoter } from '../../../support/agreed-http.ts';
 import { type Outcome, run, Running } from '../../../support/cli-process.ts';

@@ -1,7 +1,7 @@
 /** The times that `hearsay backups list` prints, as arguments of `--at`. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { findBackup, listedTimes } from '../../../../bin/backup-at.ts';
-import { parseAt } from '../../../../bin/times.ts';
+import { findBackup, listedTimes } from '../../../../bin/access/backup-at.ts';
+import { parseAt } from '../../../../bin/input/times.ts';
 
 afterEach(() => void vi.unstubAllEnvs());
 

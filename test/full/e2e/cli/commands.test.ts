@@ -8,14 +8,14 @@ import { type AddressInfo, connect, createServer as createTcpServer, type Socket
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { parseDuration, parseTimeout, parseValue } from '../../../../bin/arguments.ts';
-import { parseNodeUrl } from '../../../../bin/client.ts';
-import { failureOf } from '../../../../bin/failure.ts';
+import { parseDuration, parseTimeout, parseValue } from '../../../../bin/input/arguments.ts';
+import { parseNodeUrl } from '../../../../bin/access/client.ts';
+import { failureOf } from '../../../../bin/output/failure.ts';
 import { createProgram } from '../../../../bin/program.ts';
 import { commandsOf } from '../../../support/command-tree.ts';
 import { ClientError, keySegment } from '../../../../src/api/client/index.ts';
-import { prettyLine } from '../../../../bin/logging.ts';
-import { hasColour, table } from '../../../../bin/output.ts';
+import { prettyLine } from '../../../../bin/output/logging.ts';
+import { hasColour, table } from '../../../../bin/output/output.ts';
 import {
   isLoopbackHost,
   isRecoded,
@@ -24,7 +24,7 @@ import {
   stopSignals,
   urlOf,
   withVariable,
-} from '../../../../bin/platform.ts';
+} from '../../../../bin/system/platform.ts';
 import { generateKey, open } from '../../../../src/index.ts';
 import {
   LAN_ADDRESS,

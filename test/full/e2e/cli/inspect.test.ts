@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { minus } from '../../../../bin/commands/clock.ts';
-import { dotText, placeText, timeText } from '../../../../bin/records.ts';
+import { dotText, placeText, timeText } from '../../../../bin/formats/records.ts';
 import { memoryStorage } from '../../../../src/platform/storage/memory.ts';
 import { type Outcome, pause, run, type StartedNode, startNode } from '../../../support/cli-process.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';

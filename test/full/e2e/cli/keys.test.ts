@@ -4,7 +4,7 @@
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
-import { keyLine, keyOfLine } from '../../../../bin/keys.ts';
+import { keyLine, keyOfLine } from '../../../../bin/input/keys.ts';
 import { createToken } from '../../../../src/platform/auth/issuer.ts';
 import { generateKey, type Store } from '../../../../src/index.ts';
 import { type Outcome, run } from '../../../support/cli-process.ts';

@@ -1,6 +1,6 @@
 /** Lists and documents beside other types: in the library, over HTTP, in the client and on the command line. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { DocumentLog } from '../../../../crdts/document-log.ts';
+import { DocumentLog } from '../../../../crdts/documents/document-log.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { type Outcome, run } from '../../../support/cli-process.ts';

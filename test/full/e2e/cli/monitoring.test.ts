@@ -14,7 +14,7 @@ import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vites
 import { checkVersions, type Finding } from '../../../../bin/commands/doctor.ts';
 import { problemsOf, statusLines } from '../../../../bin/commands/status.ts';
 import { type Sample, ratesOf, sumsOf, View } from '../../../../bin/commands/top.ts';
-import { bytesText, countText, equalText, lagText, secondsText } from '../../../../bin/format.ts';
+import { bytesText, countText, equalText, lagText, secondsText } from '../../../../bin/formats/format.ts';
 import { Client, type Member, type Status, type Target } from '../../../../src/api/client/index.ts';
 import { generateKey } from '../../../../src/index.ts';
 import { type Outcome, run, type StartedNode, startNode } from '../../../support/cli-process.ts';

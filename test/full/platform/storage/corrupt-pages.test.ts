@@ -5,7 +5,7 @@
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { HearsayError } from '../../../../crdts/error.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import { noteLeft } from '../../../../src/platform/storage/integrity/clean-shutdown.ts';
 import { compactLmdb } from '../../../../src/platform/storage/lmdb/compact.ts';
 import type { Storage } from '../../../../src/platform/storage/contract.ts';

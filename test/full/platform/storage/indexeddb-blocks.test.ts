@@ -4,10 +4,10 @@
  */
 import 'fake-indexeddb/auto';
 import { afterEach, expect, test, vi } from 'vitest';
-import { crc32 } from '../../../../crdts/crc32.ts';
-import { HearsayError } from '../../../../crdts/error.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
-import { Mirror } from '../../../../src/browser/mirror.ts';
+import { crc32 } from '../../../../crdts/encoding/crc32.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { Mirror } from '../../../../src/browser/follower/mirror.ts';
 import { type IndexedDbStorage, openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexeddb.ts';
 import { answered, Database } from '../../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import { WritePauses } from '../../../../src/platform/storage/indexeddb/write-pauses.ts';

@@ -5,7 +5,7 @@
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { MemoryStore } from '../../../../crdts/memory.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import type { Storage } from '../../../../src/platform/storage/contract.ts';
 import { openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexeddb.ts';
 import { LoadedStore } from '../../../../src/platform/storage/indexeddb/loaded-store.ts';

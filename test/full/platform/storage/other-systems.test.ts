@@ -6,7 +6,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import type * as Timers from 'node:timers/promises';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
-import { replaceFile } from '../../../../bin/output-file.ts';
+import { replaceFile } from '../../../../bin/output/output-file.ts';
 import { compact, generateKey, saveKey } from '../../../../src/index.ts';
 import type { Storage } from '../../../../src/platform/storage/contract.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';

@@ -1,17 +1,17 @@
 /** An engine that works a row at a time equals one that works field by field. */
 import { expect, test, vi } from 'vitest';
-import { toByteString } from '../../../../crdts/bytes.ts';
-import { actorFrom } from '../../../../crdts/dot.ts';
-import { type Edit, Engine, PATHS_END } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import type { StoredRecord } from '../../../../crdts/record.ts';
-import { editOf, editsOfInsert } from '../../../../crdts/row-layout.ts';
-import { runAt } from '../../../../crdts/run.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
-import { defaultTime } from '../../../../crdts/timestamp.ts';
+import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { actorFrom } from '../../../../crdts/causality/dot.ts';
+import { type Edit, Engine, PATHS_END } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import type { StoredRecord } from '../../../../crdts/records/record.ts';
+import { editOf, editsOfInsert } from '../../../../crdts/rows/row-layout.ts';
+import { runAt } from '../../../../crdts/rows/run.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
+import { defaultTime } from '../../../../crdts/causality/timestamp.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import { intentOf } from '../../../../src/browser/intent.ts';
+import { intentOf } from '../../../../src/browser/orders/intent.ts';
 import { bytesOf } from '../../../../src/platform/storage/packed/pack.ts';
 import { PackedStore } from '../../../../src/platform/storage/packed/packed-store.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';

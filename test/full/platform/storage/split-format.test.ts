@@ -1,12 +1,12 @@
 /** A store has the oldest format of its layout that can hold its keys. */
 import 'fake-indexeddb/auto';
 import { expect, test } from 'vitest';
-import { actorFrom } from '../../../../crdts/dot.ts';
-import { Engine } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { actorFrom } from '../../../../crdts/causality/dot.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { addToCounter, counterValue, resetCounter } from '../../../../crdts/types/counter.ts';
-import { Mirror } from '../../../../src/browser/mirror.ts';
+import { Mirror } from '../../../../src/browser/follower/mirror.ts';
 import { openIndexedDb } from '../../../../src/platform/storage/indexeddb/indexeddb.ts';
 import { RollingLog } from '../../../../src/platform/storage/indexeddb/rolling-log.ts';
 import { finishLmdb } from '../../../../src/platform/storage/lmdb/data-file.ts';

@@ -6,7 +6,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { compactLmdb } from '../../../../src/platform/storage/lmdb/compact.ts';
 import type { Storage } from '../../../../src/platform/storage/contract.ts';
 import { DiskRoom } from '../../../../src/platform/storage/disk-room.ts';

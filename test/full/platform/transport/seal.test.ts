@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { browserPrimitives } from '../../../../src/browser/primitives.ts';
+import { browserPrimitives } from '../../../../src/browser/platform/primitives.ts';
 import { type Connection, MESSAGE_BYTES_MAX } from '../../../../src/platform/transport/contract.ts';
 import { memoryNetwork } from '../../../support/memory-transport.ts';
 import { Initiator, Responder } from '../../../../src/platform/transport/noise.ts';

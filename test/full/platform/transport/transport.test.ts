@@ -5,7 +5,7 @@ import { type AddressInfo, connect as connectTcp, createServer as createTcpServe
 import { Duplex } from 'node:stream';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { dialSocket } from '../../../../src/browser/socket.ts';
+import { dialSocket } from '../../../../src/browser/platform/socket.ts';
 import { memoryNetwork } from '../../../support/memory-transport.ts';
 import {
   ended,

@@ -3,7 +3,7 @@ import { createWriteStream, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { describe, expect, test } from 'vitest';
-import type { Key } from '../../../../crdts/store.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
 import { backupInfo, backupSince, compact, openReadOnly, restore, type Store } from '../../../../src/index.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import type { VerifyReport } from '../../../../src/core/inspect/reports.ts';

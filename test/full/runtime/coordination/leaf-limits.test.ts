@@ -1,6 +1,6 @@
 /** The limits on both ends of a leaf's agreement connection, in virtual time and over connections in memory. */
 import { describe, expect, test } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Gateway } from '../../../../src/runtime/coordination/gateway.ts';
 import { LeafGateway } from '../../../../src/runtime/coordination/leaf/gateway.ts';
 import { WAITING_MAX } from '../../../../src/api/http/agreement/deciding.ts';

@@ -1,8 +1,8 @@
 /** Who wrote a key, as the members know it. The rules are in src/core/cluster/authors.ts. */
 import { describe, expect, test } from 'vitest';
-import type { Engine } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { endOfPrefix, keyPrefix, SYSTEM, typed } from '../../../../crdts/path.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { endOfPrefix, keyPrefix, SYSTEM, typed } from '../../../../crdts/encoding/path.ts';
 import { byPrecedence, decodeValue, setRegister } from '../../../../crdts/types/register.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import type { Value } from '../../../../crdts/value.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import type { OpenOptions, Store } from '../../../../src/index.ts';
 import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';

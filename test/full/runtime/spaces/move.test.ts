@@ -1,7 +1,7 @@
 /** Moving a prefix of the default space into a named space: everything arrives, once, whatever interrupts it. */
 import { describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { Client, type MoveOptions } from '../../../../src/api/client/index.ts';
 import { transferOf } from '../../../../src/api/http/data/transfer.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';

@@ -1,6 +1,6 @@
 /** Spaces on real members in one process: the library's API, the driver and the lanes. The simulator covers faults. */
 import { describe, expect, test, vi } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { ApiSpaces } from '../../../../src/api/types/api-spaces.ts';
 import type { Space, Store } from '../../../../src/index.ts';
 import { Lanes } from '../../../../src/runtime/mesh/lanes.ts';

@@ -1,9 +1,9 @@
 /** Cells and deadlines on in-memory replicas, beside a model that keeps every operation with the set of those that it has seen. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { DeadlineHost } from '../../../../crdts/deadline-host.ts';
-import { actorFrom } from '../../../../crdts/dot.ts';
-import { keyPrefix } from '../../../../crdts/path.ts';
+import { DeadlineHost } from '../../../../crdts/deadlines/deadline-host.ts';
+import { actorFrom } from '../../../../crdts/causality/dot.ts';
+import { keyPrefix } from '../../../../crdts/encoding/path.ts';
 import { Replica } from '../../../../crdts/replica.ts';
 import { Cell } from '../../../../src/api/store/redis/data/cell.ts';
 import { expiringKey } from '../../../../src/app/expiry/index.ts';

@@ -1,6 +1,6 @@
 /** The writer ids of unloaded spaces. test/full/runtime/node/writer-ids.test.ts has real leaves. */
 import { expect, test } from 'vitest';
-import type { Actor } from '../../../../crdts/dot.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { KeptWriterIds } from '../../../../src/api/store/features/kept-writer-ids.ts';
 
 const IDS = [{ node: 'ab', actor: 'a' as Actor, kind: null }];

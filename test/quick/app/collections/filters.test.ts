@@ -17,7 +17,7 @@ import {
   set,
   startsWith,
 } from '../../../../src/app/collections/index.ts';
-import { ExactSum } from '../../../../src/app/collections/sum.ts';
+import { ExactSum } from '../../../../src/app/collections/queries/sum.ts';
 import { StoreProvider, useSum } from '../../../../src/app/react/index.ts';
 import { runs } from '../../../support/effort.ts';
 import { indexed, reading } from '../../../support/indexes.ts';

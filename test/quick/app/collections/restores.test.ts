@@ -1,9 +1,9 @@
 /** What members take for a restore, in the simulator. The leaves write raw records. */
 import { expect, test } from 'vitest';
-import { elementPath, keyPrefix, type Path, typed } from '../../../../crdts/path.ts';
-import { removalOf } from '../../../../crdts/host.ts';
-import type { Edit } from '../../../../crdts/records.ts';
-import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../../crdts/row-layout.ts';
+import { elementPath, keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { removalOf } from '../../../../crdts/handles/host.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';

@@ -1,7 +1,7 @@
 /** Rules per row on several members, in the simulator. */
 import { expect, test } from 'vitest';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import { ID_SUFFIX } from '../../../../crdts/row-layout.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import { engineOf, RuledCluster } from '../../../support/rules/simulate.ts';

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { SYSTEM } from '../../../../crdts/path.ts';
+import { SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import { publishedCollections } from '../../../../src/api/client/schema.ts';

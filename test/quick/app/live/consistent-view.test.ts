@@ -1,10 +1,10 @@
 /** The decisions of a view, on a bare engine and with given times. The simulator checks it on whole clusters. */
 import { expect, test } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { Engine } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, type Path } from '../../../../crdts/path.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { WAIT_MS } from '../../../../src/app/live/cause-wait.ts';
 import { ConsistentView } from '../../../../src/app/live/consistent-view.ts';

@@ -1,9 +1,9 @@
 /** Random writes, undos, redos and syncs on three replicas. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { isPresent, removalsUnder } from '../../../../crdts/host.ts';
-import { keyPrefix, typeOf } from '../../../../crdts/path.ts';
-import { liveEntries } from '../../../../crdts/record.ts';
+import { isPresent, removalsUnder } from '../../../../crdts/handles/host.ts';
+import { keyPrefix, typeOf } from '../../../../crdts/encoding/path.ts';
+import { liveEntries } from '../../../../crdts/records/record.ts';
 import { byPrecedence } from '../../../../crdts/types/register.ts';
 import { collection, counter, defineCollection, field, set } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';

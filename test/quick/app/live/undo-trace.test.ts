@@ -1,8 +1,8 @@
 /** What a trace makes of corrections whose tombstones are collected before the leaf sees them. */
 import { expect, test } from 'vitest';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { fieldPrefix, typed } from '../../../../crdts/path.ts';
-import { EMPTY_RECORD, type Entry } from '../../../../crdts/record.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { fieldPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { EMPTY_RECORD, type Entry } from '../../../../crdts/records/record.ts';
 import { newTrace } from '../../../../src/app/live/undo-trace.ts';
 
 const [LEAF, MEMBER] = ['l', 'm'].map((letter) => letter.repeat(8) as Actor) as [Actor, Actor];

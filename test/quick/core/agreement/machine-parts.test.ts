@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Writer } from '../../../../crdts/bytes.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Agreement } from '../../../../src/core/agreement/agreement.ts';
 import { Lane } from '../../../../src/core/agreement/lane.ts';
 import { SortedList } from '../../../../src/core/agreement/sorted-list.ts';

@@ -1,7 +1,7 @@
 /** The agreement table against a naive model, and its rules for retries, size and recovery. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { changesBetween, Rows } from '../../../../src/core/agreement/table-rows.ts';
 import { splitChanges, Table } from '../../../../src/core/agreement/table.ts';
 import { readTableChanges, writeTableChanges } from '../../../../src/core/protocol/agreement-codec.ts';

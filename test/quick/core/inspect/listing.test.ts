@@ -4,9 +4,9 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Engine } from '../../../../crdts/engine.ts';
-import { Handles } from '../../../../crdts/handles.ts';
-import type { Value } from '../../../../crdts/value.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { Handles } from '../../../../crdts/handles/handles.ts';
+import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ListedThing, ListOptions } from '../../../../src/core/inspect/reports.ts';
 import { ITEMS_MAX, listElements, listThings, thingsOf, wholeOf } from '../../../../src/core/inspect/listing.ts';
 import type { Subject } from '../../../../src/core/inspect/subject.ts';

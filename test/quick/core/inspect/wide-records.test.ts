@@ -1,8 +1,8 @@
 /** Inspection of records with very many dots: each response is bounded, and says what it leaves out. */
 import { describe, expect, it } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import { keyPrefix, type Path, typed } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { encodeRuns, pathOfNode } from '../../../../src/core/cluster/node-record.ts';
 import { differences } from '../../../../src/core/inspect/differences.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { decodeMessage, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { Message } from '../../../../src/core/protocol/messages.ts';
 import { runs } from '../../../support/effort.ts';

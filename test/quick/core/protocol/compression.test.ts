@@ -1,8 +1,8 @@
 /** The compression of a message's records restores its input, keeps sections apart, and refuses invalid input. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Writer } from '../../../../crdts/bytes.ts';
-import { hasCode } from '../../../../crdts/error.ts';
+import { Writer } from '../../../../crdts/encoding/bytes.ts';
+import { hasCode } from '../../../../crdts/errors/error.ts';
 import { compress, decompress, type Section } from '../../../../src/core/protocol/compression.ts';
 import { FRAME_BYTES_MAX } from '../../../../src/core/protocol/messages.ts';
 import { codeThrown } from '../../../support/stores.ts';

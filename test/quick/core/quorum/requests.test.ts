@@ -4,8 +4,8 @@
  */
 import type { LinkId, Outcome, RequestId } from '../../../../src/core/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';
-import type { Dot } from '../../../../crdts/dot.ts';
-import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/path.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { decodeFrame } from '../../../../src/core/protocol/codec.ts';
 import { OPERATION_TTL_MS, OPERATIONS_MAX, Operations } from '../../../../src/core/quorum/operations.ts';

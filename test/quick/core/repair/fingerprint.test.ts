@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../../crdts/record.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { Fingerprint } from '../../../../src/core/repair/fingerprint.ts';
 import { sha256 } from '../../../../src/platform/system/hash.ts';
 

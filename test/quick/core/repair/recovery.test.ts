@@ -1,8 +1,8 @@
 /** What a member that recovers from a corrupt record does to the other records. */
 import { expect, test } from 'vitest';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { World } from '../../../support/wire.ts';
 
 const ROW = `r\0\0${typed(keyPrefix('victim'), 'register')}`;

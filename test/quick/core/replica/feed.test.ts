@@ -4,13 +4,13 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Clock } from '../../../../crdts/clock.ts';
-import { actorFrom } from '../../../../crdts/dot.ts';
-import { Engine } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, keyRange, type Path, parsePath, typed } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
-import { HybridTime } from '../../../../crdts/timestamp.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { actorFrom } from '../../../../crdts/causality/dot.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, keyRange, type Path, parsePath, typed } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import { HybridTime } from '../../../../crdts/causality/timestamp.ts';
 import { registerValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import {
   decodePosition,

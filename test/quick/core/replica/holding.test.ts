@@ -3,7 +3,7 @@
  * has, and transfers only the difference. Rules and states: src/core/replica/leaves/holding.ts.
  */
 import { describe, expect, it } from 'vitest';
-import { MemoryStore } from '../../../../crdts/memory.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { withheldIn } from '../../../../src/api/store/space/withheld-items.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import { World, type WireNode } from '../../../support/wire.ts';

@@ -3,10 +3,10 @@
  * these rules.
  */
 import { describe, expect, it } from 'vitest';
-import type { Clock } from '../../../../crdts/clock.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { endOfPrefix, keyPrefix } from '../../../../crdts/path.ts';
-import type { OrderedStore } from '../../../../crdts/store.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { endOfPrefix, keyPrefix } from '../../../../crdts/encoding/path.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { namesOf } from '../../../../src/core/cluster/membership.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { type WireNode, World } from '../../../support/wire.ts';

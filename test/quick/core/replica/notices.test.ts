@@ -1,10 +1,10 @@
 /** The limits on refused writes: on members, where users share them, and on the device. */
 import { expect, test } from 'vitest';
-import { fromByteString, toByteString } from '../../../../crdts/bytes.ts';
-import { actorFrom } from '../../../../crdts/dot.ts';
-import { type Edit, Engine } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { endOfPrefix, keyPrefix, type Path, typed } from '../../../../crdts/path.ts';
+import { fromByteString, toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { actorFrom } from '../../../../crdts/causality/dot.ts';
+import { type Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { endOfPrefix, keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { encodeValue, overwrite } from '../../../../crdts/types/register.ts';
 import { noticesOf, type RefusedBatch } from '../../../../src/core/cluster/notices.ts';
 import { refusedAt } from '../../../../src/core/replica/outcomes/notice-reading.ts';

@@ -1,12 +1,12 @@
 /** A leaf's batch has one outcome. Quorums, dependent batches and sync points read it, and no outage changes it. */
 import { describe, expect, test } from 'vitest';
-import { Clock, clockOf } from '../../../../crdts/clock.ts';
-import type { Dot } from '../../../../crdts/dot.ts';
-import type { Edit } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import type { Entry } from '../../../../crdts/record.ts';
-import { takeBack } from '../../../../crdts/restore.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import { takeBack } from '../../../../crdts/records/restore.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';

@@ -1,7 +1,7 @@
 /** What members do about a write that two of them have applied. full/testing/retries.test.ts has the random histories. */
 import { describe, expect, test } from 'vitest';
-import type { Handles } from '../../../../crdts/handles.ts';
-import { endOfPrefix } from '../../../../crdts/path.ts';
+import type { Handles } from '../../../../crdts/handles/handles.ts';
+import { endOfPrefix } from '../../../../crdts/encoding/path.ts';
 import { addToCounter, counterValue } from '../../../../crdts/types/counter.ts';
 import { MEMBER_ATTEMPTS } from '../../../../src/core/quorum/attempt-notes.ts';
 import { Operations } from '../../../../src/core/quorum/operations.ts';

@@ -1,9 +1,9 @@
 /** The scrub of a store with a data file reads at one rate, in whole pages or in parts. */
 import { expect, test } from 'vitest';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { Engine } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { Fingerprint } from '../../../../src/core/repair/fingerprint.ts';
 import { Guard } from '../../../../src/core/repair/guard.ts';

@@ -3,9 +3,9 @@
  * src/core/replica/leaves/own-writer-id.ts and src/core/replica/leaves/writer-ids.ts. The simulator's profile `visits` covers faults.
  */
 import { describe, expect, it } from 'vitest';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { type Actor, actorFrom } from '../../../../crdts/dot.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { type Actor, actorFrom } from '../../../../crdts/causality/dot.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import { encodeClock } from '../../../../src/core/sync/wire-clock.ts';
 import { ScriptedPeer } from '../../../support/scripted-peer.ts';

@@ -1,7 +1,7 @@
 /** The parts of a member's spaces that need no second member: the codec, a copy's store, the directory, holder lists. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MemoryStore } from '../../../../crdts/memory.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { shardOf } from '../../../../src/core/cluster/placement.ts';
 import {
   CHANNEL_KINDS,

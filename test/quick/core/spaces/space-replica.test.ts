@@ -1,6 +1,6 @@
 /** A replica as one copy of a space: its identity, quorums, tombstones and timers. */
 import { describe, expect, test } from 'vitest';
-import { keyPrefix, keyRange, typed } from '../../../../crdts/path.ts';
+import { keyPrefix, keyRange, typed } from '../../../../crdts/encoding/path.ts';
 import { addToCounter, counterValue, resetCounter } from '../../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import type { Grant } from '../../../../src/core/cluster/grants.ts';

@@ -1,10 +1,10 @@
 /** State that is stored under an actor survives a restart, whichever bytes the actor has. */
 import { describe, expect, test } from 'vitest';
-import { actorFrom } from '../../../../crdts/dot.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
+import { actorFrom } from '../../../../crdts/causality/dot.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
-import { Cancelled } from '../../../../src/browser/cancelled.ts';
+import { Cancelled } from '../../../../src/browser/orders/cancelled.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { World } from '../../../support/wire.ts';
 

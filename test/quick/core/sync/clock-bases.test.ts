@@ -1,9 +1,9 @@
 /** Short names for large clocks (src/core/sync/clock-bases.ts), between replicas over real messages. */
 import { describe, expect, it } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
-import { Engine } from '../../../../crdts/engine.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { Engine } from '../../../../crdts/engine/engine.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { decodeSession, encodeSession, encodeWholeSession } from '../../../../src/core/quorum/session.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { ClockBases } from '../../../../src/core/sync/clock-bases.ts';

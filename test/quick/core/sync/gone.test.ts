@@ -1,9 +1,9 @@
 /** The compact encoding of removed dots. It round-trips, and is safe on arbitrary input. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock, dotCountOf } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock, dotCountOf } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { GONE_RUNS_MAX, packGone, readGone } from '../../../../src/core/sync/gone.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs as runsOf } from '../../../support/effort.ts';

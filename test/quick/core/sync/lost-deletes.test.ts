@@ -1,6 +1,6 @@
 /** All members are rolled back to before a delete whose tombstone is gone. Only a leaf still knows of it. */
 import { expect, test } from 'vitest';
-import { MemoryStore } from '../../../../crdts/memory.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { type WireNode, World } from '../../../support/wire.ts';

@@ -1,7 +1,7 @@
 /** A member parks its links to idle leaves. They cost nothing per write, and still get everything that they hold. */
 import { describe, expect, test, vi } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import type { Actor } from '../../../../crdts/dot.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { ClockLog } from '../../../../src/core/sync/clock-log.ts';
 import { PeerClock } from '../../../../src/core/sync/peer-clock.ts';

@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { readRecords } from '../../../../crdts/record.ts';
-import { Reader } from '../../../../crdts/bytes.ts';
+import { readRecords } from '../../../../crdts/records/record.ts';
+import { Reader } from '../../../../crdts/encoding/bytes.ts';
 import { runs } from '../../../support/effort.ts';
 import { type WireNode, World } from '../../../support/wire.ts';
 

@@ -1,9 +1,9 @@
 /** How replicas propagate trace contexts: before the records, only to members, and within limits. */
 import { describe, expect, test } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import { actorFrom, type Dot } from '../../../../crdts/dot.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import type { SentRecord } from '../../../../crdts/record.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { actorFrom, type Dot } from '../../../../crdts/causality/dot.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import type { SentRecord } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { Traces } from '../../../../src/core/sync/traces.ts';
 import { World, type WireNode } from '../../../support/wire.ts';

@@ -1,9 +1,9 @@
 /** Uploads that meet a restored store, a lost right or an interrupted round. */
 import { describe, expect, test } from 'vitest';
-import { Clock } from '../../../../crdts/clock.ts';
-import { MemoryStore } from '../../../../crdts/memory.ts';
-import { keyPrefix, typed } from '../../../../crdts/path.ts';
-import { NO_BYTES } from '../../../../crdts/record.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
+import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 
 import type { Grant } from '../../../../src/core/cluster/grants.ts';

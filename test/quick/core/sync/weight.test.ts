@@ -1,11 +1,11 @@
 /** Large messages are scanned before they are decoded. The scan's counts must match the decoded message. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Reader, Writer } from '../../../../crdts/bytes.ts';
-import { Clock } from '../../../../crdts/clock.ts';
-import { actorFrom } from '../../../../crdts/dot.ts';
-import { PATH_BYTES_MAX } from '../../../../crdts/path.ts';
-import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../../crdts/record.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { actorFrom } from '../../../../crdts/causality/dot.ts';
+import { PATH_BYTES_MAX } from '../../../../crdts/encoding/path.ts';
+import { type Entry, readRecords, type SentRecord, writeRecords } from '../../../../crdts/records/record.ts';
 import { checkWeight } from '../../../../src/core/sync/weight.ts';
 
 const actor = fc.uint8Array({ minLength: 8, maxLength: 8 }).map(actorFrom);

@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { createToken, pskOfClaims, verifyToken } from '../../../../src/platform/auth/issuer.ts';
 import { ClusterKey, derive, generateKey, parseKey } from '../../../../src/platform/auth/key.ts';
 import { KEY_VARIABLE, loadKey, loadKeyFile, saveKey } from '../../../../src/platform/auth/key-file.ts';

@@ -3,7 +3,7 @@
  * and reused.
  */
 import { describe, expect, test } from 'vitest';
-import { SortedMap } from '../../../../crdts/sorted-map.ts';
+import { SortedMap } from '../../../../crdts/ordered/sorted-map.ts';
 import { hashOfKey } from '../../../../src/platform/storage/wal/key-hash.ts';
 import { KeyOrder } from '../../../../src/platform/storage/wal/key-order.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';

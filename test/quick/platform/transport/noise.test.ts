@@ -1,6 +1,6 @@
 /** The handshake's cryptography, against the published test vectors. */
 import { describe, expect, test } from 'vitest';
-import { browserPrimitives } from '../../../../src/browser/primitives.ts';
+import { browserPrimitives } from '../../../../src/browser/platform/primitives.ts';
 import { FRAMES_MAX, Initiator, Opener, Responder, Sealer } from '../../../../src/platform/transport/noise.ts';
 import { nodePrimitives } from '../../../../src/platform/auth/node-primitives.ts';
 

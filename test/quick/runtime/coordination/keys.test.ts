@@ -1,6 +1,6 @@
 /** Agreed keys, and the retries that every call shares. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { AgreedKey, CallOptions, Coordination } from '../../../../src/runtime/coordination/coordination.ts';
 import {
   collect,

@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { HearsayError } from '../../../../crdts/error.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Discovery } from '../../../../src/platform/discovery/contract.ts';
 import { memoryLan, type MemoryLan } from '../../../support/memory-discovery.ts';
 import { attachSyncServer, dialWebSocket } from '../../../../src/platform/transport/ws.ts';

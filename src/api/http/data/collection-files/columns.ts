@@ -1,5 +1,5 @@
 /** The columns that a file of a described collection may have. Commands need nothing else of the schema. */
-import { HearsayError } from '../../../../../crdts/error.ts';
+import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import type { Catalog, DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import type { ValueType } from '../../../../core/schema/description.ts';

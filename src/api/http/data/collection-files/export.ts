@@ -5,10 +5,10 @@
  * to learn which transformed fields need a column with their stored form (shown-values.ts).
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { hasCode, HearsayError } from '../../../../../crdts/error.ts';
-import type { Host } from '../../../../../crdts/host.ts';
-import { ID, isId } from '../../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../../crdts/value.ts';
+import { hasCode, HearsayError } from '../../../../../crdts/errors/error.ts';
+import type { Host } from '../../../../../crdts/handles/host.ts';
+import { ID, isId } from '../../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { Catalog, DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import { lackingFields } from '../../../../core/schema/row-input.ts';

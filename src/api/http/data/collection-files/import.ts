@@ -5,10 +5,10 @@
  * parents that other requests bring, the unique values that a dry run reports, and the end of the manual order.
  */
 import { createHash } from 'node:crypto';
-import { HearsayError } from '../../../../../crdts/error.ts';
-import { isPosition } from '../../../../../crdts/positions.ts';
-import { ID, isId } from '../../../../../crdts/row-layout.ts';
-import type { Value } from '../../../../../crdts/value.ts';
+import { HearsayError } from '../../../../../crdts/errors/error.ts';
+import { isPosition } from '../../../../../crdts/lists/positions.ts';
+import { ID, isId } from '../../../../../crdts/rows/row-layout.ts';
+import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { ExportedItem } from '../../../../core/replica/data/exported-item.ts';
 import type { Catalog, DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';

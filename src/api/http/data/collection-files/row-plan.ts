@@ -4,10 +4,10 @@
  * Invariant: a value that the app shows already gets no edit. So an import can be repeated, and importing an export
  * does not overwrite the values that only a newer version of the app can read.
  */
-import { hasCode } from '../../../../../crdts/error.ts';
-import type { Host } from '../../../../../crdts/host.ts';
-import type { Path } from '../../../../../crdts/path.ts';
-import type { Edit } from '../../../../../crdts/records.ts';
+import { hasCode } from '../../../../../crdts/errors/error.ts';
+import type { Host } from '../../../../../crdts/handles/host.ts';
+import type { Path } from '../../../../../crdts/encoding/path.ts';
+import type { Edit } from '../../../../../crdts/records/records.ts';
 import {
   EDITED_SUFFIX,
   editOf,
@@ -16,11 +16,11 @@ import {
   type RecordEdit,
   suffixOf,
   TRASHED,
-} from '../../../../../crdts/row-layout.ts';
-import { StockHandle } from '../../../../../crdts/stock.ts';
+} from '../../../../../crdts/rows/row-layout.ts';
+import { StockHandle } from '../../../../../crdts/stocks/stock.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../../crdts/types/toggle.ts';
-import type { Value } from '../../../../../crdts/value.ts';
+import type { Value } from '../../../../../crdts/encoding/value.ts';
 import { additionsOf } from '../../../../core/replica/data/import-items.ts';
 import { overLeftovers } from '../../../../core/replica/outcomes/lost-rows.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';

@@ -4,7 +4,7 @@
  * A transform has no inverse. If it turns 5 into 500, an export has 500, and storing that would show 50,000. Such a value
  * is refused, and an export adds a column with the stored form. A transform that only tidies, such as `trim`, needs none.
  */
-import type { Value } from '../../../../../crdts/value.ts';
+import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import { fieldInput, type Input } from '../../../../core/schema/row-input.ts';
 import { valueKindOf } from '../../../../core/schema/value-types.ts';

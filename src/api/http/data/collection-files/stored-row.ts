@@ -1,14 +1,14 @@
 /** Reads the stored rows of a described collection. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { readStored } from '../../../../../crdts/corruption.ts';
-import { type Host, isPresent, readRecord } from '../../../../../crdts/host.ts';
-import { endOfPrefix, keyPrefix, parsePath, type Path, typed } from '../../../../../crdts/path.ts';
-import { isPosition } from '../../../../../crdts/positions.ts';
-import { ID_SUFFIX, isId, ORDER, REMAINS_SUFFIXES, suffixOf } from '../../../../../crdts/row-layout.ts';
-import { Ledger } from '../../../../../crdts/stock-ledger.ts';
+import { readStored } from '../../../../../crdts/errors/corruption.ts';
+import { type Host, isPresent, readRecord } from '../../../../../crdts/handles/host.ts';
+import { endOfPrefix, keyPrefix, parsePath, type Path, typed } from '../../../../../crdts/encoding/path.ts';
+import { isPosition } from '../../../../../crdts/lists/positions.ts';
+import { ID_SUFFIX, isId, ORDER, REMAINS_SUFFIXES, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
+import { Ledger } from '../../../../../crdts/stocks/stock-ledger.ts';
 import { counterValue } from '../../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../../crdts/types/register.ts';
-import type { Value } from '../../../../../crdts/value.ts';
+import type { Value } from '../../../../../crdts/encoding/value.ts';
 import { plainNumber } from '../../../../core/inspect/reading.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';

@@ -1,4 +1,4 @@
-/** The `EXPIRE` and `TTL` families. They use the key's deadline (crdts/deadline.ts). */
+/** The `EXPIRE` and `TTL` families. They use the key's deadline (crdts/deadlines/deadline.ts). */
 import { isInt64 } from '../data/values.ts';
 import { type Bytes, quoted, RedisError } from '../replies.ts';
 import { type Call, type Command, type Commands, integerOf, reading, writing } from './command.ts';

@@ -1,5 +1,5 @@
 /** The commands for keys of any type. */
-import { endOfPrefix, keyPrefix, keyPrefixOf, keysPrefix, nameAt } from '../../../../../crdts/path.ts';
+import { endOfPrefix, keyPrefix, keyPrefixOf, keysPrefix, nameAt } from '../../../../../crdts/encoding/path.ts';
 import { bothOf } from '../../../../core/cluster/prefixes.ts';
 import { outermost } from '../../../../core/cluster/space-grants.ts';
 import { Key } from '../data/key.ts';

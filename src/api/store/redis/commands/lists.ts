@@ -1,5 +1,5 @@
 /** The commands for lists that do not block. */
-import type { List } from '../../../../../crdts/handles.ts';
+import type { List } from '../../../../../crdts/handles/handles.ts';
 import { bytesOf, valueOf } from '../data/values.ts';
 import { COUNTED_LISTS_MAX, WORK_MAX } from '../limits.ts';
 import { type Bytes, OK, RedisError, type Reply } from '../replies.ts';
@@ -24,7 +24,7 @@ interface Counted {
   readonly length: number;
 }
 
-/** Counting may take several attempts for a long list. After that, any index is found quickly (crdts/list-counts.ts). */
+/** Counting may take several attempts for a long list. After that, any index is found quickly (crdts/lists/list-counts.ts). */
 function listAt(call: Call, name: Bytes): Counted {
   const key = call.key(name);
   key.expect('list');

@@ -4,13 +4,13 @@
  * A key of Redis has one type. Here it can have several, from an app or from concurrent commands. A command works if the key has its
  * type or is empty, so all data stays within reach. `TYPE` names the first in the order of `TYPES`.
  */
-import { DEADLINE_FIELD, deadlinePath } from '../../../../../crdts/deadline-path.ts';
-import { ExpiringKey } from '../../../../../crdts/expiring-key.ts';
-import { groupsIn, isPresent, removalOf } from '../../../../../crdts/host.ts';
-import { kindOfName, kindsIn, type MapKind } from '../../../../../crdts/map-kinds.ts';
-import { endOfPrefix, fieldPrefix, nameAt, type Path, typed, typeNameOf } from '../../../../../crdts/path.ts';
-import { expiryOf } from '../../../../../crdts/record.ts';
-import type { Edit } from '../../../../../crdts/records.ts';
+import { DEADLINE_FIELD, deadlinePath } from '../../../../../crdts/deadlines/deadline-path.ts';
+import { ExpiringKey } from '../../../../../crdts/deadlines/expiring-key.ts';
+import { groupsIn, isPresent, removalOf } from '../../../../../crdts/handles/host.ts';
+import { kindOfName, kindsIn, type MapKind } from '../../../../../crdts/handles/map-kinds.ts';
+import { endOfPrefix, fieldPrefix, nameAt, type Path, typed, typeNameOf } from '../../../../../crdts/encoding/path.ts';
+import { expiryOf } from '../../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../../crdts/records/records.ts';
 import { type Bytes, quoted, RedisError } from '../replies.ts';
 import { Cell } from './cell.ts';
 import type { Transaction } from './transaction.ts';

@@ -1,7 +1,7 @@
 /** A space as one client may use it. It checks the client's rights to each key, and writes a transaction's edits as one batch. */
-import { isDeadlinePath } from '../../../../../crdts/deadline-path.ts';
-import { HearsayError } from '../../../../../crdts/error.ts';
-import { keyPrefix, type Path } from '../../../../../crdts/path.ts';
+import { isDeadlinePath } from '../../../../../crdts/deadlines/deadline-path.ts';
+import { HearsayError } from '../../../../../crdts/errors/error.ts';
+import { keyPrefix, type Path } from '../../../../../crdts/encoding/path.ts';
 import type { Level } from '../../../../core/quorum/levels.ts';
 import type { Catalog } from '../../../../core/schema/catalog.ts';
 import type { Write } from '../../../../runtime/node/write.ts';

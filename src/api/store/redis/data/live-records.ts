@@ -6,11 +6,11 @@
  *
  * Invariant: after `refresh`, no gap contains a record with a value.
  */
-import type { Host } from '../../../../../crdts/host.ts';
-import type { Path } from '../../../../../crdts/path.ts';
-import { type Entry, hasLiveEntry } from '../../../../../crdts/record.ts';
-import { firstIndex } from '../../../../../crdts/search.ts';
-import { BYTES } from '../../../../../crdts/value.ts';
+import type { Host } from '../../../../../crdts/handles/host.ts';
+import type { Path } from '../../../../../crdts/encoding/path.ts';
+import { type Entry, hasLiveEntry } from '../../../../../crdts/records/record.ts';
+import { firstIndex } from '../../../../../crdts/ordered/search.ts';
+import { BYTES } from '../../../../../crdts/encoding/value.ts';
 import type { Replica } from '../../../../core/replica/replica.ts';
 
 /** A seek costs about as much as reading a shorter run. */

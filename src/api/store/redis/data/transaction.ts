@@ -4,15 +4,15 @@
  *
  * It also counts the work. Too much of it fails the command, unless a cache has kept the result: then it throws `Again`.
  */
-import { deadlinePath, isDeadlinePath } from '../../../../../crdts/deadline-path.ts';
-import { HearsayError } from '../../../../../crdts/error.ts';
-import type { Actor } from '../../../../../crdts/dot.ts';
-import { unhide, unhideAll } from '../../../../../crdts/hidden.ts';
-import type { Host } from '../../../../../crdts/host.ts';
-import type { Lists } from '../../../../../crdts/list-counts.ts';
-import { endOfPrefix, keyPrefixOf, type Path } from '../../../../../crdts/path.ts';
-import { type Entry, hasLiveEntry } from '../../../../../crdts/record.ts';
-import type { Edit } from '../../../../../crdts/records.ts';
+import { deadlinePath, isDeadlinePath } from '../../../../../crdts/deadlines/deadline-path.ts';
+import { HearsayError } from '../../../../../crdts/errors/error.ts';
+import type { Actor } from '../../../../../crdts/causality/dot.ts';
+import { unhide, unhideAll } from '../../../../../crdts/deadlines/hidden.ts';
+import type { Host } from '../../../../../crdts/handles/host.ts';
+import type { Lists } from '../../../../../crdts/lists/list-counts.ts';
+import { endOfPrefix, keyPrefixOf, type Path } from '../../../../../crdts/encoding/path.ts';
+import { type Entry, hasLiveEntry } from '../../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../../crdts/records/records.ts';
 import type { Replica } from '../../../../core/replica/replica.ts';
 import { Draft } from '../../space/draft.ts';
 import { positions } from '../../space/positions.ts';
@@ -140,7 +140,7 @@ export class Transaction implements Host<void>, Budget {
 
   // ---------------------------------------------------------------- writing
 
-  /** A deadline's timestamp must not be older than what it is to hide (crdts/deadline.ts), so deadlines come last, each once. */
+  /** A deadline's timestamp must not be older than what it is to hide (crdts/deadlines/deadline.ts), so deadlines come last, each once. */
   get edits(): readonly Edit[] {
     const all = this.#draft?.edits ?? [];
     if (this.#deadlines.size === 0) return all;
@@ -182,7 +182,7 @@ export class Transaction implements Host<void>, Budget {
     draft.add([edit]);
   }
 
-  /** Only a write to a large expired key calls this (crdts/deadline-host.ts). */
+  /** Only a write to a large expired key calls this (crdts/deadlines/deadline-host.ts). */
   removeUnder(prefix: Path): never {
     throw new Again(prefix);
   }

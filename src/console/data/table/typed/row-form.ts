@@ -1,7 +1,7 @@
 /** The two forms of a described row: a dialog with all fields, and the editor of one cell. A failed save keeps what was typed. */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { isId } from '../../../../../crdts/row-layout.ts';
+import { isId } from '../../../../../crdts/rows/row-layout.ts';
 import { ClientError, type Value } from '../../../../api/client/index.ts';
 import { newId } from '../../../../platform/system/row-ids.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';

@@ -1,7 +1,7 @@
 /** An open row of a described collection: its fields as the app names them, above the stored map. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { isId } from '../../../../../crdts/row-layout.ts';
+import { isId } from '../../../../../crdts/rows/row-layout.ts';
 import type { DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import { html } from '../../../html.ts';

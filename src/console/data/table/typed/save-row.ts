@@ -1,5 +1,5 @@
 /** Writes a form of a described row in one request. An edit has only the changed fields, as differences where they merge. */
-import type { FieldEdit } from '../../../../../crdts/row-layout.ts';
+import type { FieldEdit } from '../../../../../crdts/rows/row-layout.ts';
 import type { RemoteSpace, Value } from '../../../../api/client/index.ts';
 import { fromAnswer } from '../../../../api/http/json.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';

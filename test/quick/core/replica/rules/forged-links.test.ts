@@ -1,8 +1,8 @@
 /** A counter's link or reset must not cancel additions that the member has yet to see. */
 import { expect, test } from 'vitest';
-import type { Actor, Dot } from '../../../../../crdts/dot.ts';
-import { keyPrefix, typed } from '../../../../../crdts/path.ts';
-import type { Edit } from '../../../../../crdts/records.ts';
+import type { Actor, Dot } from '../../../../../crdts/causality/dot.ts';
+import { keyPrefix, typed } from '../../../../../crdts/encoding/path.ts';
+import type { Edit } from '../../../../../crdts/records/records.ts';
 import { addToCounter, type Chain, chainOf, markOf, resetCounter } from '../../../../../crdts/types/counter.ts';
 import { linkOf } from '../../../../../crdts/types/counter-links.ts';
 import type { Rule } from '../../../../../src/core/replica/rules/rule.ts';

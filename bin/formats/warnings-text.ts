@@ -1,0 +1,11 @@
+/** The lines for a node's warnings in `hearsay status`, `top` and `agreement status`. */
+import type { Status } from '../../src/api/client/index.ts';
+import { checkOf } from '../../src/api/diagnosis/diagnosis.ts';
+import { warningsOf } from '../../src/api/diagnosis/warnings.ts';
+import { oneLine } from '../output/output.ts';
+
+/** With `check`, returns only the warnings that `doctor` lists under that name. */
+export const warningLines = (status: Status, check?: string): string[] =>
+  warningsOf(status)
+    .filter(({ kind }) => check === undefined || checkOf(kind) === check)
+    .map(({ text, todo }) => oneLine(`${text} ${todo}`));

@@ -1,0 +1,48 @@
+/** Turns the `--oidc-…` options of `hearsay start` into the option `oidc`. The library validates their values. */
+import type { OidcOptions } from '../../src/index.ts';
+import { usageFailure } from '../output/failure.ts';
+
+export interface OidcFlags {
+  readonly oidcIssuer?: string;
+  readonly oidcAudience?: readonly string[];
+  readonly oidcJwksUrl?: string;
+  readonly oidcProvider?: readonly string[];
+}
+
+/** Returns undefined if none is set. An empty value, as from an unset variable in a Compose file, counts as unset. */
+export function oidcOf(flags: OidcFlags): OidcOptions | OidcOptions[] | undefined {
+  const listed = (flags.oidcProvider ?? []).flatMap((text) => text.match(/\S+/g) ?? []);
+  const first = onlyProviderOf(flags);
+  if (listed.length === 0) return first;
+  if (first === undefined) return listed.map(parseProvider);
+  if (first.issuer !== undefined) return [{ ...first, keepUserIds: true }, ...listed.map(parseProvider)];
+  throw usageFailure('With --oidc-provider, --oidc-jwks-url needs --oidc-issuer.', 'Pass the claim iss of its tokens.');
+}
+
+function parseProvider(text: string): OidcOptions {
+  const fields = text.split(',');
+  const valuesOf = (prefix: string): string[] =>
+    fields.filter((field) => field.startsWith(prefix)).map((field) => field.slice(prefix.length));
+  const [[issuer], audience, [jwksUrl]] = [valuesOf('issuer='), valuesOf('audience='), valuesOf('jwks-url=')];
+  const usedCount = 1 + audience.length + (jwksUrl === undefined ? 0 : 1);
+  if (issuer !== undefined && audience.length > 0 && usedCount === fields.length) return { issuer, audience, jwksUrl };
+  throw usageFailure(
+    `Invalid --oidc-provider ${JSON.stringify(text)}.`,
+    'Write issuer=URL,audience=AUD. You may repeat audience, and add jwks-url=URL.',
+  );
+}
+
+function onlyProviderOf({ oidcIssuer, oidcAudience = [], oidcJwksUrl }: OidcFlags): OidcOptions | undefined {
+  const [issuer, jwksUrl] = [oidcIssuer || undefined, oidcJwksUrl || undefined];
+  const audience = oidcAudience.filter((each) => each !== '');
+  const hasProvider = (issuer ?? jwksUrl) !== undefined;
+  if (hasProvider && audience.length > 0) return { issuer, audience, jwksUrl };
+  if (hasProvider) {
+    throw usageFailure(
+      'A sign-in provider requires --oidc-audience.',
+      "Pass the claim aud of the provider's tokens for this app. Without it, tokens for any other app would work.",
+    );
+  }
+  if (audience.length > 0) throw usageFailure('--oidc-audience requires --oidc-issuer or --oidc-jwks-url.');
+  return undefined;
+}

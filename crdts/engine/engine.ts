@@ -1,0 +1,729 @@
+/**
+ * The engine stores records (records.ts) for a durable node. It adds three things that an in-memory replica does not
+ * need:
+ *
+ * - Partial knowledge. A push carries only some of a peer's records, so the peer's whole clock cannot be added to the
+ *   local one. But those records do reflect every event in the peer's clock. So the dots that the local clock lacks are
+ *   stored with them, as a *per-record causal context*. The context is pruned once an anti-entropy round has added
+ *   those dots to the clock.
+ * - State that survives a restart. Before every commit, `closeBatch` writes the changes to the clocks and causal
+ *   contexts.
+ * - An index of expiry times, and the operations that repair a replica that has lost events.
+ *
+ * src/core/replica adds sync streams, fingerprints and durability around this class, but has no join or index of its own.
+ *
+ * key-layout.ts lists the stored keys, record-decoder.ts reads rows, and record-contexts.ts computes the causal contexts.
+ */
+import { Writer } from '../encoding/bytes.ts';
+import { Clock, type DotSet, gapsIn } from '../causality/clock.ts';
+import { readStored, unlessMalformed } from '../errors/corruption.ts';
+import { isDeadlinePath } from '../deadlines/deadline-path.ts';
+import type { Actor, Dot } from '../causality/dot.ts';
+import { DotIndex } from './dot-index.ts';
+import { EarlierClocks } from './earlier-clocks.ts';
+import { HashedClock } from '../causality/hashed-clock.ts';
+import { KEYS_END, kindPrefix, PATHS_END } from './key-layout.ts';
+import { isCounterPath, LargeCounters, SplitRecord } from './large-counters.ts';
+import type { Path } from '../encoding/path.ts';
+import {
+  EMPTY_RECORD,
+  type Entry,
+  entryOf,
+  expiryOf,
+  join,
+  NO_BYTES,
+  type CausalContext,
+  type StoredRecord,
+  type SentRecord,
+  without,
+  writeStoredRecord,
+} from '../records/record.ts';
+import {
+  dotOfKey,
+  type Edit,
+  type HeldDot,
+  keyOfDot,
+  keyOfNumber,
+  numberOfKey,
+  Records,
+  type Run,
+} from '../records/records.ts';
+import { RecordContexts, sumOf } from './record-contexts.ts';
+import { RecordDecoder } from './record-decoder.ts';
+import { recordsIn, RowMap } from '../rows/row-map.ts';
+import { runAt } from '../rows/run.ts';
+import type { OrderedStore } from '../ordered/store.ts';
+import { StoredClock } from './stored-clock.ts';
+import { StoredMap, type ValueCodec } from '../ordered/stored-map.ts';
+import { defaultTime, type Timestamp } from '../causality/timestamp.ts';
+import { counterValue } from '../types/counter.ts';
+import { type UnsplitCounters, UnsplitRecord } from './unsplit-counters.ts';
+import type { WideContext } from './wide-context.ts';
+
+export { isCorruptionError } from '../errors/corruption.ts';
+export { PATHS_END } from './key-layout.ts';
+export { type Decision, type Edit, type HeldDot, keyOfNumber, numberOfKey } from '../records/records.ts';
+export { decodeStoredRecord } from './record-decoder.ts';
+
+/** Is notified of every change, in order, during the operation that makes it. It must not write to the engine. */
+export interface EngineObserver {
+  /** The record at `path` changed from `before` to `after`. For a large counter, both lack the dots that stayed. */
+  changed?(path: Path, before: StoredRecord, after: StoredRecord): void;
+  /** The clock gained the dots `from`–`to` of `actor`. It contained none of them before. */
+  learned?(actor: Actor, from: number, to: number): void;
+  /** Called instead of `learned` with all dots gained when a round completes, which may be a million intervals. */
+  completed?(gained: Clock): void;
+  /** Tombstones of `actor` up to `n` may have been dropped, here or on the peer that advertised the watermark. */
+  watermarkRaised?(actor: Actor, n: number): void;
+  /** The record at `path` is corrupt on disk. Its remains must not be used. */
+  corrupt?(path: Path): void;
+  /** Whether dots may be removed without their tombstones. Such rows are then listed by `pathsKeptForContext`. */
+  isJoining?(): boolean;
+}
+
+/** Minimum number of rows that share a causal context. Fewer rows store it inline, which saves a key. */
+const SHARED_CAUSAL_CONTEXT_RECORDS_MIN = 4;
+
+const writer = new Writer();
+
+/** A split counter's causal context with more actors is removed as soon as it is redundant, as every read decodes it. */
+const HEAD_ACTORS_MAX = 16;
+
+const NOTHING: ValueCodec<null> = { encode: () => NO_BYTES, decode: () => null };
+
+/**
+ * Number of context-only rows that one call of `prune` examines, in about half a millisecond. Some rows may never be
+ * prunable.
+ */
+const EMPTY_RECORDS_AT_ONCE = 128;
+
+/** The search for a deadline reads so many entries of the index of expiry times, in about a millisecond. */
+const SEARCHED_EXPIRIES_MAX = 1_000;
+
+export class Engine extends Records {
+  readonly store: OrderedStore;
+  readonly shard: number;
+  readonly counters: LargeCounters;
+  /** Reads whole rows, if the store keeps them together. */
+  readonly wholeRows: RowMap | undefined;
+  readonly #observer: EngineObserver;
+  readonly #decoder: RecordDecoder;
+  readonly #unsplit: UnsplitCounters;
+  readonly #contexts: RecordContexts;
+  readonly #storedClock: StoredClock;
+  readonly #storedWatermarks: StoredClock;
+  readonly #expiries: StoredMap<null>;
+  readonly #empty: StoredMap<null>;
+  #mayHaveEmpty = true;
+  /** The path at which `prune` resumes its scan of context-only rows. */
+  #emptyFrom = '';
+  readonly #dotIndex: DotIndex;
+  readonly #readRecords: StoredMap<StoredRecord>;
+  readonly #storedRecords: StoredMap<StoredRecord | null>;
+  readonly #recordsPrefix: string;
+  readonly #earlier: EarlierClocks;
+  #fallCount = 0;
+  /** Undefined until it is first needed. */
+  #mayHaveDeadlines: boolean | undefined;
+
+  constructor(store: OrderedStore, observer: EngineObserver = {}, shard = 0) {
+    const space = (letter: string): string => kindPrefix(letter, shard);
+    const counters = new LargeCounters(store, space);
+    const decoder = new RecordDecoder(counters, (path) => observer.corrupt?.(path));
+    const rows = recordsIn<never>(store, space('r'), {
+      encode: (row) => {
+        writeStoredRecord(writer.reset(), row);
+        return store.isCopying === true ? writer.view() : writer.finish();
+      },
+      decode: (bytes, path) => decoder.decode(bytes, path, false) ?? decoder.refuse(path),
+    });
+    const dots = new DotIndex(store, space);
+    super(rows, dots, new StoredMap(store, space('g'), NOTHING), new HashedClock(), new HashedClock());
+    this.store = store;
+    this.shard = shard;
+    this.counters = counters;
+    this.#observer = observer;
+    this.#decoder = decoder;
+    this.#unsplit = decoder.unsplit;
+    this.#readRecords = rows;
+    this.wholeRows = rows instanceof RowMap ? (rows as RowMap) : undefined;
+    this.#dotIndex = dots;
+    this.#expiries = new StoredMap(store, space('x'), NOTHING);
+    this.#empty = new StoredMap(store, space('e'), NOTHING);
+    this.#storedRecords = recordsIn<null>(store, space('r'), {
+      encode: () => NO_BYTES,
+      decode: (bytes, path) => decoder.checked(bytes, path),
+    });
+    this.#contexts = new RecordContexts(store, space, this.clock);
+    this.#recordsPrefix = space('r');
+    this.#earlier = new EarlierClocks(store, space('w'));
+    this.#storedClock = new StoredClock(store, space('c'), this.clock);
+    this.#storedWatermarks = new StoredClock(store, space('f'), this.watermarks);
+  }
+
+  override read(path: Path): StoredRecord {
+    return this.#unsplit.get(path) ?? super.read(path);
+  }
+
+  override readOf(path: Path, actors: Iterable<Actor>): StoredRecord {
+    const row = this.read(path);
+    return row instanceof SplitRecord ? row.part([...actors].flatMap((actor) => row.liveOf(actor))) : row;
+  }
+
+  /**
+   * Resumes writing as an actor that has written before, here or elsewhere. No other replica may be using it, and the
+   * clock must contain all its events.
+   */
+  goOn(actor: Actor): void {
+    this.actor = actor;
+  }
+
+  /** Ends the actor: the next local event needs a new one. */
+  end(): void {
+    this.actor = null;
+  }
+
+  /** The dots that cover some record and are not in the clock. */
+  get causalContext(): Clock {
+    const causalContext = this.#contexts.uncovered();
+    if (!this.#earlier.isEmpty) causalContext.addAll(this.#earlier.union().minus(this.clock));
+    return causalContext;
+  }
+
+  /** Returns the coverage of the row at `path`: the clock plus any other dots seen for that path. */
+  coverage(row: StoredRecord, path: Path): DotSet {
+    const causalContext = this.#contexts.resolve(row.causalContext);
+    const earlier = this.#earlier.at(path);
+    const clock = earlier === null ? this.clock : union(this.clock, earlier);
+    return causalContext === null ? clock : union(clock, causalContext);
+  }
+
+  /**
+   * Returns the part of the row's coverage that is not in the clock, or null if there is none. If the clock has many
+   * gaps, the result may also include the dots between them.
+   */
+  causalContextOf(row: StoredRecord, path: Path): Clock | null {
+    const own = this.ownCausalContextOf(row);
+    const earlier = this.#earlier.at(path);
+    return earlier === null ? own : sumOf(own, this.#contexts.lackingOutside(row, earlier));
+  }
+
+  /** Like `causalContextOf`, but considers only the context stored with the row. */
+  ownCausalContextOf(row: StoredRecord): Clock | null {
+    const causalContext = this.#contexts.unpruned(row.causalContext);
+    return causalContext && this.#contexts.lackingOutside(row, causalContext);
+  }
+
+  /**
+   * True while some row may be covered by more than the clock. Until then, equal clocks do not imply equal contents.
+   */
+  get hasCausalContext(): boolean {
+    return !this.#contexts.isEmpty || !this.#earlier.isEmpty;
+  }
+
+  // ---------------------------------------------------------------- detecting corruption
+
+  /**
+   * Yields the rows with `start` <= path < `end` as stored, with null for a corrupt row. Do not write while iterating.
+   *
+   * It keeps this name, because an app bundled with 0.2.0 calls it on the store that a newer node serves.
+   */
+  storedRows(start: Path, end: Path): Iterable<readonly [Path, StoredRecord | null]> {
+    return this.#storedRecords.range(start, end);
+  }
+
+  /** Returns true if any row has `start` <= path < `end`, corrupt or not. */
+  hasRecords(start: Path, end: Path): boolean {
+    return [...this.store.range(this.#recordsPrefix + start, this.#recordsPrefix + end, { limit: 1 })].length > 0;
+  }
+
+  /** Returns up to `limit` dots from the dot index, in index order, starting after `after`. */
+  indexed(limit: number, after?: Dot): HeldDot[] {
+    const start = after === undefined ? '' : keyOfDot(after.actor, after.n + 1);
+    const found: HeldDot[] = [];
+    if (limit > 0)
+      for (const [key, path] of this.dots.range(start, KEYS_END))
+        if (found.push({ ...dotOfKey(key), path }) >= limit) break;
+    return found;
+  }
+
+  /** Returns the row at `path` as stored: null if it is corrupt, undefined if it does not exist. */
+  storedRecord(path: Path): StoredRecord | null | undefined {
+    return this.#storedRecords.get(path);
+  }
+
+  /** Returns the entry of a dot as stored at `path`: null if the row is corrupt, undefined if it lacks the dot. */
+  storedEntry(path: Path, dot: Dot): Entry | null | undefined {
+    const bytes = this.#unsplit.get(path) ? undefined : this.store.get(this.#recordsPrefix + path);
+    const row = bytes === undefined ? this.#unsplit.get(path) : this.#decoder.decode(bytes, path, true);
+    return row && unlessMalformed(() => entryOf(row, dot));
+  }
+
+  /** Returns true if both the dot index and the clock contain this entry of the row at `path`. */
+  isIndexed(path: Path, { actor, n }: Entry): boolean {
+    return this.pathOf(actor, n) === path && this.clock.has(actor, n);
+  }
+
+  /**
+   * Returns the row that holds a dot according to the index. Throws `RecordDamaged` if the row lacks the dot, because a
+   * peer that received the row would treat the dot as replaced.
+   */
+  recordOf(dot: HeldDot): StoredRecord {
+    const row = this.read(dot.path);
+    return entryOf(row, dot) === undefined ? this.#decoder.refuse(dot.path) : row;
+  }
+
+  /** Returns up to `limit` paths of records that expired after `afterMs` and no later than `nowMs`, earliest first. */
+  expired(nowMs: number, limit: number, afterMs = 0): Path[] {
+    return this.expiring(afterMs, nowMs, limit).map(({ path }) => path);
+  }
+
+  /**
+   * Returns up to `limit` records that expire after `afterMs` and no later than `untilMs`, earliest first. With
+   * `afterPath`, also includes those that expire at `afterMs` and sort after that path.
+   */
+  expiring(afterMs: number, untilMs: number, limit: number, afterPath?: Path): { expires: number; path: Path }[] {
+    const start = afterPath === undefined ? keyOfNumber(afterMs + 1) : `${keyOfNumber(afterMs)}${afterPath}\0`;
+    const range = this.#expiries.range(start, keyOfNumber(untilMs + 1), { limit });
+    return Array.from(range, ([key]) => ({ expires: numberOfKey(key), path: key.slice(1 + key.charCodeAt(0)) }));
+  }
+
+  /** False only if no key has a deadline (deadline.ts). Once true, it stays so. */
+  override get mayHaveDeadlines(): boolean {
+    if (this.#mayHaveDeadlines === undefined) {
+      const paths = this.expired(Number.MAX_SAFE_INTEGER - 1, SEARCHED_EXPIRIES_MAX);
+      this.#mayHaveDeadlines = paths.length === SEARCHED_EXPIRIES_MAX || paths.some((path) => isDeadlinePath(path));
+    }
+    return this.#mayHaveDeadlines;
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  /**
+   * Runs `write`, which applies `edits`. ⚑ whole-batch: a partly applied batch cannot be rolled back. So if one of the
+   * records is corrupt, this throws `RecordDamaged` before anything is written.
+   */
+  whole<Result>(edits: readonly Edit[], write: () => Result): Result {
+    try {
+      for (let at = 0; at < edits.length; ) {
+        const run = this.newRowAt(edits, at);
+        const edit = edits[at]!;
+        at += run?.edits.length ?? 1;
+        if (run !== undefined) continue;
+        const row = this.#readRecords.readAhead(edit.path, edit.row);
+        if (row !== undefined) this.#checkCounter(edit.path, row, edits);
+      }
+      return write();
+    } finally {
+      this.#readRecords.forgetAhead();
+    }
+  }
+
+  /** Returns the run that begins at this index, if its row is known to have no record. */
+  newRowAt(edits: readonly Edit[], index: number): Run | undefined {
+    const run = runAt(edits, index);
+    return run !== undefined && this.wholeRows?.isNew(run.map) === true ? run : undefined;
+  }
+
+  /** Like `apply` for each edit of a run that `newRowAt` has just returned. Appends their dots to `dots`. */
+  addRow({ map, fields, edits }: Run, nextTime: () => Timestamp, dots: Dot[]): void {
+    const { actor, n: first } = this.nextDot(fields.length);
+    for (let at = 0; at < fields.length; at++) {
+      const { suffix, body, isDefault } = fields[at]!;
+      const { path } = edits[at]!;
+      const n = first + at;
+      const time = isDefault ? defaultTime(nextTime()) : nextTime();
+      const entry: Entry = { actor, n, time, kind: 'live', expires: 0, body };
+      this.wholeRows?.expect(path, map, suffix);
+      this.write(path, EMPTY_RECORD, { entries: [entry], causalContext: null });
+      dots.push({ actor, n });
+    }
+    const last = first + fields.length - 1;
+    this.#storedClock.add(actor, first, last);
+    this.#observer.learned?.(actor, first, last);
+  }
+
+  /**
+   * Throws `RecordDamaged` if what the edits read of a counter is corrupt. A counter write must read the old value.
+   * Other types simply overwrite it.
+   */
+  #checkCounter(path: Path, row: StoredRecord, edits: readonly Edit[]): void {
+    if (!(row instanceof SplitRecord) || edits.some((edit) => edit.path === path && !edit.isOwnOnly))
+      readStored(path, () => isCounterPath(path) && counterValue(row.entries));
+    else if (this.actor !== null) row.shareOf(this.actor, row.liveOf(this.actor));
+  }
+
+  /**
+   * Joins records that a peer read at one instant. `advertised` is the peer's clock at that instant. `ahead` is a
+   * subset of it that includes every dot the local clock lacks. ⚑ exact-push, residue: the local clock gains only the
+   * dots received. All other newly covered dots go into the causal context of these records. If `wide` is
+   * given, it takes the place of `ahead`.
+   */
+  receive(all: readonly SentRecord[], advertised: DotSet, ahead: Clock, wide: WideContext | null = null): void {
+    if (all.length === 0) return;
+    if (wide !== null) return this.#receiveWide(all, advertised, wide);
+    const unsent = ahead.clone();
+    // Exclude omitted dots too. If the sender is wrong to assume that the clock has one, this replica must not claim to
+    // have seen it.
+    for (const { entries } of all)
+      for (const { kind, actor, n } of entries)
+        if (!ahead.isLarge || (kind === 'omitted' && !this.clock.has(actor, n))) unsent.remove(actor, n);
+    // A large context may keep dots that the clock has. It then stays a cheap copy of the previous one.
+    const beyond = ahead.isLarge ? unsent : this.#contexts.lacking(unsent);
+    for (const record of all) if (record.isPartial) this.#receivePartial(record, beyond);
+    const records = all.filter(({ isPartial }) => !isPartial);
+    const isMany = ahead.isLarge || records.length >= SHARED_CAUSAL_CONTEXT_RECORDS_MIN;
+    // Maps an old shared context to its extension, so records keep sharing. Several members may send the same records
+    // at once.
+    const shared = new Map<CausalContext, CausalContext>();
+    // A peer that is itself catching up sends hundreds of consecutive records with the same causal context.
+    let last: { readonly causalContext: Clock; readonly more: Clock | null } | undefined;
+    const beyondWith = (causalContext: Clock | null): Clock | null => {
+      if (causalContext === null) return beyond;
+      if (last?.causalContext.equals(causalContext) !== true)
+        last = { causalContext, more: sumOf(beyond, this.#contexts.lacking(causalContext)) };
+      return last.more;
+    };
+    for (const { path, entries, causalContext } of records) {
+      const before = this.read(path);
+      const after = join(
+        before.entries,
+        entries,
+        this.clock,
+        this.coverage(before, path),
+        causalContext === null ? advertised : union(advertised, causalContext),
+      );
+      let kept: CausalContext | undefined;
+      if (isMany && causalContext === null && !(before.causalContext instanceof Clock)) {
+        kept = shared.get(before.causalContext);
+        if (kept === undefined) {
+          kept = this.#contexts.extended(before.causalContext, beyond);
+          if (kept instanceof Clock) kept = this.#contexts.share(kept);
+          shared.set(before.causalContext, kept);
+        }
+      } else kept = this.#contexts.extended(before.causalContext, beyondWith(causalContext));
+      if (after !== before.entries || kept !== before.causalContext)
+        this.write(path, before, { entries: after, causalContext: kept });
+      for (const { kind, actor, n } of entries) if (kind !== 'omitted') this.learn(actor, n, n);
+    }
+  }
+
+  /**
+   * ⚑ partial-record: only the record's own causal context removes dots. What else the sender had seen is stored as for a
+   * whole record, so that it travels on with the addition. That hides no live dot, because the record has all that the
+   * clock lacks.
+   */
+  #receivePartial({ path, entries, causalContext, causes }: SentRecord, beyond: Clock): void {
+    const covered = causalContext ?? new Clock();
+    const before = this.readOf(path, new Set(entries.map(({ actor }) => actor)));
+    const after = join(before.entries, entries, this.clock, this.coverage(before, path), covered);
+    const more = sumOf(beyond, sumOf(this.#contexts.lacking(covered), causes ? this.#contexts.lacking(causes) : null));
+    const kept = this.#contexts.extended(before.causalContext, more);
+    if (after !== before.entries || kept !== before.causalContext)
+      this.write(path, before, { entries: after, causalContext: kept });
+    for (const entry of entries) if (entry.kind === 'live') this.learn(entry.actor, entry.n, entry.n);
+  }
+
+  #receiveWide(records: readonly SentRecord[], advertised: DotSet, wide: WideContext): void {
+    for (const record of records) {
+      const { path, entries, isPartial } = record;
+      const own = record.causalContext ?? new Clock();
+      const before = isPartial ? this.readOf(path, new Set(entries.map(({ actor }) => actor))) : this.read(path);
+      const covered = isPartial ? own : union(advertised, own);
+      const after = join(before.entries, entries, this.clock, this.coverage(before, path), covered);
+      const kept = this.#contexts.extendedWide(before.causalContext, record, wide);
+      if (after !== before.entries || kept !== before.causalContext)
+        this.write(path, before, { entries: after, causalContext: kept });
+      for (const { kind, actor, n } of entries)
+        if (isPartial ? kind === 'live' : kind !== 'omitted') this.learn(actor, n, n);
+    }
+  }
+
+  /** Names what `record` and its row add to a wide context. Each name but the empty one costs a copy of that context. */
+  additionTo(wide: WideContext, record: SentRecord, stored = this.read(record.path).causalContext): string {
+    return this.#contexts.additionTo(wide, record, stored);
+  }
+
+  /**
+   * Adds the live dots of `records` that are not held here, regardless of the clocks, and returns their number. Only
+   * for repairing two replicas with equal clocks and different contents. That repair copies what one side lacks and
+   * never removes anything.
+   */
+  copy(records: readonly SentRecord[]): number {
+    let copied = 0;
+    for (const { path, entries } of records) {
+      const before = this.read(path);
+      const lacking = entries.filter(({ kind, actor, n }) => kind === 'live' && this.pathOf(actor, n) === null);
+      if (lacking.length === 0) continue;
+      copied += lacking.length;
+      this.write(path, before, { entries: [...before.entries, ...lacking], causalContext: before.causalContext });
+      for (const { actor, n } of lacking) this.learn(actor, n, n);
+    }
+    return copied;
+  }
+
+  /**
+   * Removes the dots in `dead` from the paths with `start` <= path < `end`, because a peer with the clock `advertised`
+   * no longer holds them. The events that replaced them may be in `advertised` but not in the local clock.
+   * ⚑ dead-covered: so the changed records get those events as their causal context.
+   */
+  removeDeadBetween(start: Path, end: Path, dead: Clock, advertised: Clock): void {
+    const beyond = advertised.minus(this.clock);
+    for (const [path, row] of this.records(start, end)) {
+      const entries = row.entries.filter(({ kind, actor, n }) => kind !== 'live' || !dead.has(actor, n));
+      if (entries.length === row.entries.length) continue;
+      this.write(path, row, { entries, causalContext: sumOf(this.ownCausalContextOf(row), beyond) });
+    }
+  }
+
+  /**
+   * Overwrites the record at `path` without creating an event. Used to rebuild a store from a copy (the clock is
+   * restored last), to repair a record, and, with `EMPTY_RECORD`, to drop a record that this replica should stop holding.
+   */
+  restore(path: Path, row: StoredRecord): void {
+    this.write(path, this.read(path), row);
+  }
+
+  /**
+   * Completes an anti-entropy round: adds `target` to the clock and prunes the causal contexts that the clock then
+   * contains.
+   */
+  complete(target: Clock): void {
+    const gained = target.minus(this.clock);
+    this.#storedClock.addAll(gained);
+    if (!gained.isEmpty) this.#observer.completed?.(gained);
+    this.prune();
+  }
+
+  /**
+   * Returns the paths of rows whose causal context is tracked until it is pruned: rows without dots, split counters with a
+   * large context, and rows that lost a dot while the replica was joining.
+   */
+  pathsKeptForContext(): Path[] {
+    return Array.from(this.#empty.range('', KEYS_END), ([path]) => path);
+  }
+
+  /** Drops the causal contexts that the clock contains, and the rows that were kept only for them. */
+  prune(): void {
+    this.#earlier.prune(this.clock);
+    this.#contexts.prune();
+    if (this.#mayHaveEmpty) this.#dropEmpty();
+  }
+
+  /**
+   * Checks each row separately. An event may never arrive if its only holder is gone, and that must not keep the other
+   * rows.
+   */
+  #dropEmpty(): void {
+    const isFromStart = this.#emptyFrom === '';
+    const page = Array.from(this.#empty.range(this.#emptyFrom, KEYS_END, { limit: EMPTY_RECORDS_AT_ONCE }));
+    let keptCount = 0;
+    for (const [path] of page) {
+      const row = this.readOf(path, []);
+      if (this.#contexts.unpruned(row.causalContext) !== null) {
+        keptCount++;
+        continue;
+      }
+      if (row.entries.length === 0) this.write(path, row, { entries: row.entries, causalContext: null });
+      this.#empty.delete(path);
+    }
+    const isAtEnd = page.length < EMPTY_RECORDS_AT_ONCE;
+    this.#emptyFrom = isAtEnd ? '' : `${page.at(-1)?.[0]}\0`;
+    this.#mayHaveEmpty = !isAtEnd || !isFromStart || keptCount > 0;
+  }
+
+  /**
+   * Recovers from lost events. Shrinks the clock, so that peers resend them, and rebuilds everything derived from the
+   * records. Deletes the rows for which `isCorrupt` is true, by default the undecodable ones. Reads the whole store and
+   * calls `visit` for each remaining row. The replica needs a new actor afterwards.
+   *
+   * ⚑ forget-lost: the clock loses the dots that the index lists and no row holds. If the index is incomplete, or
+   * `isWholeLoss` doubts that those are all, the clock keeps only the dots that the rows hold. That also forgets which
+   * dots were replaced, so a peer that has missed a delete brings the value back.
+   */
+  shrinkToHeld(
+    visit: (path: Path, row: StoredRecord) => void,
+    isCorrupt: (path: Path, row: StoredRecord | null) => boolean = (_, row) => row === null,
+    isWholeLoss: (lost: Clock) => boolean = () => false,
+  ): void {
+    const indexed = new Clock();
+    for (const [key] of this.dots.range('', KEYS_END)) {
+      const { actor, n } = dotOfKey(key);
+      if (this.clock.has(actor, n)) indexed.add(actor, n);
+    }
+    const corrupt: Path[] = [];
+    for (const [path, row] of this.storedRows('', PATHS_END)) if (isCorrupt(path, row)) corrupt.push(path);
+    for (const index of [this.dots, this.tombstoneDots, this.#expiries, this.#empty]) {
+      for (const [key] of [...index.range('', KEYS_END)]) index.delete(key);
+    }
+    for (const path of corrupt) this.#storedRecords.delete(path);
+    this.counters.dropHeadless();
+    this.#unsplit.clear();
+    this.lists.forget('');
+    const held = new Clock();
+    this.#contexts.clearUnion();
+    // ⚑ forget-lost: otherwise lost dots on the previously held paths would count as removed here, and members would
+    // remove them too.
+    this.#earlier.narrow(() => []);
+    for (const [path, row] of this.records('', PATHS_END)) {
+      const { entries, causalContext } = row;
+      visit(path, row);
+      this.#note(path, EMPTY_RECORD, row);
+      // A row's causal context may contain dots that the clock is about to lose. They count as context again.
+      const covered = this.#contexts.resolve(causalContext);
+      if (covered !== null) this.#contexts.uncover(covered);
+      for (const entry of entries) {
+        held.add(entry.actor, entry.n);
+        this.index(path, entry);
+      }
+    }
+    const lost = indexed.minus(held);
+    this.#fallBackTo(indexed.contains(held) && isWholeLoss(lost) ? this.clock.minus(lost) : held);
+    this.actor = null;
+  }
+
+  /** Number of times the clock has shrunk in this run. */
+  get fallCount(): number {
+    return this.#fallCount;
+  }
+
+  #fallBackTo(clock: Clock): void {
+    this.#storedClock.replace(clock);
+    this.#fallCount++;
+  }
+
+  // ---------------------------------------------------------------- changing the set of held paths
+
+  /**
+   * Prepares the replica to hold more than the paths under `prefixes`. Rolls the clock back to what is true for the
+   * wider set: the dots held here, plus all events of the actors for which `isOwn` is true, whose writes are already
+   * here. Peers then send the new paths and little else. Reads the whole dot index.
+   *
+   * The records at the `emptied` paths are dropped and fetched again too. `isOwn` must be false for their writers.
+   */
+  widen(prefixes: readonly Path[], isOwn: (actor: Actor) => boolean, emptied: readonly Path[] = []): void {
+    for (const path of emptied) this.restore(path, EMPTY_RECORD);
+    const held = new Clock();
+    for (const [key] of this.dots.range('', KEYS_END)) {
+      const { actor, n } = dotOfKey(key);
+      held.add(actor, n);
+    }
+    this.clock.forEach((actor, from, to) => {
+      if (isOwn(actor)) held.add(actor, from, to);
+    });
+    this.#earlier.add(prefixes, this.clock.clone(), emptied);
+    this.#fallBackTo(held);
+    this.prune();
+  }
+
+  /** Records `dot` as the event with which the replica started to hold more paths. */
+  widened(dot: Dot): void {
+    this.#earlier.widened(dot);
+  }
+
+  /**
+   * A change feed reader that has not reached this event number of `actor` may have missed changes that no stored event
+   * shows.
+   */
+  unadvertisedUpTo(actor: Actor): number {
+    return Math.max(this.watermarks.max(actor), this.#earlier.widenings.max(actor));
+  }
+
+  /** True if the replica has begun to hold `path`, and may not have received its records yet. */
+  isAwaited(path: Path): boolean {
+    return this.#earlier.isAdded(path);
+  }
+
+  /** True while more has been seen of some paths than the clock says. */
+  get isWidened(): boolean {
+    return !this.#earlier.isEmpty;
+  }
+
+  /**
+   * Restricts the earlier clocks to the prefixes that `narrow` returns, because the replica stops holding the other
+   * paths.
+   */
+  narrow(narrow: (prefixes: readonly Path[]) => readonly Path[]): void {
+    this.#earlier.narrow(narrow);
+  }
+
+  /**
+   * Writes the state that is saved once per batch: the dot index, the clock, the GC watermarks and the union of causal
+   * contexts. Call it before every commit.
+   */
+  closeBatch(): void {
+    this.#dotIndex.save();
+    this.#storedClock.save(writer);
+    this.#storedWatermarks.save(writer);
+    this.#earlier.save(writer);
+    this.#contexts.save(writer);
+  }
+
+  protected override raiseWatermark(actor: Actor, n: number): void {
+    if (this.#storedWatermarks.add(actor, 1, n)) this.#observer.watermarkRaised?.(actor, n);
+  }
+
+  protected override learn(actor: Actor, from: number, to: number): void {
+    if (from === to) {
+      if (this.#storedClock.add(actor, from, to)) this.#observer.learned?.(actor, from, to);
+      return;
+    }
+    for (const gap of gapsIn(this.clock, actor, from, to)) {
+      this.#storedClock.add(actor, gap.from, gap.to);
+      this.#observer.learned?.(actor, gap.from, gap.to);
+    }
+  }
+
+  /** Also updates the expiry index and the causal context bookkeeping. */
+  protected override write(path: Path, before: StoredRecord, next: StoredRecord): void {
+    // A causal context that the clock contains is redundant, and would keep an empty row alive.
+    const isPruned = next.causalContext !== null && this.#contexts.unpruned(next.causalContext) === null;
+    let after = isPruned ? { entries: next.entries, causalContext: null } : next;
+    if (after.causalContext instanceof Clock && after.causalContext.isLarge)
+      after = { entries: after.entries, causalContext: this.#contexts.share(after.causalContext) };
+    const isTracked = after.causalContext !== null && before !== EMPTY_RECORD && this.#observer.isJoining?.() === true;
+    if (isTracked && without(before.entries, after.entries).length > 0) this.#notePrunable(path);
+    super.write(path, before, after);
+    if (after.causalContext instanceof Clock) this.#contexts.uncover(after.causalContext);
+    const isLarge = before.head !== undefined || before instanceof UnsplitRecord;
+    if (!isLarge || before.entries === after.entries) return this.#observer.changed?.(path, before, after);
+    const only = ({ entries, causalContext }: StoredRecord, other: StoredRecord): StoredRecord => ({
+      entries: without(entries, other.entries),
+      causalContext,
+    });
+    this.#observer.changed?.(path, only(before, after), only(after, before));
+  }
+
+  protected override put(path: Path, before: StoredRecord, after: StoredRecord): void {
+    if (this.#unsplit.delete(path)) this.#readRecords.forgetAhead();
+    const hadContext = before.head !== undefined && this.#contexts.unpruned(before.causalContext) !== null;
+    if (path.endsWith('\0c') && this.counters.write(path, before, after, hadContext, this.#decoder.guarded(path))) {
+      if ((this.#contexts.resolve(after.causalContext)?.actorCount ?? 0) > HEAD_ACTORS_MAX) this.#notePrunable(path);
+      return;
+    }
+    super.put(path, before, after);
+    this.#note(path, before, after);
+  }
+
+  protected override index(path: Path, entry: Entry): void {
+    if (entry.kind === 'ghost') super.index(path, entry);
+    else this.#dotIndex.add(entry, path);
+  }
+
+  #notePrunable(path: Path): void {
+    this.#empty.put(path, null);
+    this.#mayHaveEmpty = true;
+  }
+
+  #note(path: Path, before: StoredRecord, after: StoredRecord): void {
+    if (after.entries.length === 0 && after.causalContext !== null) this.#notePrunable(path);
+    const expiredBefore = expiryOf(before.entries);
+    const expiresAfter = expiryOf(after.entries);
+    if (expiredBefore === expiresAfter) return;
+    if (isDeadlinePath(path)) this.#mayHaveDeadlines = true;
+    if (expiredBefore !== 0) this.#expiries.delete(keyOfNumber(expiredBefore) + path);
+    if (expiresAfter !== 0) this.#expiries.put(keyOfNumber(expiresAfter) + path, null);
+  }
+}
+
+const union = (a: DotSet, b: DotSet): DotSet => ({ has: (actor, n) => a.has(actor, n) || b.has(actor, n) });

@@ -1,0 +1,105 @@
+/**
+ * The internal fields of a row, and the changes to its other fields as plain data. A store's collection and the HTTP
+ * API both take their edits from here, so they store the same records. src/app/collections/schema/definition.ts describes a row.
+ */
+import { HearsayError } from '../errors/error.ts';
+import { elementPath, fieldPrefix, type Path, typed, type TypeName } from '../encoding/path.ts';
+import type { Edit, RunField } from '../records/records.ts';
+import { editsOfRun } from './run.ts';
+import { addToCounter } from '../types/counter.ts';
+import { encodeValue, removeRecord, setRegister } from '../types/register.ts';
+import { turnOff, turnOn } from '../types/toggle.ts';
+import type { Value } from '../encoding/value.ts';
+
+export const ID = 'id';
+export const EDITED = '~edited';
+export const ORDER = '~order';
+export const TRASHED = '~trashed';
+export const PURGED = '~purged';
+
+export const isId = (id: unknown): id is string => typeof id === 'string' && id !== '' && !id.includes('/');
+
+/** The path of a field, relative to the map of its row. A stock is stored in a map. */
+export const suffixOf = (name: string, type: TypeName | 'stock'): Path =>
+  typed(fieldPrefix('', name), type === 'stock' ? 'map' : type);
+
+export const ID_SUFFIX = suffixOf(ID, 'register');
+export const EDITED_SUFFIX = suffixOf(EDITED, 'flag');
+export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
+export const TRASHED_SUFFIX = suffixOf(TRASHED, 'register');
+export const PURGED_SUFFIX = suffixOf(PURGED, 'flag');
+
+/** In a map without `id`, each of these proves that a row was there. */
+export const REMAINS_SUFFIXES: readonly Path[] = [EDITED_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX];
+
+/** A value of `~trashed` that puts its row in the trash: the wall clock time of the delete. A restore writes false. */
+export const isTrashMark = (value: unknown): value is number => typeof value === 'number';
+
+/** A change to one field of a row. `field` is the stored name. */
+export type FieldEdit = {
+  readonly field: string;
+  /** In an insert: nobody has entered this register's value, so any concurrent value beats it. */
+  readonly isDefault?: boolean;
+} & (
+  | { readonly type: 'register'; readonly op: 'set'; readonly value: Value }
+  | { readonly type: 'register'; readonly op: 'delete'; readonly value?: undefined }
+  | { readonly type: 'counter'; readonly op: 'add'; readonly value: number }
+  | { readonly type: 'set'; readonly op: 'add' | 'remove'; readonly value: Value }
+  | { readonly type: 'stock'; readonly op: 'add' | 'take'; readonly value: number }
+);
+
+/** The edits of a stock depend on its ledger, so they go through its handle. */
+export type StockEdit = Extract<FieldEdit, { readonly type: 'stock' }>;
+export type RecordEdit = Exclude<FieldEdit, StockEdit>;
+
+export const isStockEdit = (edit: FieldEdit): edit is StockEdit => edit.type === 'stock';
+export const isRecordEdit = (edit: FieldEdit): edit is RecordEdit => edit.type !== 'stock';
+
+/**
+ * Whether the edit needs `~edited` beside it. A take leaves nothing in a deleted row, and a rule must not refuse it
+ * there together with its order.
+ */
+export const marksRow = ({ op }: FieldEdit): boolean => op !== 'take';
+
+/** Throws `PathTooLong`, `InvalidAmount`, and the errors of a register's `set`. */
+export function editOf(map: Path, { field, type, op, value, isDefault }: RecordEdit): Edit {
+  const path = typed(fieldPrefix(map, field), type);
+  if (type === 'counter') return addToCounter(path, value);
+  if (op === 'set' && isDefault) return { path, decide: setRegister(path, value, 0).decide, origin: 'default' };
+  if (type === 'register') return op === 'set' ? setRegister(path, value, 0) : removeRecord(path);
+  const element = elementPath(path, value);
+  return op === 'add' ? turnOn(element, 0) : turnOff(element);
+}
+
+/** The suffixes of registers, by name. Equal suffixes are then one string, which compares at once. */
+const registerSuffixes = new Map<string, Path>();
+const REGISTER_SUFFIXES_MAX = 1_000;
+
+/** Returns a register for `editsOfRun`. Throws like `editOf`. */
+export function runFieldOf(name: string, value: Value, isDefault = false): RunField {
+  let suffix = registerSuffixes.get(name);
+  if (suffix === undefined) {
+    if (registerSuffixes.size >= REGISTER_SUFFIXES_MAX) registerSuffixes.clear();
+    registerSuffixes.set(name, (suffix = suffixOf(name, 'register')));
+  }
+  return { suffix, body: encodeValue(value), isDefault };
+}
+
+/** Returns the edits of a new row: its id, then `fields` in order. The leading registers are a run. Throws like `editOf`. */
+export function editsOfInsert(map: Path, id: string, fields: readonly FieldEdit[]): Edit[] {
+  const registers = [runFieldOf(ID, id)];
+  const others: Edit[] = [];
+  for (const edit of fields) {
+    if (edit.op === 'set' && others.length === 0) registers.push(runFieldOf(edit.field, edit.value, edit.isDefault));
+    else if (isRecordEdit(edit)) others.push(editOf(map, edit));
+  }
+  return [...editsOfRun(map, registers), ...others];
+}
+
+/** Call for an update of a row that does not exist. A take must not pass for done, so this throws `SoldOut` if there is one. */
+export function refuseTakes(collection: string, id: string, edits: readonly FieldEdit[]): void {
+  const take = edits.filter(isStockEdit).find(({ op }) => op === 'take');
+  if (take === undefined) return;
+  const facts = { key: `${collection}/${id}`, fields: [take.field], wanted: take.value, left: 0, share: 0 };
+  throw new HearsayError('SoldOut', `Cannot take ${take.value}: ${collection} has no row ${id}.`, facts);
+}

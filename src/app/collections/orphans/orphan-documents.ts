@@ -1,0 +1,182 @@
+/**
+ * Finds the orphan documents of a leaf (orphans.ts): declared documents that it has edited, and whose row is gone. A delete misses
+ * a concurrent edit, which then brings all of the document back (src/core/replica/data/document-rescue.ts). The item has no
+ * contents of its own, so the document stays stored until it is dismissed.
+ *
+ * It stays longer if it has edits of another leaf. That leaf may not have listed them yet, and they may build on this one's.
+ *
+ * An app may write a document before its row. So without a sign that the row was deleted, a document waits for it, as a file does.
+ *
+ * A delete may also leave a document untouched, as `store.delete` of the row's key does. The chunks that were saved before it are
+ * no lost work (saved-references.ts). On the first use of a collection, all that members have counts as saved.
+ */
+import { documentOf, isMarker, isRootMarker } from '../../../../crdts/documents/chunk-path.ts';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { endOfPrefix, keyPrefix, nameAt, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { encodeValue, removeRecord } from '../../../../crdts/types/register.ts';
+import type { Observed } from '../../../api/store/space/context.ts';
+import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
+import { unsentIn } from '../../../api/store/space/withheld-items.ts';
+import { NODES, recordOf } from '../../../core/cluster/node-record.ts';
+import { idOf } from '../../../core/cluster/notices.ts';
+import { ORPHAN_DOCUMENT_REASON } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { hostOf } from '../../live/source.ts';
+import { isAbsent, isOverdue } from './orphan-files.ts';
+import { ownEventsOf } from './orphan-rows.ts';
+import type { Orphan, OrphanFinder } from './orphans.ts';
+import { parentsOf } from '../relations/parents.ts';
+import { belongingsOf, isMissing, isPurged } from '../relations/relations.ts';
+import { SavedReferences } from './saved-references.ts';
+import { rowKeysOf } from '../schema/schema.ts';
+import type { Table } from '../reading/table.ts';
+
+/** The work of one turn of the event loop. */
+const TURN_DOTS = 2_000;
+
+interface Chunk {
+  readonly path: Path;
+  readonly entry: Entry;
+}
+
+/** The id of an orphan is the key of its document. */
+export class OrphanDocuments implements OrphanFinder {
+  readonly undecided = new Set<string>();
+  hasNews = false;
+  readonly #table: Table;
+  readonly #refusals: Refusals;
+  #observed: Observed | undefined;
+  /** This leaf's events, as of this turn's `search`. */
+  #own = new Clock();
+  /** Those that are still to be searched for chunks. */
+  #unsearched = new Clock();
+  /** The suspects whose row this leaf has just seen go. It may get that delete without a tombstone. */
+  readonly #deleted = new Set<string>();
+  readonly #saved: SavedReferences;
+  /** The documents that may have chunks of this leaf that are not saved. */
+  readonly #unsaved = new Set<string>();
+  /** Whether an actor may be a leaf's, as of this turn. Finding that out reads all node records. */
+  readonly #isLeaf = new Map<Actor, boolean>();
+
+  constructor(table: Table) {
+    this.#table = table;
+    this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
+    this.#saved = new SavedReferences(this.#refusals, table.definition.name, 'chunks');
+  }
+
+  get isSearching(): boolean {
+    return !this.#unsearched.isEmpty;
+  }
+
+  restart(observed: Observed): void {
+    this.#unsearched = ownEventsOf(observed);
+  }
+
+  search(observed: Observed): Path[] {
+    this.#own = ownEventsOf(observed);
+    this.#isLeaf.clear();
+    if (!this.#saved.load() && this.#observed === undefined)
+      this.#saved.add(this.#own.minus(unsentIn(observed.engine.store) ?? new Clock()));
+    this.#observed = observed;
+    const paths = observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
+    return paths.filter((path) => path.startsWith(this.#table.prefix) && documentOf(path) !== null);
+  }
+
+  suspectsAt(path: Path): string[] {
+    if (documentOf(path) !== null) return [nameAt(path, 0)];
+    const table = this.#table;
+    const id = path.endsWith(ID_SUFFIX) || path.endsWith(PURGED_SUFFIX) ? table.idOf(path) : undefined;
+    if (id === undefined || !isAbsent(table, id)) return [];
+    const { name, documents } = table.definition;
+    const keys = belongingsOf({ name, documents, files: [] }, id).map((prefix) => nameAt(prefix, 0));
+    for (const key of keys) this.#deleted.add(key);
+    return keys;
+  }
+
+  idOfNote(key: string, reason: string): string | undefined {
+    return reason === ORPHAN_DOCUMENT_REASON && this.#rowOf(key) !== undefined ? key : undefined;
+  }
+
+  find(key: string, wasFound: boolean): Orphan | undefined {
+    const table = this.#table;
+    const { records } = parentsOf(table.hub);
+    const wasDeleted = this.#deleted.delete(key);
+    this.undecided.delete(key);
+    const id = this.#rowOf(key);
+    if (id === undefined) return undefined;
+    if (!this.#saved.events.contains(this.#own)) {
+      this.#unsaved.add(key);
+      this.hasNews ||= !isAbsent(table, id);
+    }
+    // Members are about to remove what the purge has seen.
+    if (!isAbsent(table, id) || isPurged(records, table.definition, id)) return undefined;
+    const all = this.#liveAt(key);
+    const chunks = all.filter(({ path }) => !isMarker(documentOf(path)!, path));
+    const own = chunks
+      .filter(({ entry: { actor, n } }) => this.#own.has(actor, n) && !this.#refusals.dots.has(actor, n))
+      .sort((a, b) => a.entry.time - b.entry.time);
+    if (own.length === 0) return undefined;
+    const tombstones = records.entries(table.pathOf(id) + ID_SUFFIX);
+    const isDeleted = wasFound || wasDeleted || tombstones.length > 0;
+    // A root marker is written with the first change, so only a delete leaves a chunk that is older.
+    const hasMetDelete = all.every(({ path, entry }) => !isRootMarker(path) || entry.time > own[0]!.entry.time);
+    // A device that was offline may deliver its delete long after the chunk was saved.
+    const wasSavedBefore = ({ entry }: Chunk): boolean =>
+      this.#saved.events.has(entry.actor, entry.n) && tombstones.every(({ time }) => time >= entry.time);
+    if (!wasFound && !hasMetDelete && own.every(wasSavedBefore)) return undefined;
+    if (!isDeleted && !hasMetDelete && !isOverdue(table, own[0]!.entry)) return void this.undecided.add(key);
+    const isShared = chunks.some(({ entry }) => !this.#own.has(entry.actor, entry.n) && this.#mayBeLeaf(entry.actor));
+    const { path, entry } = own.at(-1)!;
+    const { fields } = parsePath(path);
+    const place = { key, fields: fields.slice(0, -1), slot: fields.at(-1)!, element: NO_BYTES };
+    return {
+      name: idOf(entry.time, entry),
+      reason: ORPHAN_DOCUMENT_REASON,
+      records: () => [{ ...place, type: 'document', value: encodeValue(NO_BYTES) }],
+      ...(!isShared && { removal: () => Array.from(new Set(all.map((each) => each.path)), removeRecord) }),
+    };
+  }
+
+  /** A row that is hidden may be about to be purged, so its chunks are not saved yet. */
+  noteInSync(): void {
+    const { records } = parentsOf(this.#table.hub);
+    const events = this.#own.clone();
+    for (const key of this.#unsaved) {
+      const chunks = isMissing(records, this.#table.definition, this.#rowOf(key)!) ? this.#liveAt(key) : [];
+      for (const { entry } of chunks) events.remove(entry.actor, entry.n);
+      if (chunks.length === 0) this.#unsaved.delete(key);
+    }
+    this.#saved.add(events);
+    this.hasNews = false;
+  }
+
+  staysListed(): boolean {
+    return false;
+  }
+
+  #rowOf(key: string): string | undefined {
+    const [row] = rowKeysOf(this.#table.definition, key, false);
+    return row?.kind === 'document' && this.#table.canHave(row.id) ? row.id : undefined;
+  }
+
+  /** Returns the chunks and markers at a key. */
+  #liveAt(key: string): Chunk[] {
+    const start = keyPrefix(key);
+    return [...this.#table.hub.source.scan(start, endOfPrefix(start))]
+      .filter(([path]) => documentOf(path) !== null)
+      .flatMap(([path, entries]) => ofKind(entries, 'live').map((entry) => ({ path, entry })));
+  }
+
+  /** A follower tab has no identity, so this reads the stored node records. A leaf may lack those of other leaves. */
+  #mayBeLeaf(actor: Actor): boolean {
+    if (!this.#isLeaf.has(actor)) {
+      const isOfMember = [...this.#observed!.engine.records(NODES, endOfPrefix(NODES))]
+        .map(([path, row]) => recordOf(path.slice(NODES.length), row))
+        .some((node) => node?.entry.role === 'member' && node.runs.some((run) => run.actor === actor));
+      this.#isLeaf.set(actor, !isOfMember);
+    }
+    return this.#isLeaf.get(actor)!;
+  }
+}

@@ -1,0 +1,196 @@
+/**
+ * Finds the orphan rows of a leaf (orphans.ts): rows whose cascading reference it has written, and whose parent is
+ * missing (relations.ts).
+ *
+ * A row is removed only if this leaf has inserted it under a parent that is gone. A moved or restored row may hold other
+ * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan are not lost while
+ * it is there, so they are not listed. Neither is a row that was saved before its parent was deleted (saved-references.ts), or
+ * one that a trash hides.
+ */
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { isPresent, removalsUnder } from '../../../../crdts/handles/host.ts';
+import { endOfName, endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import { EDITED, ID_SUFFIX, ORDER, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
+import { counterValue } from '../../../../crdts/types/counter.ts';
+import { encodeValue, rivals } from '../../../../crdts/types/register.ts';
+import type { Observed } from '../../../api/store/space/context.ts';
+import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
+import { savedIdentity } from '../../../core/cluster/identity.ts';
+import { pathOfNode, recordOf } from '../../../core/cluster/node-record.ts';
+import { idOf } from '../../../core/cluster/notices.ts';
+import { hostOf } from '../../live/source.ts';
+import type { Reference } from '../schema/definition.ts';
+import type { Orphan, OrphanFinder, OrphanRecord } from './orphans.ts';
+import { decidesExistence, parentsOf } from '../relations/parents.ts';
+import {
+  belongingsOf,
+  hasId,
+  HIDDEN_REASON,
+  isCascading,
+  isOrphanReason,
+  mapOf,
+  ORPHAN_REASON,
+  parentIdOf,
+  suffixOfReference,
+} from '../relations/relations.ts';
+import { SavedReferences } from './saved-references.ts';
+import type { Table } from '../reading/table.ts';
+
+/** The work of one turn of the event loop. */
+const TURN_DOTS = 2_000;
+
+export class OrphanRows implements OrphanFinder {
+  readonly #table: Table;
+  readonly #refusals: Refusals;
+  /** This leaf's events, as of this turn's `search`. */
+  #own = new Clock();
+  /** Those that are still to be searched for references. */
+  #unsearched = new Clock();
+  readonly #saved: SavedReferences;
+  /** By the id of the row: this leaf's references that lead to no row and are not saved. */
+  readonly #unsaved = new Map<string, Entry[]>();
+  hasNews = false;
+
+  constructor(table: Table) {
+    this.#table = table;
+    this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
+    this.#saved = new SavedReferences(this.#refusals, table.definition.name);
+  }
+
+  get isSearching(): boolean {
+    return !this.#unsearched.isEmpty;
+  }
+
+  restart(observed: Observed): void {
+    this.#unsearched = ownEventsOf(observed);
+  }
+
+  search(observed: Observed): Path[] {
+    this.#own = ownEventsOf(observed);
+    this.#saved.load();
+    return observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
+  }
+
+  suspectsAt(path: Path): string[] {
+    const table = this.#table;
+    const isIt =
+      path.startsWith(table.prefix) && decidesExistence(table.definition, path.slice(endOfName(path, 0) + 1));
+    const id = isIt ? table.idOf(path) : undefined;
+    return id === undefined ? [] : [id];
+  }
+
+  idOfNote(key: string, reason: string): string | undefined {
+    const start = `${this.#table.definition.name}/`;
+    const id = key.slice(start.length);
+    return isOrphanReason(reason) && key.startsWith(start) && !id.includes('/') ? id : undefined;
+  }
+
+  /** Returns undefined also if a member has refused the write. */
+  find(id: string, wasFound: boolean): Orphan | undefined {
+    const table = this.#table;
+    const { records } = parentsOf(table.hub);
+    let orphan: Orphan | undefined;
+    this.#unsaved.delete(id);
+    for (const reference of table.definition.references.filter(isCascading)) {
+      const [entry] = rivals(records.entries(table.pathOf(id) + suffixOfReference(reference)), Date.now());
+      if (entry === undefined || !this.#own.has(entry.actor, entry.n) || this.#refusals.dots.has(entry.actor, entry.n))
+        continue;
+      const parent = parentIdOf(records, reference, id);
+      if (parent === undefined || !table.exists(id)) continue;
+      const isSaved = this.#saved.events.has(entry.actor, entry.n);
+      const isMissing = table.isMissing(reference.column, parent);
+      const isInTrash = isMissing && table.isInTrash(reference.column, parent);
+      const purger = isInTrash && !isSaved ? this.#purgerOf(reference, parent) : undefined;
+      // The user has purged the row with its parent. It must not be handed back while members erase the rows between them.
+      if (purger === 'self') this.#saved.events.add(entry.actor, entry.n);
+      if (!isMissing || (isInTrash && purger !== 'other')) {
+        this.hasNews ||= !isSaved;
+        continue;
+      }
+      if (!isSaved) this.#unsaved.set(id, [...(this.#unsaved.get(id) ?? []), entry]);
+      if (hasId(records, reference.parent, parent)) continue;
+      if (!isSaved || wasFound || this.#wasDeletedBefore(reference, parent, entry))
+        orphan ??= this.#orphanOf(reference, id, entry);
+    }
+    return orphan;
+  }
+
+  /** Returns who has purged the parent, or else a row that it cascades from. Members are then removing the children. */
+  #purgerOf({ parent }: Reference, parentId: string): 'self' | 'other' | undefined {
+    const { records } = parentsOf(this.#table.hub);
+    const reached = new Map([[mapOf(parent, parentId), { definition: parent, id: parentId }]]);
+    for (const [map, { definition, id }] of reached) {
+      const flags = ofKind(this.#table.hub.source.entries(map + PURGED_SUFFIX), 'live');
+      if (flags.length > 0) return flags.some(({ actor, n }) => this.#own.has(actor, n)) ? 'self' : 'other';
+      for (const reference of definition.references.filter(isCascading)) {
+        const above = parentIdOf(records, reference, id);
+        if (above !== undefined)
+          reached.set(mapOf(reference.parent, above), { definition: reference.parent, id: above });
+      }
+    }
+    return undefined;
+  }
+
+  /** A device that was offline may deliver its delete long after the row was saved. Its user has never seen the row. */
+  #wasDeletedBefore({ parent }: Reference, parentId: string, entry: Entry): boolean {
+    const tombstones = ofKind(this.#table.hub.source.entries(mapOf(parent, parentId) + ID_SUFFIX), 'ghost');
+    return isEntered(entry) && tombstones.some(({ time }) => time < entry.time);
+  }
+
+  /** `entry` is the value of the reference. Returns undefined if an undo has restored the row, because that has entered nothing. */
+  #orphanOf(reference: Reference, id: string, entry: Entry): Orphan | undefined {
+    const table = this.#table;
+    const map = table.pathOf(id);
+    const ids = rivals(table.hub.source.entries(map + ID_SUFFIX), 0);
+    if (!isEntered(entry) && !ids.some(isEntered)) return undefined;
+    // On a leaf, the events of a batch share their timestamp.
+    const isInsert = isEntered(entry) && ids.every(({ actor, time }) => actor === entry.actor && time === entry.time);
+    const name = idOf(entry.time, entry);
+    if (!isInsert)
+      return { name, reason: HIDDEN_REASON, records: () => this.#recordsUnder(map + suffixOfReference(reference)) };
+    const prefixes = [map, ...belongingsOf(table.definition, id)];
+    return {
+      name,
+      reason: ORPHAN_REASON,
+      records: () => this.#recordsUnder(map),
+      removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)),
+    };
+  }
+
+  noteInSync(): void {
+    const events = this.#own.clone();
+    for (const { actor, n } of [...this.#unsaved.values()].flat()) events.remove(actor, n, n);
+    this.#saved.add(events);
+    this.hasNews = false;
+  }
+
+  /** What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that. */
+  staysListed(id: string): boolean {
+    return !this.#table.exists(id);
+  }
+
+  #recordsUnder(start: Path): OrphanRecord[] {
+    const nowMs = Date.now();
+    return [...this.#table.hub.source.scan(start, endOfPrefix(start))].flatMap(([path, entries]) => {
+      const { key, fields, type, element } = parsePath(path);
+      if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs))
+        return [];
+      const value =
+        type === 'register'
+          ? Uint8Array.from(rivals(entries, nowMs)[0]!.body)
+          : encodeValue(type !== 'counter' || Number(counterValue(entries)));
+      return { key, fields, type, element: element === undefined ? NO_BYTES : encodeValue(element), value };
+    });
+  }
+}
+
+/** A follower tab has no identity, so this reads the stored one. */
+export function ownEventsOf({ engine }: Observed): Clock {
+  const node = savedIdentity(engine.store)?.node ?? '';
+  const own = new Clock();
+  for (const { actor } of recordOf(node, engine.storedRecord(pathOfNode(node)))?.runs ?? [])
+    if (engine.clock.max(actor) > 0) own.add(actor, 1, engine.clock.max(actor));
+  return own;
+}

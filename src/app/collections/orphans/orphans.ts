@@ -1,0 +1,256 @@
+/**
+ * Hands back the orphans of a leaf: its rows whose parent is missing (orphan-rows.ts), and its files and documents whose row is
+ * (orphan-files.ts, orphan-documents.ts). With rules, a member that already has the delete refuses them. This covers those that it accepted.
+ *
+ *     orphan ──all writes have a verdict──▶ listed ──the app dismisses it──▶ removed
+ *                                             ├──it is edited──▶ listed anew
+ *                                             └──the parent returns──▶ no longer listed
+ *
+ * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. An unlisted
+ * *note* among the stored refusals tells a dismissed orphan from one that was never listed. All of this is derived from
+ * stored state, so any tab can do it, also after a restart.
+ */
+import type { Host } from '../../../../crdts/handles/host.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import type { Observed } from '../../../api/store/space/context.ts';
+import { type Refusals, refusalsOf, type StoredRefusal } from '../../../api/store/space/refusals.ts';
+import { digits } from '../../../core/cluster/notices.ts';
+import { refusalsIn, UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { idle, soon, type Timer } from '../../../platform/system/timers.ts';
+import { Cursor } from '../../live/hub.ts';
+import { hostOf, type Source } from '../../live/source.ts';
+import { unrecorded } from '../../live/unrecorded.ts';
+import { hashOf } from '../indexes/signature.ts';
+import type { Table } from '../reading/table.ts';
+
+/** The work of one turn of the event loop. */
+const TURN_SUSPECTS = 200;
+
+/** The interval at which the end of a wait is noticed. */
+const POLL_MS = 250;
+
+/** The interval at which undecided suspects are examined again. It must fit into a short visit. */
+const UNDECIDED_MS = 5_000;
+
+export type OrphanRecord = Pick<StoredRefusal, 'key' | 'fields' | 'type' | 'element' | 'value'> &
+  Partial<Pick<StoredRefusal, 'slot'>>;
+
+export interface Orphan {
+  /** The start of the ids of its refusals, in the format of `idOf`. It is the same in every tab. */
+  readonly name: string;
+  readonly reason: string;
+  /** Returns what is handed back: at least one record. */
+  readonly records: () => OrphanRecord[];
+  /** Absent if the orphan stays stored after it is dismissed. */
+  readonly removal?: (host: Host<unknown>) => Edit[];
+}
+
+/** Finds one kind of orphan in one collection, and gives each an id. */
+export interface OrphanFinder {
+  /** Begins a search of what is stored, because the changes are not known. */
+  restart(observed: Observed): void;
+  /** Returns the next paths of that search. It is called in each turn, before `find`. */
+  search(observed: Observed): Path[];
+  readonly isSearching: boolean;
+  /** Returns the ids of what this record may have made an orphan. */
+  suspectsAt(path: Path): string[];
+  /** Returns undefined for the note of another finder. */
+  idOfNote(key: string, reason: string): string | undefined;
+  /** `wasFound`: it was an orphan when it was last examined. */
+  find(id: string, wasFound: boolean): Orphan | undefined;
+  /** The ids for which `find` may return an orphan later, although no record changes. */
+  readonly undecided?: ReadonlySet<string>;
+  /** Whether an item stays although `find` no longer returns its orphan. */
+  staysListed(id: string): boolean;
+  /** True while it waits for `noteInSync`. */
+  readonly hasNews?: boolean;
+  /** Called when every suspect has been examined, members have all writes, and this leaf has all of theirs. */
+  noteInSync?(): void;
+}
+
+export class Orphans {
+  readonly #finder: OrphanFinder;
+  readonly #source: Source;
+  readonly #refusals: Refusals;
+  readonly #cursor: Cursor;
+  readonly #suspects = new Set<string>();
+  /** The orphans that wait for the verdicts. */
+  readonly #waiting = new Set<string>();
+  /** The orphans that have a note, or their items, may have changed. */
+  #areNotesDue = true;
+  /** The orphans that had a note. A full list of refusals drops notes too. */
+  #noted: string[] = [];
+  /** The orphans whose first note is being stored. A follower tab sees it only once the leader has it. */
+  readonly #listing = new Set<string>();
+  /** Set while orphans are listed. */
+  #unsubscribe: (() => void) | undefined;
+  #due: 'soon' | 'later' | undefined;
+  #undecidedTimer: Timer | undefined;
+
+  constructor(table: Table, finder: OrphanFinder) {
+    this.#finder = finder;
+    this.#source = table.hub.source;
+    this.#refusals = refusalsOf(hostOf(this.#source.store).context);
+    this.#cursor = new Cursor(table.hub, table.prefix);
+    followWeakly(this.#cursor, this.#wake);
+    this.#schedule('soon');
+  }
+
+  readonly #wake = (): void => this.#schedule('soon');
+
+  #schedule(when: 'soon' | 'later'): void {
+    if (this.#due === when || this.#due === 'soon') return;
+    this.#due = when;
+    const run = (): void => void (this.#due === when && this.#run());
+    if (when === 'soon') soon(run);
+    else idle(setTimeout(run, POLL_MS));
+  }
+
+  #run(): void {
+    this.#due = undefined;
+    const observed = hostOf(this.#source.store).context?.observed;
+    if (this.#source.isClosed || observed === undefined) return;
+    try {
+      if (this.#source.isSettled && !this.#source.isLoading && !observed.engine.isWidened) return this.#work(observed);
+    } catch {
+      // The store has failed, has a corrupt record, or is moving to another tab. It reports that itself.
+    }
+    this.#schedule('later');
+  }
+
+  #work(observed: Observed): void {
+    const notes = this.#notes();
+    this.#cursor.pull((paths) => {
+      if (paths === null) this.#finder.restart(observed);
+      else this.#suspect(paths);
+      this.#areNotesDue = true;
+    });
+    this.#suspect(this.#finder.search(observed));
+    for (const id of this.#areNotesDue ? notes.keys() : []) this.#suspects.add(id);
+    // A note may be gone before the refusals report their change.
+    for (const id of this.#noted) if (!notes.has(id)) this.#suspects.add(id);
+    this.#noted = [...notes.keys()];
+    this.#areNotesDue = false;
+    const isDecided = (): boolean => this.#source.store.status().leaf?.onlyHere === 0;
+    const mayList = this.#waiting.size > 0 && isDecided();
+    for (const id of mayList ? this.#waiting : []) this.#suspects.add(id);
+    let left = TURN_SUSPECTS;
+    for (const id of this.#suspects) {
+      this.#examine(observed, id, notes.get(id), mayList);
+      this.#suspects.delete(id);
+      if (--left === 0) break;
+    }
+    this.#followRefusals(notes.size > 0);
+    if (this.#finder.undecided?.size && this.#undecidedTimer === undefined)
+      this.#undecidedTimer = idle(setTimeout(this.#recheckUndecided, UNDECIDED_MS));
+    if (this.#suspects.size > 0 || this.#finder.isSearching) this.#schedule('soon');
+    else if (this.#waiting.size > 0) this.#schedule(isDecided() ? 'soon' : 'later');
+    else if (this.#finder.hasNews === true) this.#awaitSync();
+  }
+
+  #awaitSync(): void {
+    const { sync, leaf } = this.#source.store.status();
+    if (sync === 'in sync' && leaf?.onlyHere === 0) this.#finder.noteInSync?.();
+    else this.#schedule('later');
+  }
+
+  readonly #recheckUndecided = (): void => {
+    this.#undecidedTimer = undefined;
+    for (const id of this.#finder.undecided ?? []) this.#suspects.add(id);
+    this.#schedule('soon');
+  };
+
+  #suspect(paths: Iterable<Path>): void {
+    for (const path of paths) for (const id of this.#finder.suspectsAt(path)) this.#suspects.add(id);
+  }
+
+  /** Returns the notes by the id of their orphan. */
+  #notes(): Map<string, StoredRefusal> {
+    const notes = new Map<string, StoredRefusal>();
+    for (const note of this.#refusals.unlisted) {
+      const id = this.#finder.idOfNote(note.key, note.reason);
+      if (id !== undefined) notes.set(id, note);
+    }
+    return notes;
+  }
+
+  #followRefusals(isNeeded: boolean): void {
+    if (isNeeded === (this.#unsubscribe !== undefined)) return;
+    this.#unsubscribe?.();
+    this.#unsubscribe = isNeeded ? this.#refusals.subscribe(this.#recheckNotes) : undefined;
+  }
+
+  readonly #recheckNotes = (): void => {
+    this.#areNotesDue = true;
+    this.#schedule('soon');
+  };
+
+  #examine({ engine }: Observed, id: string, note: StoredRefusal | undefined, mayList: boolean): void {
+    const orphan = this.#finder.find(id, note !== undefined || this.#waiting.has(id));
+    this.#waiting.delete(id);
+    if (note === undefined) {
+      if (orphan === undefined || this.#listing.has(id)) return;
+      if (!mayList) return void this.#waiting.add(id);
+      return this.#list(id, orphan);
+    }
+    const start = note.id.slice(UNLISTED.length);
+    const listed = Array.from(refusalsIn(engine.store, `${start}-`, `${start}.`), (each) => each.id);
+    if (orphan === undefined && listed.length > 0 && this.#finder.staysListed(id)) return;
+    if (orphan === undefined) return this.#change([note.id, ...listed], []);
+    const records = refusalsFor(orphan);
+    const current = records.at(-1)!;
+    if (current.id !== note.id || current.slot !== note.slot) this.#change([note.id, ...listed], records);
+    else if (listed.length === 0) this.#remove(orphan);
+  }
+
+  #list(id: string, orphan: Orphan): void {
+    const stored = this.#refusals.change([], refusalsFor(orphan));
+    this.#listing.add(id);
+    const ended = (): void => {
+      this.#listing.delete(id);
+      this.#noted.push(id);
+    };
+    // The store reports its own failure. The next change then lists the orphan again.
+    stored.finally(ended).then(this.#recheckNotes, () => {});
+  }
+
+  #change(removed: readonly string[], added: readonly StoredRefusal[]): void {
+    // The store reports its own failure.
+    this.#refusals.change(removed, added).then(this.#recheckNotes, () => {});
+  }
+
+  #remove({ removal }: Orphan): void {
+    if (removal === undefined) return;
+    const host = hostOf(this.#source.store);
+    try {
+      unrecorded(this.#source, () => host.write(removal(host))).catch(() => {});
+    } catch {
+      // The user may no longer write its key. It stays stored.
+    }
+  }
+}
+
+/** Returns the orphan as one refused batch, and last its note. The note's `slot` changes with the values. */
+function refusalsFor(orphan: Orphan): StoredRefusal[] {
+  const { name, reason } = orphan;
+  const records = orphan.records().map((record) => ({ slot: '', ...record }));
+  const slot = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
+  const verdict = { reason, atMs: Date.now(), batchSize: records.length, batchCount: 1, missingCount: 0 };
+  return [
+    ...records.map((record, at) => ({ ...record, ...verdict, id: `${name}-${digits(at, 6)}`, isDropped: false })),
+    { ...records[0]!, ...verdict, id: UNLISTED + name, slot, value: NO_BYTES, isDropped: true },
+  ];
+}
+
+const forgotten = new FinalizationRegistry<() => void>((stop) => stop());
+
+/** The hub would otherwise keep every collection that was ever used, with its rows. */
+function followWeakly(cursor: Cursor, wake: () => void): void {
+  const weak = new WeakRef(wake);
+  forgotten.register(
+    wake,
+    cursor.follow(() => weak.deref()?.()),
+  );
+}

@@ -1,0 +1,144 @@
+/**
+ * Finds the moves of a leaf that members have yet to judge. A *move* changes a cascading reference of a row that exists.
+ *
+ * Offline, a user moves the tasks out of a project and deletes the emptied project. If a member refuses the moves, the tasks are
+ * back in that project, and its delete must not stand. So the delete depends on those moves (`Edit.dependsOn`).
+ *
+ * Only a row's last move counts: if that is accepted, the row is in none of its earlier parents. The store does not keep
+ * those, so they are known only for the moves that this tab has made through `update`. Any other move, such as one from before a
+ * restart, may have left any parent. A delete can then be refused without need, and the user repeats it.
+ */
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { endOfName, type Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
+import type { Observed } from '../../../api/store/space/context.ts';
+import { isProvisional } from '../../../api/store/space/provisional.ts';
+import { unsentIn } from '../../../api/store/space/withheld-items.ts';
+import type { Write } from '../../../runtime/node/write.ts';
+import { hostOf } from '../../live/source.ts';
+import type { Reference } from '../schema/definition.ts';
+import { parentsOf } from '../relations/parents.ts';
+import { isCascading, parentIdOf, suffixOfReference } from '../relations/relations.ts';
+import type { Table } from '../reading/table.ts';
+
+/** The moves are pruned whenever their number has doubled, from this one on. */
+const PRUNED_FROM = 1_000;
+
+interface Move {
+  /** The parents that the row has left since its last judged move. Null if they are not known. */
+  readonly left: readonly string[] | null;
+  /** Undefined for a move that was found in the store. */
+  readonly write: Write | undefined;
+}
+
+const UNKNOWN: Move = { left: null, write: undefined };
+
+export class UnsentMoves {
+  readonly #table: Table;
+  readonly #references: readonly Reference[];
+  /** By the path of the reference. It may have moves that are judged by now. */
+  readonly #moves = new Map<Path, Move>();
+  /** The unsent events that were searched for moves. */
+  #searched = new Clock();
+  #pruneAt = PRUNED_FROM;
+
+  constructor(table: Table) {
+    this.#table = table;
+    this.#references = table.hub.source.isLeaf ? table.definition.references.filter(isCascading) : [];
+  }
+
+  /** Calls `write`, which must write `edits` to the row `id`, and notes the moves among them. */
+  around(id: string, edits: readonly Edit[], write: () => Write): Write {
+    const pathOf = (reference: Reference): Path => this.#table.pathOf(id) + suffixOfReference(reference);
+    const changed = this.#references.filter((each) => edits.some(({ path }) => path === pathOf(each)));
+    if (changed.length === 0) return write();
+    const unsent = this.#unsent();
+    const left = changed.map((reference) => {
+      const path = pathOf(reference);
+      const earlier = this.#unjudgedAt(path, unsent)?.left;
+      const parent = parentIdOf(parentsOf(this.#table.hub).records, reference, id);
+      return earlier === null ? null : [...new Set([...(earlier ?? []), ...(parent === undefined ? [] : [parent])])];
+    });
+    const written = write();
+    if (this.#moves.size >= this.#pruneAt) this.#prune(unsent);
+    for (const [at, reference] of changed.entries()) this.#note(pathOf(reference), left[at]!, written);
+    return written;
+  }
+
+  /** A batch that throws writes nothing, so the previous move is the last one again. A batch ends in the turn in which it began. */
+  #note(path: Path, left: Move['left'], write: Write): void {
+    const previous = this.#moves.get(path) ?? UNKNOWN;
+    this.#moves.set(path, { left, write });
+    if (!this.#table.hub.source.isWriting) return;
+    queueMicrotask(() => {
+      if (write.currentDots.length === 0 && this.#moves.get(path)?.write === write) this.#moves.set(path, previous);
+    });
+  }
+
+  /** Returns an event of each move that may have taken a row out of a parent for which `isDeleted` is true. */
+  outOf(reference: Reference, isDeleted: (parent: string) => boolean): Dot[] {
+    if (this.#references.length === 0) return [];
+    const unsent = this.#unsent();
+    this.#search(unsent);
+    const suffix = suffixOfReference(reference);
+    const dots: Dot[] = [];
+    for (const [path, { left }] of this.#moves) {
+      if (!path.endsWith(suffix) || left?.some(isDeleted) === false) continue;
+      const move = this.#unjudgedAt(path, unsent);
+      if (move === undefined) this.#moves.delete(path);
+      else dots.push(...move.dots);
+    }
+    return dots;
+  }
+
+  get #observed(): Observed | undefined {
+    return hostOf(this.#table.hub.source.store).context?.observed;
+  }
+
+  /** It lacks the events of the open commit. */
+  #unsent(): Clock {
+    const store = this.#observed?.engine.store;
+    return (store && unsentIn(store)) ?? new Clock();
+  }
+
+  #search(unsent: Clock): void {
+    const found = this.#observed?.engine.walk(unsent.minus(this.#searched), Number.POSITIVE_INFINITY) ?? [];
+    this.#searched = unsent;
+    const suffixes = this.#references.map(suffixOfReference);
+    for (const { path, ...dot } of found) {
+      const isReference = path.startsWith(this.#table.prefix) && suffixes.includes(path.slice(endOfName(path, 0) + 1));
+      if (isReference && this.#moves.get(path)?.write?.hasMade(dot) !== true) this.#moves.set(path, UNKNOWN);
+    }
+  }
+
+  #prune(unsent: Clock): void {
+    for (const path of this.#moves.keys()) if (this.#unjudgedAt(path, unsent) === undefined) this.#moves.delete(path);
+    this.#pruneAt = Math.max(PRUNED_FROM, 2 * this.#moves.size);
+  }
+
+  /** Returns the last move of a reference, unless a member has it, or has replaced it with a correction. */
+  #unjudgedAt(path: Path, unsent: Clock): (Pick<Move, 'left'> & { readonly dots: readonly Dot[] }) | undefined {
+    const { source } = this.#table.hub;
+    const ids = source.entries(path.slice(0, endOfName(path, 0) + 1) + ID_SUFFIX);
+    if (!ids.some(({ kind }) => kind === 'live')) return undefined;
+    const entries = source.entries(path);
+    const { left, write } = this.#moves.get(path) ?? UNKNOWN;
+    const isUnsent = ({ actor, n }: Entry): boolean => unsent.has(actor, n);
+    const made = write && entries.find((entry) => isProvisional(entry) || write.hasMade(entry));
+    if (made && (isUnsent(made) || isProvisional(made) || this.#observed?.isDirty || source.isWriting))
+      return { left, dots: write.currentDots.slice(-1) };
+    const moves = entries.filter((entry) => isUnsent(entry) && !ids.some((id) => cameWith(entry, id)));
+    return moves.length === 0 ? undefined : { left: null, dots: moves.map(({ actor, n }) => ({ actor, n })) };
+  }
+}
+
+/**
+ * Whether an insert, or the undo of a delete, has written both. On a leaf, the entered values of a batch share their timestamp,
+ * and so do the tombstones that an undo writes beside the restored values.
+ */
+const cameWith = (entry: Entry, id: Entry): boolean =>
+  entry.actor === id.actor && (entry.time === id.time || (!isEntered(entry) && !isEntered(id)));

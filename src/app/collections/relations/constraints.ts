@@ -1,0 +1,44 @@
+/** Checks the references and unique values of a write against the rows that this store has. Members check them again (relation-rules.ts). */
+import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
+import { invalidRow } from '../writing/edits.ts';
+import { parentsOf } from './parents.ts';
+import type { Parts } from '../parts.ts';
+import { closesCycle, CYCLIC } from './relations.ts';
+import { isOrphan, type StoredRow } from '../reading/rows.ts';
+import { type Group, isClaim, takenIssue, type Values, writtenIn, writtenValues } from './unique-groups.ts';
+import type { Issue } from '../schema/validation.ts';
+
+/** An update of a row that does not exist writes nothing, so it passes. Throws `InvalidRow`. */
+export function checkEdits(parts: Parts, kind: 'insert' | 'update', id: string, edits: readonly FieldEdit[]): void {
+  const { definition, hub, isMissing } = parts.table;
+  const issues: Issue[] = [];
+  for (const reference of definition.references) {
+    const { column } = reference;
+    const parent = writtenIn(edits, column)?.value as string | undefined;
+    if (parent === undefined) continue;
+    if (isMissing(column, parent))
+      issues.push({ field: column.name, message: `there is no row with the id ${parent}` });
+    else if (closesCycle(parentsOf(hub).records, reference, id, parent))
+      issues.push({ field: column.name, message: CYCLIC });
+  }
+  for (const group of definition.uniques) {
+    const written = writtenValues(definition, group, kind, edits);
+    const [field] = Object.keys(written);
+    if (field === undefined || issues.some((issue) => issue.field === field)) continue;
+    const holder = holderOf(parts, group, id, written);
+    if (holder !== undefined) issues.push(takenIssue(group, field, holder.isHidden));
+  }
+  if (issues.length > 0 && (kind === 'insert' || parts.table.exists(id))) throw invalidRow(definition, issues);
+}
+
+/** Returns another row that has the values. */
+function holderOf({ table, indexes }: Parts, group: Group, id: string, written: Values): StoredRow | undefined {
+  const lookup = indexes.lookupOfGroup(group);
+  const isWhole = group.every((name) => Object.hasOwn(written, name));
+  const values = isWhole ? written : { ...lookup.valuesOf(id), ...written };
+  const others = isClaim(group, values) ? lookup.idsMatching([values]).filter((other) => other !== id) : [];
+  // An orphan and a row in the trash keep their values, because they may return.
+  return others
+    .flatMap((other) => table.current(other) ?? [])
+    .find((stored) => stored.row !== undefined || stored.isHidden === true || isOrphan(stored));
+}

@@ -1,0 +1,164 @@
+/**
+ * Keeps the live values of a store correct when a referenced row comes or goes (relations.ts). The records of its
+ * children do not change then, so this adds their references to the paths of the step.
+ *
+ * Nearly every new row has no children yet. So children are looked up only for a row that is missing, or that somebody
+ * has found missing before.
+ */
+import { endOfName, nameAt, type Path, SYSTEM, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
+import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import type { Hub } from '../../live/hub.ts';
+import { hostOf } from '../../live/source.ts';
+import { WeakCache } from '../../live/weak-cache.ts';
+import type { Definition, Reference } from '../schema/definition.ts';
+import {
+  isCascading,
+  isInTrash,
+  isMissing,
+  type Known,
+  mapOf,
+  nothingKnown,
+  parentIdOf,
+  type RelationSource,
+  suffixOfReference,
+} from './relations.ts';
+
+/** Beyond this many rows that were found missing, children are looked up for every row. */
+const MISSED_MAX = 10_000;
+
+/** The answers that are kept between two steps. */
+const KNOWN_MAX = 100_000;
+
+/** A reference in use, and how to find the rows that store one of some ids in it. */
+export interface Dependent {
+  readonly reference: Reference;
+  readonly childrenOf: (ids: readonly string[]) => readonly string[];
+}
+
+const all = new WeakMap<Hub, Parents>();
+
+export function parentsOf(hub: Hub): Parents {
+  if (!all.has(hub)) all.set(hub, new Parents(hub));
+  return all.get(hub) as Parents;
+}
+
+export class Parents {
+  readonly records: RelationSource;
+  readonly #hub: Hub;
+  /** By the name of the referenced collection. */
+  readonly #dependents = new WeakCache<Set<Dependent>>();
+  /** The collections in use that have references, by name. */
+  readonly #children = new WeakCache<Definition>();
+  /** The keys of the rows that were found missing. Null if there were too many. */
+  #missed: Set<string> | null = new Set();
+  /** The records with the answers since the last step. */
+  #snapshot: (RelationSource & { readonly known: Known }) | undefined;
+  /** The prefixes that the store held at the last step, so that reads do not change between steps. */
+  #held: readonly string[] | null;
+
+  constructor(hub: Hub) {
+    this.#hub = hub;
+    this.#held = this.#interests;
+    this.records = {
+      entries: (path) => hub.source.entries(path),
+      nowMs: () => Date.now(),
+      holds: (key) => this.#held?.some((prefix) => key.startsWith(prefix)) ?? true,
+    };
+    hub.withDependents = (paths) => this.#withDependents(paths);
+    hub.referencesTo = (row) => this.#referencesTo(nameAt(row, 0));
+    hub.leadingToNoRow = (paths, entries) => this.#leadingToNoRow(paths, entries);
+  }
+
+  get #interests(): readonly string[] | null {
+    return hostOf(this.#hub.source.store).context?.observed?.interests ?? null;
+  }
+
+  isMissing(definition: Definition, id: string): boolean {
+    return isMissing(this.#current, definition, id, this.#noteMissed);
+  }
+
+  /** The row must be missing. */
+  isInTrash(definition: Definition, id: string): boolean {
+    return isInTrash(this.#current, definition, id);
+  }
+
+  get #current(): RelationSource {
+    if (this.#hub.source.isWriting) return this.records;
+    if (this.#snapshot === undefined || this.#snapshot.known.missing.size > KNOWN_MAX)
+      this.#snapshot = { ...this.records, known: nothingKnown() };
+    return this.#snapshot;
+  }
+
+  readonly #noteMissed = (key: string): void => {
+    if (this.#missed?.add(key).size === MISSED_MAX) this.#missed = null;
+  };
+
+  /** The dependent is followed for as long as the caller holds the result. */
+  add(dependent: Dependent): object {
+    const { child } = dependent.reference;
+    this.#children.get(child.name, () => child);
+    return this.#dependents.get(dependent.reference.parent.name, () => new Set<Dependent>()).add(dependent);
+  }
+
+  #withDependents(changed: readonly Path[] | null): readonly Path[] | null {
+    this.#snapshot = undefined;
+    const held = this.#held;
+    this.#held = this.#interests;
+    if (changed === null || held !== this.#held) return null;
+    const added = new Set<Path>();
+    try {
+      for (let paths = changed; paths.length > 0; )
+        paths = this.#childrenOf(paths).filter((path) => added.size < added.add(path).size);
+    } catch {
+      // The storage is closed or has failed. Whoever reads it next gets the error.
+      return null;
+    }
+    return added.size === 0 ? changed : [...changed, ...added];
+  }
+
+  /** Returns the paths of the references to the rows that may have come or gone. */
+  #childrenOf(paths: readonly Path[]): Path[] {
+    const parents = new Map<Dependent, Set<string>>();
+    for (const path of paths) {
+      if (path[0] === SYSTEM || !(path.endsWith(TYPE_BYTES.register) || path.endsWith(PURGED_SUFFIX))) continue;
+      const key = nameAt(path, 0);
+      const slash = key.lastIndexOf('/');
+      for (const dependent of this.#dependents.find(key.slice(0, slash)) ?? []) {
+        const { parent } = dependent.reference;
+        const id = key.slice(slash + 1);
+        if (!decidesExistence(parent, path.slice(endOfName(path, 0) + 1))) continue;
+        if (this.#missed?.has(key) === false && !this.isMissing(parent, id)) continue;
+        parents.set(dependent, (parents.get(dependent) ?? new Set<string>()).add(id));
+      }
+    }
+    return [...parents].flatMap(([dependent, ids]) => pathsOf(dependent, [...ids]));
+  }
+
+  #leadingToNoRow(paths: readonly Path[], entries: RelationSource['entries']): Path[] {
+    const records = { ...this.records, entries, known: nothingKnown() };
+    return paths.filter((path) => {
+      const key = nameAt(path, 0);
+      const slash = key.lastIndexOf('/');
+      const id = key.slice(slash + 1);
+      const reference = this.#children
+        .find(key.slice(0, slash))
+        ?.references.find((each) => isCascading(each) && path === mapOf(each.child, id) + suffixOfReference(each));
+      const parent = reference && parentIdOf(records, reference, id);
+      return parent !== undefined && isMissing(records, reference!.parent, parent);
+    });
+  }
+
+  #referencesTo(key: string): Path[] {
+    const slash = key.lastIndexOf('/');
+    return [...(this.#dependents.find(key.slice(0, slash)) ?? [])].flatMap((each) =>
+      pathsOf(each, [key.slice(slash + 1)]),
+    );
+  }
+}
+
+const pathsOf = ({ reference, childrenOf }: Dependent, parents: readonly string[]): Path[] =>
+  childrenOf(parents).map((id) => mapOf(reference.child, id) + suffixOfReference(reference));
+
+export const decidesExistence = ({ references }: Definition, suffix: Path): boolean =>
+  [ID_SUFFIX, TRASHED_SUFFIX, PURGED_SUFFIX].includes(suffix) ||
+  references.some((each) => isCascading(each) && suffix === suffixOfReference(each));

@@ -1,0 +1,364 @@
+/**
+ * A collection over HTTP, for programs without a replica. It validates and decodes with the code of a store's
+ * collection, and sends the resulting edits to a node, which applies them as one batch (src/api/http/routes/rows.ts).
+ *
+ * An update first reads the row, because its edits depend on what is shown. A change between the read and the write
+ * merges like a concurrent change on another replica. Both requests are in one session, so the write never runs on a
+ * node that has yet to receive the row.
+ *
+ * This file imports only types from the client, so a page that uses a store loads no client code.
+ */
+import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
+import { Positions } from '../../../../crdts/lists/positions.ts';
+import { editOf, type FieldEdit, ID, isId, isRecordEdit, refuseTakes } from '../../../../crdts/rows/row-layout.ts';
+import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts';
+import type { ReadOptions, WriteOptions } from '../../../api/client/places.ts';
+import type { RemoteRows, RowWritten } from '../../../api/client/rows.ts';
+import type { Written } from '../../../api/types/responses.ts';
+import type { Definition } from '../schema/definition.ts';
+import { idToInsert, insertEdits, invalidRow, updateEdits } from '../writing/edits.ts';
+import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
+import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from '../queries/include.ts';
+import { followersOf, type Placed, type Placement, unknownRow, unordered } from '../writing/order.ts';
+import { type Page, pageOf } from '../queries/page-cursor.ts';
+import {
+  type CountOptions,
+  type PageOptions,
+  planOf,
+  planOfCount,
+  planOfPage,
+  planOfSum,
+  type QueryOptions,
+  whereIn,
+} from '../queries/query-plan.ts';
+import { canHave } from './remote-parents.ts';
+import { RemoteRelations } from './remote-relations.ts';
+import { RemoteTable } from './remote-table.ts';
+import type { Problem, TrashedRow } from '../reading/rows.ts';
+import { compareRaw, invalidOption } from '../queries/sorting.ts';
+import { ExactSum } from '../queries/sum.ts';
+import { warnOfUndefined } from '../queries/undefined-filter.ts';
+import type { Duplicate } from '../relations/unique.ts';
+
+/** A `Client`, one of its spaces, or a session. */
+export interface Remote {
+  readonly rows: RemoteRows;
+}
+
+export const isRemote = (owner: unknown): owner is Remote =>
+  typeof (owner as Partial<Remote> | undefined)?.rows?.inSession === 'function';
+
+/** A listing has no read quorum. */
+type ListOptions = Omit<ReadOptions, 'r'>;
+
+interface InBatch {
+  /** The operations that come before this one in its batch. References and unique values are checked with their rows. */
+  readonly earlier?: readonly BatchOperation[] | undefined;
+}
+
+/** The tables of each client, space or session. An included row has the same values as in its own collection. */
+const tables = new WeakMap<RemoteRows, WeakMap<Definition, RemoteTable>>();
+
+function tableOf(rows: RemoteRows, definition: Definition): RemoteTable {
+  const known = tables.get(rows) ?? new WeakMap<Definition, RemoteTable>();
+  if (!known.has(definition)) tables.set(rows, known.set(definition, new RemoteTable(definition)));
+  return known.get(definition)!;
+}
+
+/** Created on first use, because some serverless runtimes allow no randomness while modules load. */
+let positions: Positions | undefined;
+
+const MISSING: RowWritten = Object.freeze({ dots: Object.freeze([]), isMissing: true });
+
+/** The methods are bound, so they can be destructured. They reject like those of `Collection`, and with `ClientError`. */
+export class RemoteCollection<F extends Fields> {
+  readonly definition: Definition<F>;
+  readonly #rows: RemoteRows;
+  readonly #table: RemoteTable;
+
+  /** Internal: use `collection`. */
+  constructor(rows: RemoteRows, definition: Definition<F>) {
+    this.definition = definition;
+    this.#rows = rows;
+    this.#table = tableOf(rows, definition);
+  }
+
+  /** Returns the row, or undefined if there is none. */
+  readonly get = async (id: string, options?: ReadOptions): Promise<Row<F> | undefined> =>
+    (await this.#table.get(this.#rows, id, options)) as Row<F> | undefined;
+
+  /** Returns the row that has this value in a unique field or group, as `Collection.getBy` does. Throws `InvalidOption`. */
+  readonly getBy: {
+    (values: Partial<Row<F>>, options?: ListOptions): Promise<Row<F> | undefined>;
+    <Name extends UniqueName<F>>(
+      name: Name,
+      value: Row<F>[Name & keyof Row<F>],
+      options?: ListOptions,
+    ): Promise<Row<F> | undefined>;
+  } = async (by: string | Partial<Row<F>>, second?: unknown, third?: ListOptions) => {
+    const [values, options] = typeof by === 'string' ? [{ [by]: second }, third] : [by, second as ListOptions];
+    const [row] = await this.#relations(options).holdersOf(this.definition, values);
+    return row as Row<F> | undefined;
+  };
+
+  /**
+   * Returns the matching rows. It uses an index if the member's write rules have the same definition. Otherwise it reads the
+   * collection in pages and filters here. The result is not a snapshot.
+   */
+  readonly query = async <I extends Include = Nothing>(
+    query: QueryOptions<F> & Including<I> = {},
+    options?: ListOptions,
+  ): Promise<readonly RowWith<F, I>[]> => {
+    warnOfUndefined(this.definition, whereIn(query));
+    const { include = {}, ...rest } = query;
+    const [plan, includes] = [
+      planOf(this.definition, rest as QueryOptions<Fields>),
+      plansOfInclude(this.definition, include),
+    ];
+    const found = await this.#table.query(this.#rows, plan, options);
+    return (await this.#relations(options).attach(
+      found.map(({ row }) => row),
+      includes,
+    )) as readonly RowWith<F, I>[];
+  };
+
+  /** Like `query`, with the cursor of the next page. Each page costs as much as a query. */
+  readonly page = async <I extends Include = Nothing>(
+    query: PageOptions<F> & Including<I>,
+    options?: ListOptions,
+  ): Promise<Page<RowWith<F, I>>> => {
+    warnOfUndefined(this.definition, query?.where);
+    const { include = {}, ...rest } = query ?? {};
+    const [plan, includes] = [
+      planOfPage(this.definition, rest as PageOptions<Fields>),
+      plansOfInclude(this.definition, include),
+    ];
+    const { rows, next } = pageOf(await this.#table.query(this.#rows, plan, options), plan);
+    return Object.freeze({ rows: await this.#relations(options).attach(rows, includes), next }) as Page<RowWith<F, I>>;
+  };
+
+  /** Returns the number of matching rows. It reads like `query`, but no rows if an index decides the filter. */
+  readonly count = async (query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
+    warnOfUndefined(this.definition, whereIn(query));
+    const plan = planOfCount(this.definition, query as CountOptions<Fields>);
+    let count = 0;
+    await this.#table.forEach(this.#rows, plan, options, () => count++);
+    return count;
+  };
+
+  /** Returns the sum of a field over the matching rows, as `Collection.sum` does. It reads like `count`. */
+  readonly sum = async (name: NumberName<F>, query: CountOptions<F> = {}, options?: ListOptions): Promise<number> => {
+    warnOfUndefined(this.definition, whereIn(query));
+    const plan = planOfSum(this.definition, name, query as CountOptions<Fields>);
+    const sum = new ExactSum();
+    await this.#table.forEach(this.#rows, plan, options, ({ row }) => sum.add(row[name]));
+    return sum.get();
+  };
+
+  /** Returns the stored rows that do not fit the schema, by id. */
+  readonly problems = (options?: ListOptions): Promise<readonly Problem[]> => this.#table.problems(this.#rows, options);
+
+  /** Returns the rows whose unique value a row with a lower id has too, as `Collection.duplicates` does. */
+  readonly duplicates = async (options?: ListOptions): Promise<readonly Duplicate<Row<F>>[]> =>
+    (await this.#relations(options).duplicates(this.definition)) as readonly Duplicate<Row<F>>[];
+
+  /** Returns the rows in the trash, the latest delete first, as `Collection.trashed` does. Throws `InvalidOption`. */
+  readonly trashed = async (options?: ListOptions): Promise<readonly TrashedRow<Row<F>>[]> => {
+    this.#checkHasTrash();
+    const found = await this.#table.trashed(this.#rows, options);
+    found.sort((a, b) => b.trashedMs - a.trashedMs || compareRaw(a.row.id, b.row.id));
+    return Object.freeze(found) as readonly TrashedRow<Row<F>>[];
+  };
+
+  /** Adds a row. With `idempotencyKey`, `values` needs an `id`, because a retry would generate another one. */
+  readonly insert = async (
+    values: Input<F>,
+    { after, ...options }: Placement & WriteOptions = {},
+  ): Promise<Written & { readonly id: string }> => {
+    if (options.idempotencyKey !== undefined && !idToInsert(this.definition, values).isProvided)
+      throw new HearsayError(
+        'InvalidOption',
+        'An insert with an idempotencyKey needs an id. Pass the same one each time.',
+      );
+    // The node that writes must have the rows that this one refers to.
+    const rows = this.definition.references.length > 0 ? this.#rows.inSession() : this.#rows;
+    const {
+      id,
+      key,
+      edits = [],
+      positions: placed,
+    } = await this.#toInsert(rows, values, { after, ...waitOf(options) });
+    return { ...(await rows.insert(key, edits, { ...options, positions: placed })), id };
+  };
+
+  /** Validates a new row, and returns its insert as an operation for `client.batch`. It writes nothing. */
+  readonly toInsert = (
+    values: Input<F>,
+    options: Placement & InBatch & ListOptions = {},
+  ): Promise<RowOperation & { readonly id: string }> => this.#toInsert(this.#rows, values, options);
+
+  async #toInsert(
+    rows: RemoteRows,
+    values: Input<F>,
+    { after, earlier, ...options }: Placement & InBatch & ListOptions,
+  ): Promise<RowOperation & { readonly id: string }> {
+    const { definition } = this;
+    const { id, isProvided } = idToInsert(definition, values);
+    const edits = this.#checked(id, insertEdits(definition, this.#table.pathOf(id), values));
+    try {
+      await this.#relations(options, rows).check('insert', definition, id, edits, earlier);
+    } catch (error) {
+      // If the row exists, the node answers with `RowExists`, or with the result of an earlier attempt.
+      const mayExist = isProvided && earlier === undefined && hasCode(error, ['InvalidRow']);
+      if (!mayExist || !(await this.#table.target(rows, id, options)).exists) throw error;
+    }
+    if (after !== undefined && !definition.isOrdered) throw unordered(definition);
+    const placed = definition.isOrdered
+      ? this.#place(await this.#table.order(rows, after, options), id, after).map((each) =>
+          after === undefined ? { ...each, isDefault: true } : each,
+        )
+      : undefined;
+    return { id, key: this.#table.keyOf(id), type: 'row', op: 'insert', edits, positions: placed };
+  }
+
+  /**
+   * Reads the row, and returns its update as an operation for `client.batch`. It writes nothing, and does not see the
+   * changes of that batch to the row. Throws `NotFound` if there is no such row.
+   */
+  readonly toUpdate = async (
+    id: string,
+    changes: Patch<F>,
+    { earlier, ...options }: InBatch & ReadOptions = {},
+  ): Promise<RowOperation> => {
+    const target = await this.#table.target(this.#rows, id, options);
+    if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
+    const edits = this.#checked(id, updateEdits(this.definition, target, changes));
+    await this.#relations(waitOf(options)).check('update', this.definition, id, edits, earlier);
+    return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
+  };
+
+  /** Returns the delete of a row as an operation for `client.batch`. It writes nothing. Throws `InvalidRow` for an invalid id, and `InvalidOption` if the delete needs `toCascade`. */
+  readonly toDelete = (id: string): RowOperation => {
+    if (!isId(id)) throw invalidRow(this.definition, [{ field: ID, message: 'expected text without a slash' }]);
+    if (this.#hasTrash) return this.#operation('trash', id);
+    if (this.#hasDependents)
+      throw invalidOption(`A row of ${this.definition.name} may have children, documents or files. Use toCascade().`);
+    return this.#operation('delete', id);
+  };
+
+  /** Returns all operations of `delete` for `client.batch`. It writes nothing. Throws `BatchTooLarge`. */
+  readonly toCascade = async (id: string, options?: ListOptions): Promise<BatchOperation[]> => {
+    if (!isId(id)) return [];
+    return this.#hasTrash ? [this.toDelete(id)] : this.#relations(options).cascade(this.definition, id);
+  };
+
+  /**
+   * Changes the given fields in one batch, as `Collection.update` does. If there is no such row, the result has `isMissing`,
+   * but a take throws `SoldOut`.
+   */
+  readonly update = async (id: string, changes: Patch<F>, options: WriteOptions = {}): Promise<RowWritten> => {
+    const rows = this.#rows.inSession();
+    const target = await this.#table.target(rows, id, waitOf(options));
+    const edits = this.#checked(id, updateEdits(this.definition, target, changes));
+    // An earlier attempt may have left nothing to do. The node has its result.
+    const mayBeRetry = options.idempotencyKey !== undefined && isId(id);
+    if (!mayBeRetry && !target.exists) {
+      refuseTakes(this.definition.name, id, edits);
+      return MISSING;
+    }
+    if (!mayBeRetry && edits.length === 0) return { dots: [] };
+    if (target.exists) await this.#relations(waitOf(options), rows).check('update', this.definition, id, edits);
+    return rows.update(this.#table.keyOf(id), edits, options);
+  };
+
+  /** Moves a row in the manual order. Without an index, it reads the positions of all rows, and so does an insert into such a collection. */
+  readonly move = async (id: string, { after, ...options }: Placement & WriteOptions): Promise<RowWritten> => {
+    if (!this.definition.isOrdered) throw unordered(this.definition);
+    const rows = this.#rows.inSession();
+    if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(options))).exists) return MISSING;
+    if (after === id) return { dots: [] };
+    const order = await this.#table.order(rows, after, waitOf(options));
+    return rows.update(this.#table.keyOf(id), [], { ...options, positions: this.#place(order, id, after) });
+  };
+
+  /**
+   * Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. The same batch
+   * deletes the row's declared documents and files, and cascades or clears the references to it. Throws `BatchTooLarge`.
+   *
+   * If the collection has a trash, it only marks the row. That hides it with all that cascades from it.
+   */
+  readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
+    if (!isId(id)) return { dots: [] };
+    if (this.#hasTrash) return this.#rows.batch([this.toDelete(id)], options);
+    if (!this.#hasDependents) return this.#rows.delete(this.#table.keyOf(id), options);
+    const rows = this.#rows.inSession();
+    return rows.batch(await this.#relations(waitOf(options), rows).cascade(this.definition, id), options);
+  };
+
+  /** Takes a row out of the trash, as `Collection.restore` does. Throws `NotFound` if it was purged, and `InvalidOption`. */
+  readonly restore = async (id: string, options: WriteOptions = {}): Promise<Written> => {
+    this.#checkHasTrash();
+    const text = `The trash of ${this.definition.name} has no row ${id}. It may have been purged.`;
+    try {
+      if (canHave(this.definition, id)) return await this.#rows.batch([this.#operation('restore', id)], options);
+    } catch (error) {
+      // The node's message is about an operation of a batch.
+      if (!hasCode(error, ['NotFound'])) throw error;
+    }
+    throw new HearsayError('NotFound', text, { id });
+  };
+
+  /** Deletes a row of the trash for good, as `Collection.purge` does. It does nothing to any other row. Throws `InvalidOption`. */
+  readonly purge = async (id: string, options: WriteOptions = {}): Promise<Written> => {
+    this.#checkHasTrash();
+    if (!canHave(this.definition, id)) return { dots: [] };
+    const { documents, files, referrers } = this.definition;
+    const dependents = { documents, files, hasReferrers: referrers.length > 0 };
+    return this.#rows.batch([{ ...this.#operation('purge', id), dependents }], options);
+  };
+
+  #operation(op: RowOperation['op'], id: string): RowOperation {
+    return { id, key: this.#table.keyOf(id), type: 'row', op };
+  }
+
+  get #hasTrash(): boolean {
+    return this.definition.trash !== undefined;
+  }
+
+  /** trash.ts has the same check, but importing it would load the code of a store. */
+  #checkHasTrash(): void {
+    if (!this.#hasTrash) throw invalidOption(`${this.definition.name} has no trash. Define it with the option trash.`);
+  }
+
+  get #hasDependents(): boolean {
+    const { referrers, documents, files } = this.definition;
+    return referrers.length + documents.length + files.length > 0;
+  }
+
+  #relations(options: ListOptions | undefined, rows = this.#rows): RemoteRelations {
+    return new RemoteRelations(rows, (definition) => tableOf(this.#rows, definition), options);
+  }
+
+  /** Throws what a store throws for a value that cannot be stored, before anything is sent. */
+  #checked(id: string, edits: readonly FieldEdit[]): readonly FieldEdit[] {
+    const map = this.#table.pathOf(id);
+    for (const edit of edits.filter(isRecordEdit)) editOf(map, edit);
+    return edits;
+  }
+
+  #place(order: readonly Placed[], id: string, after: Placement['after']): Placed[] {
+    const start = { id: '', position: '' };
+    const left =
+      after === undefined ? (order.at(-1) ?? start) : after === null ? start : order.find((each) => each.id === after);
+    if (left === undefined) throw unknownRow(this.definition, after as string);
+    const right = order.find(({ position }) => position > left.position)?.position ?? null;
+    const writer = (positions ??= new Positions(crypto.getRandomValues(new Uint8Array(8))));
+    let { position } = left;
+    return [id, ...followersOf(order, left, id)].map((each) => {
+      position = writer.between(position === '' ? null : position, right);
+      return { id: each, position };
+    });
+  }
+}
+
+const waitOf = ({ timeoutMs, signal }: ListOptions): ListOptions => ({ timeoutMs, signal });

@@ -1,0 +1,298 @@
+/**
+ * What references and unique fields add to a collection over HTTP. Each function follows that of a store: includes.ts, unique.ts,
+ * constraints.ts and row-delete.ts. They take several requests, which are no snapshot.
+ */
+import { hasCode, overLimit } from '../../../../crdts/errors/error.ts';
+import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
+import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts';
+import type { ReadOptions } from '../../../api/client/places.ts';
+import type { RemoteRows } from '../../../api/client/rows.ts';
+import { equality } from '../queries/conditions.ts';
+import type { Column, Definition, Reference } from '../schema/definition.ts';
+import { invalidRow, registerOf } from '../writing/edits.ts';
+import { isSame } from '../schema/equality.ts';
+import type { IncludePlan } from '../queries/include.ts';
+import { planOf, type QueryPlan, withCondition } from '../queries/query-plan.ts';
+import { CYCLIC, isCascading } from '../relations/relations.ts';
+import { canHave, missingParents, storedParent } from './remote-parents.ts';
+import { RemoteTable } from './remote-table.ts';
+import type { AnyRow } from '../reading/rows.ts';
+import { compareRaw } from '../queries/sorting.ts';
+import { claimsPlan, type Duplicate } from '../relations/unique.ts';
+import {
+  type Group,
+  groupOf,
+  isClaim,
+  keyIn,
+  takenIssue,
+  type Values,
+  valuesIn,
+  writtenIn,
+  writtenValues,
+} from '../relations/unique-groups.ts';
+import type { Issue } from '../schema/validation.ts';
+
+/** That of `POST /v1/batch`. */
+const OPERATIONS_MAX = 1_000;
+
+/** Returns the table of a collection, which remembers what it has shown. */
+export type TableOf = (definition: Definition) => RemoteTable;
+
+export class RemoteRelations {
+  readonly #rows: RemoteRows;
+  readonly #tableOf: TableOf;
+  readonly #options: ReadOptions;
+
+  /** It serves one call, whose options it takes. */
+  constructor(rows: RemoteRows, tableOf: TableOf, options: ReadOptions = {}) {
+    this.#rows = rows;
+    this.#tableOf = tableOf;
+    this.#options = options;
+  }
+
+  /** Returns the rows with their included values. Each name costs one query, however many rows there are. */
+  async attach(rows: readonly AnyRow[], plans: readonly IncludePlan[]): Promise<readonly AnyRow[]> {
+    if (rows.length === 0 || plans.length === 0) return Object.freeze(rows);
+    const values = await Promise.all(plans.map((plan) => this.#included(rows, plan)));
+    const ownOf = (at: number): object => Object.fromEntries(plans.map(({ name }, i) => [name, values[i]![at]]));
+    return Object.freeze(rows.map((row, at) => Object.freeze({ ...row, ...ownOf(at) })));
+  }
+
+  async #included(
+    rows: readonly AnyRow[],
+    { kind, reference, definition, plan, inner }: IncludePlan,
+  ): Promise<unknown[]> {
+    const table = this.#tableOf(definition);
+    const { name } = reference.column;
+    if (kind === 'parent') {
+      const found = await table.several(
+        this.#rows,
+        rows.map((row) => row[name]),
+        this.#options,
+      );
+      const byId = new Map<unknown, AnyRow>((await this.attach(found, inner)).map((row) => [row.id, row]));
+      return rows.map((row) => byId.get(row[name]));
+    }
+    const ofAll = childrenPlan(plan, reference, rows);
+    const groups = new Map<unknown, AnyRow[]>(rows.map(({ id }) => [id, []]));
+    const add = ({ row }: { row: AnyRow }): unknown => groups.get(row[name])!.push(row);
+    if (kind === 'childCount') await ifReadable(table.forEach(this.#rows, ofAll, this.#options, add));
+    else (await ifReadable(table.query(this.#rows, ofAll, this.#options)))?.forEach(add);
+    if (kind === 'childCount') return rows.map(({ id }) => groups.get(id)!.length);
+    const lists = rows.map(({ id }) => groups.get(id)!.slice(0, plan.limit));
+    const attached = await this.attach(lists.flat(), inner);
+    let at = 0;
+    return lists.map(({ length }) => Object.freeze(attached.slice(at, (at += length))));
+  }
+
+  /** Returns the rows that show the values of a group, the winner first. Throws `InvalidOption`. */
+  async holdersOf(definition: Definition, values: Values, table = this.#tableOf(definition)): Promise<AnyRow[]> {
+    const group = groupOf(definition, values);
+    if (!isClaim(group, values)) return [];
+    const plan = group
+      .map((name) => ({ ...equality(definition.columns.get(name)!, values[name]), values: [values[name]] }))
+      .reduce(withCondition, planOf(definition, {}));
+    const found = await table.query(this.#rows, plan, this.#options);
+    return found.map(({ row }) => row).sort((a, b) => compareRaw(a.id, b.id));
+  }
+
+  async duplicates(definition: Definition): Promise<readonly Duplicate<AnyRow>[]> {
+    const table = this.#tableOf(definition);
+    const duplicates: Duplicate<AnyRow>[] = [];
+    for (const fields of definition.uniques) {
+      const claims: AnyRow[] = [];
+      await table.forEach(this.#rows, claimsPlan(definition, fields), this.#options, ({ row }) =>
+        claims.push({ ...valuesIn(fields, row), id: row.id }),
+      );
+      const ids = sharing(claims, fields).flatMap((rows) => rows.map(({ id }) => id));
+      for (const [winner, ...others] of sharing(await table.several(this.#rows, ids, this.#options), fields))
+        for (const row of others) duplicates.push(Object.freeze({ field: fields[0]!, fields, winner: winner!, row }));
+    }
+    return Object.freeze(duplicates);
+  }
+
+  /** Checks the references and unique values of a write, which follows the `earlier` operations of its batch. Throws `InvalidRow`. */
+  async check(
+    kind: 'insert' | 'update',
+    definition: Definition,
+    id: string,
+    edits: readonly FieldEdit[],
+    earlier: readonly BatchOperation[] = [],
+  ): Promise<void> {
+    const before = earlier.filter((each) => each.type === 'row');
+    const parentIds = ({ column }: Reference): unknown[] => [writtenIn(edits, column)?.value];
+    const { isMissing } = await missingParents(this.#rows, definition, parentIds, this.#options);
+    const issues: Issue[] = [];
+    for (const { column, parent } of definition.references) {
+      const value = writtenIn(edits, column)?.value;
+      if (value === undefined) continue;
+      const last = before.findLast(({ key, op }) => op !== 'update' && key === `${parent.name}/${value as string}`);
+      if (last ? last.op !== 'insert' && last.op !== 'restore' : isMissing(column, value as string))
+        issues.push({ field: column.name, message: `there is no row with the id ${value as string}` });
+      else if (kind === 'update' && (await this.#closesCycle(definition, id, column, value, before)))
+        issues.push({ field: column.name, message: CYCLIC });
+    }
+    for (const group of definition.uniques) {
+      const written = writtenValues(definition, group, kind, edits);
+      const [field] = Object.keys(written);
+      if (field === undefined || issues.some((issue) => issue.field === field)) continue;
+      const holder = await this.#holderOf(definition, group, id, written, before);
+      if (holder === undefined) continue;
+      const isHidden = await this.#tableOf(definition).isHidden(this.#rows, holder, this.#options);
+      issues.push(takenIssue(group, field, isHidden));
+    }
+    if (issues.length > 0) throw invalidRow(definition, issues);
+  }
+
+  /** True if the row would cascade from itself with this parent. It takes one request per ancestor. */
+  async #closesCycle(
+    definition: Definition,
+    id: string,
+    column: Column,
+    parent: unknown,
+    earlier: readonly RowOperation[],
+  ): Promise<boolean> {
+    const references = definition.references.filter((each) => isCascading(each) && each.parent === definition);
+    const options = { ...this.#options, fields: references.map((each) => each.column.storedName) };
+    const ancestors = new Set(references.some((each) => each.column === column) ? [parent] : []);
+    for (const ancestor of ancestors) {
+      if (ancestor === id) return true;
+      if (!canHave(definition, ancestor)) continue;
+      const key = `${definition.name}/${ancestor}`;
+      const [row] = await this.#rows.several([key], options);
+      const edits = earlier.flatMap((each) => (each.key === key && each.edits) || []).toReversed();
+      for (const reference of references) {
+        const written = writtenIn(edits, reference.column);
+        ancestors.add(written ? written.value : row && storedParent(row, reference));
+      }
+    }
+    return false;
+  }
+
+  /** Returns the id of another row that has the values. */
+  async #holderOf(
+    definition: Definition,
+    group: Group,
+    id: string,
+    written: Values,
+    earlier: readonly RowOperation[],
+  ): Promise<string | undefined> {
+    const table = new RemoteTable(definition, 'stored');
+    const pending = pendingValues(definition, group, earlier);
+    const values = { ...pending.get(id), ...written };
+    const unwritten = group.filter((name) => !Object.hasOwn(values, name));
+    if (unwritten.length > 0) {
+      const target = await table.target(this.#rows, id, this.#options);
+      for (const name of unwritten) values[name] = registerOf(target, definition.columns.get(name)!).shown?.output;
+    }
+    if (!isClaim(group, values)) return undefined;
+
+    const agrees = (other: Values): boolean => Object.keys(other).every((name) => isSame(other[name], values[name]));
+    const rivals = [...pending.keys()].filter((other) => other !== id && agrees(pending.get(other)!));
+    const claimant = rivals.find((other) => isClaim(group, pending.get(other)!));
+    if (claimant !== undefined) return claimant;
+    // The batch gives these rows only some of the values. They may have the others already.
+    const updated = rivals.length === 0 ? [] : await ifReadable(table.several(this.#rows, rivals, this.#options));
+    const holders = await ifReadable(this.holdersOf(definition, values, table));
+    return [...(updated ?? []), ...(holders ?? [])].find(
+      (row) => row.id !== id && agrees({ ...valuesIn(group, row), ...pending.get(row.id) }),
+    )?.id;
+  }
+
+  /** Returns the operations that delete a row with what belongs to it. Throws `BatchTooLarge`. */
+  async cascade(root: Definition, rootId: string): Promise<BatchOperation[]> {
+    const deleted = new Set([`${root.name}/${rootId}`]);
+    const deletes: BatchOperation[] = [];
+    const clears: BatchOperation[] = [];
+    const operations = (): BatchOperation[] => {
+      const all = [...clears.filter(({ key }) => !deleted.has(key)), ...deletes];
+      if (Math.max(all.length, deleted.size) <= OPERATIONS_MAX) return all;
+      throw overLimit(
+        'BatchTooLarge',
+        'The number of keys that the delete changes',
+        OPERATIONS_MAX,
+        'delete children first',
+      );
+    };
+    // The children of a row that is not here may be waiting for it.
+    const { exists } = await this.#tableOf(root).target(this.#rows, rootId, this.#options);
+    const levels = [{ definition: root, ids: [rootId] }];
+    for (const { definition, ids } of levels) {
+      for (const id of ids) {
+        deletes.push({ id, key: `${definition.name}/${id}`, type: 'row', op: 'delete' });
+        for await (const key of this.#belongingsOf(definition, id, exists))
+          if (deletes.push({ key, op: 'delete' }) > OPERATIONS_MAX) operations();
+      }
+      for (const reference of exists ? definition.referrers : []) {
+        const { child, column, onDelete } = reference;
+        const plan = childrenPlan(
+          planOf(child, {}),
+          reference,
+          ids.map((id) => ({ id })),
+        );
+        const next: string[] = [];
+        const visit = ({ id, row }: { id: string; row: AnyRow }): void => {
+          const key = `${child.name}/${id}`;
+          const value = row[column.name] as string;
+          if (onDelete === 'clear')
+            clears.push({ key, fields: [column.storedName], type: 'register', op: 'delete', value });
+          else if (deleted.size < deleted.add(key).size) next.push(id);
+        };
+        await ifReadable(new RemoteTable(child, 'stored').forEach(this.#rows, plan, this.#options, visit));
+        if (next.length > 0) levels.push({ definition: child, ids: next });
+        operations();
+      }
+    }
+    return operations();
+  }
+
+  /** The documents and files of a row that is gone already are left to the leaf that hands them back. */
+  async *#belongingsOf({ name, documents, files }: Definition, id: string, exists: boolean): AsyncGenerator<string> {
+    if (!exists) return;
+    for (const document of documents) yield `${name}/${id}/${document}`;
+    for (const folder of files) yield* this.#rows.keys(`${name}/${id}/${folder}/`, this.#options);
+  }
+}
+
+/** Returns the plan for all children of the parents, without a limit. */
+function childrenPlan(plan: QueryPlan, { column }: Reference, parents: readonly AnyRow[]): QueryPlan {
+  const ids = new Set<unknown>(parents.map(({ id }) => id));
+  const condition = { name: column.name, test: (value: unknown) => ids.has(value), values: [...ids] };
+  return { ...withCondition(plan, condition), limit: Number.POSITIVE_INFINITY };
+}
+
+/** A device would not hold a collection that it may not read, and would find no rows there. */
+async function ifReadable<Result>(read: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await read;
+  } catch (error) {
+    if (hasCode(error, ['NotPermitted'])) return undefined;
+    throw error;
+  }
+}
+
+/** Returns the values that the operations give to a group, by the id of the row. A delete or purge empties all fields. */
+function pendingValues(definition: Definition, group: Group, operations: readonly RowOperation[]): Map<string, Values> {
+  const prefix = `${definition.name}/`;
+  const pending = new Map<string, Values>();
+  for (const { key, op, edits = [] } of operations) {
+    if (!key.startsWith(prefix) || key.includes('/', prefix.length)) continue;
+    // A row keeps its values in the trash.
+    if (op === 'trash' || op === 'restore') continue;
+    const id = key.slice(prefix.length);
+    const written =
+      op === 'delete' || op === 'purge' ? valuesIn(group, {}) : writtenValues(definition, group, op, edits);
+    if (Object.keys(written).length > 0) pending.set(id, { ...pending.get(id), ...written });
+  }
+  return pending;
+}
+
+/** Returns the lists of rows that share their values, each by id. */
+function sharing(rows: readonly AnyRow[], group: Group): AnyRow[][] {
+  const lists = new Map<string, AnyRow[]>();
+  for (const row of rows.filter((each) => isClaim(group, each)).sort((a, b) => compareRaw(a.id, b.id))) {
+    const key = keyIn(group, row);
+    if (lists.get(key)?.push(row) === undefined) lists.set(key, [row]);
+  }
+  return [...lists.values()].filter(({ length }) => length > 1);
+}

@@ -1,0 +1,85 @@
+/**
+ * What a trash adds to the rules of a row (row-rules.ts). The function `delete` judges each change of the mark, so whoever may
+ * delete a row may also restore it. Its `action` tells the two apart, and both from a purge.
+ */
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { decodeValue } from '../../../../crdts/types/register.ts';
+import type { Change, ProposedBatch } from '../../../core/replica/rules/rule.ts';
+import { except } from '../../../core/replica/rules/values.ts';
+import { isRemoval, type ProposedRow } from './proposed-row.ts';
+import { isEdited, onlyAdds } from './relation-rules.ts';
+import { isPurged, isTrashed, mapOf } from '../relations/relations.ts';
+
+export const PURGED_REASON = 'It was removed from the trash for good, and cannot be restored.';
+const RESTORED = 'Somebody has restored it from the trash meanwhile.';
+const NOT_IN_TRASH = 'Only a row in the trash can be purged.';
+const BEING_PURGED = 'A row with this id is still being purged.';
+
+const changeAt = ({ definition, id, changes }: ProposedRow, suffix: string): Change | undefined =>
+  changes.find(({ path }) => path.endsWith(suffix) && path === mapOf(definition, id) + suffix);
+
+const hasMark = (entries: readonly Entry[]): boolean =>
+  ofKind(entries, 'live').some(({ body }) => isTrashMark(decodeValue(body)));
+
+const writesMark = ({ added }: Change): boolean => hasMark(added);
+
+/** Returns what the batch does to the mark of a row. A batch that writes two values does both. */
+export function trashActionsOf(row: ProposedRow): ('trash' | 'restore')[] {
+  const change = row.definition.trash && changeAt(row, TRASHED_SUFFIX);
+  if (change === undefined) return [];
+  if (!writesMark(change)) return ['restore'];
+  return ofKind(change.added, 'live').every(({ body }) => isTrashMark(decodeValue(body)))
+    ? ['trash']
+    : ['trash', 'restore'];
+}
+
+/** True if the batch writes nothing of the row but its mark. */
+export const onlyMarks = (row: ProposedRow): boolean =>
+  row.changes.every((change) => [TRASHED_SUFFIX, EDITED_SUFFIX].some((suffix) => changeAt(row, suffix) === change));
+
+/**
+ * True for a change that a row without `id` may get although it stores a value: the flag of a purge, and a move to the trash that
+ * has met a purge. `checkPurge` judges both.
+ */
+export function isTrashRemains(row: ProposedRow, change: Change): boolean {
+  if (row.definition.trash === undefined || isRemoval(change)) return false;
+  if (change === changeAt(row, PURGED_SUFFIX)) return true;
+  return row.before === null && change === changeAt(row, TRASHED_SUFFIX) && writesMark(change);
+}
+
+/** Refuses a purge that has met a saved restore, and whatever else would make members remove the children of a row that is not in the trash. */
+export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | string {
+  const { definition, id, before } = row;
+  const { records, after } = batch.reader;
+  const flag = changeAt(row, PURGED_SUFFIX);
+  if (row.existsAfter && flag !== undefined) return BEING_PURGED;
+  // Only members end a purge. Its remaining children would otherwise stay, and a new row with the id would get them.
+  if (before === null && isPurged(records, definition, id) && !isPurged(after.records, definition, id))
+    return BEING_PURGED;
+  if (row.existsAfter) return before !== null || !isPurged(records, definition, id) || BEING_PURGED;
+  if (definition.trash === undefined) return true;
+  if (before === null) return checkTooLate(row, batch);
+  const mayHaveMetRestore = isEdited(after, row) && changeAt(row, TRASHED_SUFFIX) !== undefined;
+  if (isTrashed(records, definition, id)) {
+    const isTrashedAgain = isTrashed(after.records, definition, id) && !removesMark(row);
+    return !(isTrashedAgain && (flag !== undefined || mayHaveMetRestore)) || RESTORED;
+  }
+  if (mayHaveMetRestore) return RESTORED;
+  return flag === undefined || isRemoval(flag) || NOT_IN_TRASH;
+}
+
+/** False if the batch has seen only marks that a restore has replaced since. */
+function removesMark(row: ProposedRow): boolean {
+  const change = changeAt(row, TRASHED_SUFFIX);
+  return change !== undefined && hasMark(except(change.before, change.after));
+}
+
+/** The row is gone already, so a further delete or purge has nothing to do. No function can judge it, and it leaves nothing. */
+function checkTooLate(row: ProposedRow, { discard }: ProposedBatch): true | string {
+  const remains = row.changes.filter((change) => isTrashRemains(row, change));
+  if (remains.length === 0) return true;
+  if (discard === undefined || !remains.every(onlyAdds)) return NOT_IN_TRASH;
+  discard(remains);
+  return true;
+}

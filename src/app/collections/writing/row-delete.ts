@@ -1,0 +1,122 @@
+/**
+ * Deletes a row, with what belongs to it.
+ *
+ * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
+ * that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
+ * It also depends on the device's earlier moves out of the row (unsent-moves.ts).
+ */
+import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { removalsUnder } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { removeRecord, writeTombstone } from '../../../../crdts/types/register.ts';
+import { isProvisional } from '../../../api/store/space/provisional.ts';
+import type { WritingHost } from '../../../api/store/space/store-host.ts';
+import { unsentIn } from '../../../api/store/space/withheld-items.ts';
+import { SLICE_RECORDS } from '../../../core/replica/data/removals.ts';
+import { unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
+import { BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
+import type { Write } from '../../../runtime/node/write.ts';
+import type { Definition } from '../schema/definition.ts';
+import { parentsOf } from '../relations/parents.ts';
+import { type Parts, partsOf } from '../parts.ts';
+import { belongingsOf, isBelow, isCascading } from '../relations/relations.ts';
+import type { Table } from '../reading/table.ts';
+
+/** True if other keys may belong to a row. */
+export const hasDependents = ({ referrers, documents, files }: Definition): boolean =>
+  referrers.length + documents.length + files.length > 0;
+
+/** Also deletes the row's documents, files and cascading children, and clears the other references to them all. */
+export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
+  const { definition, hub } = parts.table;
+  if (!hasDependents(definition)) return deleteMap(host, parts.table.pathOf(id), hub.source.isLeaf);
+  return host.batch(() => {
+    const { deleted, cleared } = cascadeOf(parts, id);
+    const dependsOn = movesOutOf(parts, id);
+    // A clearing does not mark its row as edited. It leaves nothing behind if it meets the delete of that row.
+    void host.write(cleared.map(removeRecord));
+    for (const [at, row] of [...deleted.values()].entries())
+      eraseRow(host, row.parts.table, row.id, at === 0 ? dependsOn : []);
+  });
+}
+
+/** Deletes one row with its documents and files. It must run inside a batch. */
+export function eraseRow(host: WritingHost, table: Table, id: string, dependsOn: readonly Dot[]): void {
+  // The documents and files of a row that is gone already are handed back, and stay until they are dismissed (orphans.ts).
+  const belongings = table.exists(id) ? belongingsOf(table.definition, id) : [];
+  void deleteMap(host, table.pathOf(id), table.hub.source.isLeaf, dependsOn);
+  for (const prefix of belongings) void host.removeUnder(prefix);
+}
+
+/** Returns the events of this leaf's unjudged moves out of a row, and out of the rows that cascade from it. */
+export function movesOutOf({ table: { definition, hub } }: Parts, id: string): Dot[] {
+  if (!hub.source.isLeaf) return [];
+  const isDeleted = isBelow(parentsOf(hub).records, `${definition.name}/${id}`);
+  const dots: Dot[] = [];
+  const parents = new Set([definition]);
+  for (const parent of parents) {
+    for (const reference of parent.referrers.filter(isCascading)) {
+      parents.add(reference.child);
+      for (const dot of partsOf(hub, reference.child).moves.outOf(reference, (each) => isDeleted(parent, each)))
+        dots.push(dot);
+    }
+  }
+  return dots;
+}
+
+interface Cascade {
+  /** By the path of the row's map. */
+  readonly deleted: ReadonlyMap<Path, { readonly parts: Parts; readonly id: string }>;
+  readonly cleared: readonly Path[];
+}
+
+function cascadeOf(root: Parts, rootId: string): Cascade {
+  const deleted = new Map([[root.table.pathOf(rootId), { parts: root, id: rootId }]]);
+  const cleared: { readonly map: Path; readonly suffix: Path }[] = [];
+  // The children of a row that is not here may be waiting for it.
+  for (const { parts, id } of root.table.exists(rootId) ? deleted.values() : []) {
+    for (const { child, column, onDelete } of parts.table.definition.referrers) {
+      const others = partsOf(root.table.hub, child);
+      for (const other of others.indexes.lookupOf(column).idsWith([id])) {
+        const map = others.table.pathOf(other);
+        if (onDelete === 'cascade') deleted.set(map, { parts: others, id: other });
+        else cleared.push({ map, suffix: suffixOf(column.storedName, 'register') });
+      }
+    }
+    // The batch is refused for its size, so the rest does not matter.
+    if (deleted.size + cleared.length > BATCH_OPERATIONS_MAX) break;
+  }
+  return { deleted, cleared: cleared.filter(({ map }) => !deleted.has(map)).map(({ map, suffix }) => map + suffix) };
+}
+
+function deleteMap(host: WritingHost, map: Path, isLeaf: boolean, dependsOn: readonly Dot[] = []): Write {
+  // The row is deleted already, and this delete has not seen the edits that it hides.
+  if (unclaimedIn(host, map).length > 0) return host.write([writeTombstone(map + ID_SUFFIX)]);
+  if (!isLeaf) return host.removeUnder(map);
+  const remove = (): Write =>
+    dependsOn.length === 0
+      ? host.removeUnder(map)
+      : host.write(removalsUnder(host, map).map((edit, at) => (at === 0 ? { ...edit, dependsOn } : edit)));
+  const paths = ownRemovals(host, map);
+  if (paths.length === 0 || ofKind(host.entries(map + ID_SUFFIX), 'live').length === 0) return remove();
+  return host.batch(() => [remove(), host.write(paths.map(writeTombstone))]);
+}
+
+/** Returns none for a row that is too large for one batch. */
+function ownRemovals(host: WritingHost, map: Path): Path[] {
+  const engine = host.context?.observed?.engine;
+  if (engine === undefined) return [];
+  const isOwn = (entry: Entry): boolean =>
+    isProvisional(entry) || entry.actor === engine.actor || unsentIn(engine.store)?.has(entry.actor, entry.n) === true;
+  const paths: Path[] = [];
+  let count = 0;
+  for (const [path, entries] of host.scan(map, endOfPrefix(map))) {
+    if (++count > SLICE_RECORDS) return [];
+    // A reset cannot be repeated. If a counter returns, the flag marks it as a leftover.
+    if (typeOf(path) === 'counter' || path === map + EDITED_SUFFIX) continue;
+    if (ofKind(entries, 'live').length === 0 && entries.some(isOwn)) paths.push(path);
+  }
+  return paths;
+}

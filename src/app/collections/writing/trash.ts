@@ -1,0 +1,112 @@
+/**
+ * The trash of a collection. docs/internals/decisions/0037-trash.md gives the reasons.
+ *
+ *     shown ──delete──▶ trashed ──purge, or the retention ends──▶ purged ──members have removed the children──▶ gone
+ *       ▲                  │
+ *       └──restore, undo───┘
+ *
+ * A delete writes only the register `~trashed`. The row is then missing for every reader (relations.ts), which hides all that
+ * cascades from it. Nothing else changes, so whatever others do concurrently is still there after a restore.
+ *
+ * A restore writes false instead of removing the mark. If it meets a purge, that value is left over, and is handed back like any
+ * edit of a deleted row.
+ *
+ * A device never removes children, because its view of them may be stale. It may also lack a part of a document. So it leaves `~purged` in place of the row, and members do
+ * the rest (src/api/store/features/trash-purge.ts).
+ */
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { EDITED_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { setRegister } from '../../../../crdts/types/register.ts';
+import { turnOn } from '../../../../crdts/types/toggle.ts';
+import type { WritingHost } from '../../../api/store/space/store-host.ts';
+import type { Write } from '../../../runtime/node/write.ts';
+import { type Live, LiveValue } from '../../live/live.ts';
+import { unrecorded } from '../../live/unrecorded.ts';
+import type { Definition } from '../schema/definition.ts';
+import { parentsOf } from '../relations/parents.ts';
+import type { Parts } from '../parts.ts';
+import { isPurged, isTrashed } from '../relations/relations.ts';
+import { eraseRow, hasDependents, movesOutOf } from './row-delete.ts';
+import type { AnyRow, TrashedRow } from '../reading/rows.ts';
+import { compareRaw, invalidOption } from '../queries/sorting.ts';
+import type { Table } from '../reading/table.ts';
+
+export function checkHasTrash({ name, trash }: Definition): void {
+  if (trash === undefined) throw invalidOption(`${name} has no trash. Define it with the option trash.`);
+}
+
+export const notInTrash = ({ name }: Definition, id: string): HearsayError =>
+  new HearsayError('NotFound', `The trash of ${name} has no row ${id}. It may have been purged.`, { id });
+
+/** True if the row is stored with the mark. */
+export const isInOwnTrash = (table: Table, id: string): boolean =>
+  table.canHave(id) && isTrashed(parentsOf(table.hub).records, table.definition, id) && table.exists(id);
+
+/** Throws `RowExists` if an insert would meet a row in the trash, or adopt the children of a purged one. */
+export function checkIdIsFree(table: Table, id: string): void {
+  const { definition, hub } = table;
+  const refuse = (text: string): never => {
+    throw new HearsayError('RowExists', `The row ${id} of ${definition.name} ${text}`, { id });
+  };
+  if (isInOwnTrash(table, id)) refuse('is in the trash. Use restore() or purge().');
+  if (isPurged(parentsOf(hub).records, definition, id)) refuse('is still being purged. Try again after the next sync.');
+}
+
+export function trashRow(host: WritingHost, parts: Parts, id: string): Write {
+  const { table } = parts;
+  if (!table.exists(id) || isInOwnTrash(table, id)) return host.write([]);
+  const mark = setRegister(table.pathOf(id) + TRASHED_SUFFIX, Date.now(), 0);
+  const dependsOn = movesOutOf(parts, id);
+  return host.write([dependsOn.length === 0 ? mark : { ...mark, dependsOn }]);
+}
+
+/** Throws `InvalidOption`, `NotFound`. */
+export function restoreRow(host: WritingHost, { table }: Parts, id: string): Write {
+  checkHasTrash(table.definition);
+  if (!table.canHave(id) || !table.exists(id)) throw notInTrash(table.definition, id);
+  if (!isInOwnTrash(table, id)) return host.write([]);
+  const map = table.pathOf(id);
+  return host.write([setRegister(map + TRASHED_SUFFIX, false, 0), turnOn(map + EDITED_SUFFIX, 0)]);
+}
+
+/** Throws `InvalidOption`. */
+export function purgeRow(host: WritingHost, parts: Parts, id: string): Write {
+  const { table } = parts;
+  const { definition, hub } = table;
+  checkHasTrash(definition);
+  // An undo of the batch would bring the row back without the children that members have removed since.
+  if (hub.source.isWriting) throw invalidOption('purge() cannot be called inside a batch.');
+  if (!isInOwnTrash(table, id)) return host.write([]);
+  const dependsOn = movesOutOf(parts, id);
+  return unrecorded(hub.source, () =>
+    host.batch(() => {
+      eraseRow(host, table, id, dependsOn);
+      if (hasDependents(definition)) void host.write([turnOn(table.pathOf(id) + PURGED_SUFFIX, 0)]);
+    }),
+  );
+}
+
+export const newestFirst = (a: TrashedRow<AnyRow>, b: TrashedRow<AnyRow>): number =>
+  b.trashedMs - a.trashedMs || compareRaw(a.row.id, b.row.id);
+
+/** Throws `InvalidOption`. */
+export function liveTrash({ table, indexes }: Parts): Live<readonly TrashedRow<AnyRow>[]> {
+  checkHasTrash(table.definition);
+  const cursor = table.cursor();
+  const known = new Map<string, TrashedRow<AnyRow>>();
+  let list: readonly TrashedRow<AnyRow>[] = Object.freeze([]);
+  const apply = (ids: ReadonlySet<string> | null): void => {
+    let isChanged = false;
+    for (const id of ids ?? [...known.keys(), ...indexes.trashedIds()]) {
+      const trashed = isInOwnTrash(table, id) ? table.lend(id)?.trashed : undefined;
+      isChanged ||= trashed !== known.get(id);
+      if (trashed === undefined) known.delete(id);
+      else known.set(id, trashed);
+    }
+    if (isChanged) list = Object.freeze([...known.values()].sort(newestFirst));
+  };
+  return new LiveValue(() => {
+    cursor.pull(apply);
+    return list;
+  }, cursor.follow);
+}

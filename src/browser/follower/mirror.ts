@@ -1,0 +1,294 @@
+/**
+ * A read-only copy of a store that another tab, the leader, writes. It is loaded from IndexedDB once. After that, the
+ * leader broadcasts each commit as a numbered *frame* of changes, and the mirror applies it. If a broadcast is lost,
+ * the mirror reads that frame from the database, so the loss costs just one read.
+ *
+ * Invariant: the mirror shows the complete state of the store after some durable commit.
+ */
+import type { Clock } from '../../../crdts/causality/clock.ts';
+import { decodeStoredRecord, Engine } from '../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { KEYS_END } from '../../../crdts/engine/key-layout.ts';
+import { Lists } from '../../../crdts/lists/list-counts.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import type { Key } from '../../../crdts/ordered/store.ts';
+import { ShownRecords } from '../../core/replica/data/shown-records.ts';
+import type { Snapshot } from '../../platform/storage/contract.ts';
+import { MemorySnapshot } from '../../platform/storage/memory.ts';
+import {
+  type StoreId,
+  Database,
+  type DatabaseOptions,
+  isCleared,
+} from '../../platform/storage/indexeddb/indexeddb-frames.ts';
+import { LoadedStore } from '../../platform/storage/indexeddb/loaded-store.ts';
+import { type Frame, type Marks, RollingLog } from '../../platform/storage/indexeddb/rolling-log.ts';
+import { soon } from '../../platform/system/timers.ts';
+import { IndexSets } from '../../core/replica/data/index-sets.ts';
+import { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
+import { ClockBases } from '../../core/sync/clock-bases.ts';
+import type { KeyHook } from '../../api/store/space/context.ts';
+import type { Watched } from '../../api/store/space/watches.ts';
+import { savedIdentity } from '../../core/cluster/identity.ts';
+import type { Prefixes } from '../../core/cluster/prefixes.ts';
+import { pathsOf } from '../../core/replica/leaves/holding.ts';
+
+/** Beyond this many, changed paths are not tracked individually, and watches recheck everything. */
+const CHANGED_MAX = 10_000;
+/** Beyond this many, changed keys are folded into the blocks in memory. Deleted keys would otherwise add up forever. */
+const UNFOLDED_MAX = 20_000;
+
+export class Mirror {
+  readonly isMirror = true;
+  readonly #database: Database;
+  readonly #changed: (paths: readonly Path[] | null) => void;
+  readonly lists: Lists = new Lists(() => this.engine.mayHaveDeadlines);
+  /** The key prefixes that the store holds. The same object until they change. */
+  interests: Prefixes = null;
+  #memory = new TrackingStore(this.lists);
+  #log = new RollingLog();
+  #engine: Engine | undefined;
+  #bases: ClockBases | undefined;
+  #shownRecords: ShownRecords | undefined;
+  #reading: Promise<void> | undefined;
+  /** The read that follows `#reading`, if one has been requested. */
+  #nextRead: Promise<void> | undefined;
+  #isFolding = false;
+
+  /** `changed` is called after each update with the changed paths, or with null if there are too many to list. */
+  constructor(options: DatabaseOptions, changed: (paths: readonly Path[] | null) => void) {
+    this.#database = new Database(options);
+    this.#changed = changed;
+  }
+
+  /** See `DatabaseOptions`. */
+  get storeId(): StoreId | undefined {
+    return this.#database.storeId;
+  }
+
+  /** The number of the last frame. */
+  get last(): number {
+    return this.#log.next - 1;
+  }
+
+  get marks(): Marks {
+    return this.#log.marks;
+  }
+
+  has(key: Key): boolean {
+    return this.#memory.get(key) !== undefined;
+  }
+
+  /** For reading only. A new engine is created after each change. */
+  get engine(): Engine {
+    return (this.#engine ??= new Engine(this.#memory));
+  }
+
+  /** For reading only. */
+  get indexSets(): IndexSets {
+    return new IndexSets(this.engine);
+  }
+
+  /** See `FeedPositions`. */
+  position(): Clock {
+    return this.#clockBases.position();
+  }
+
+  missing(position: Clock): Clock {
+    return this.#clockBases.missing(position);
+  }
+
+  get #clockBases(): ClockBases {
+    return (this.#bases ??= new ClockBases(this.engine));
+  }
+
+  get #shown(): ShownRecords {
+    return (this.#shownRecords ??= new ShownRecords(this.engine, new PendingRemovals(this.engine), () => Date.now()));
+  }
+
+  entries(path: Path): readonly Entry[] {
+    return this.#shown.entries(path);
+  }
+
+  *scan(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
+    // A frame may arrive during the scan, and replace `#shown`.
+    for (const [path, row] of this.engine.records(start, end, reverse)) yield [path, this.#shown.of(path, row)];
+  }
+
+  /** Returns a snapshot of the current contents. Later changes do not affect it. */
+  snapshot(): Snapshot {
+    return new MemorySnapshot(this.#memory.range('', '\u0100'), new Map(), () => {});
+  }
+
+  /**
+   * Applies frames from the leader, in order. Returns false if an earlier frame is missing, or one is too new: call `catchUp`.
+   */
+  take(frames: readonly Pick<Frame, 'number' | 'bytes'>[]): boolean {
+    if (this.#reading !== undefined || (frames[0]?.number ?? 0) > this.#log.next) return false;
+    try {
+      for (const { number, bytes } of frames) if (number === this.#log.next) this.#load(number, bytes);
+    } catch (error) {
+      if (hasCode(error, ['FormatTooNew'])) return false;
+      throw error;
+    }
+    this.#notify();
+    return true;
+  }
+
+  #load(number: number, bytes: Uint8Array): void {
+    this.#memory.changing?.('');
+    this.#log.load(number, bytes, this.#memory);
+  }
+
+  /** Reads the missing frames from the database. Throws `StorageFailed`, `StorageCleared` or `FormatTooNew`. */
+  catchUp(): Promise<void> {
+    if (this.#reading === undefined) return this.#beginRead();
+    // The read in progress may show an older state. Wait for one more, and no longer: while another tab writes without a
+    // pause, each read is followed by another.
+    this.#nextRead ??= this.#reading
+      .catch(() => {})
+      .then(() => {
+        this.#nextRead = undefined;
+        return this.#reading ?? this.#beginRead();
+      });
+    return this.#nextRead;
+  }
+
+  #beginRead(): Promise<void> {
+    this.#reading = this.#read().finally(() => (this.#reading = undefined));
+    return this.#reading;
+  }
+
+  async #read(): Promise<void> {
+    try {
+      await (this.last === 0 ? this.#reload() : this.#readNew());
+    } catch (error) {
+      if (isCleared(error)) throw error;
+      // The log has rolled past the next frame that the mirror needs, so reload everything.
+      try {
+        await this.#database.again(() => this.#reload());
+      } catch (error) {
+        throw this.#database.failureOf(error);
+      }
+    }
+    this.#notify();
+  }
+
+  async #reload(): Promise<void> {
+    const [memory, log] = [new TrackingStore(this.lists), new RollingLog()];
+    await log.loadAll((take) => this.#database.read(0, take, memory.loadSegments), memory);
+    memory.changed = null;
+    [this.#memory, this.#log] = [memory, log];
+  }
+
+  async #fold(): Promise<void> {
+    this.#isFolding = true;
+    for (let next = ''; next !== KEYS_END; ) {
+      await new Promise<void>(soon);
+      ({ next } = this.#memory.fold(next, { frame: this.last, undo: [] }));
+    }
+    this.#isFolding = false;
+  }
+
+  async #readNew(): Promise<void> {
+    await this.#database.read(this.last, (number, bytes) => this.#load(number, bytes));
+    this.#log.loaded();
+  }
+
+  #notify(): void {
+    if (!this.#isFolding && this.#log.usesBlocks && this.#memory.changeCount > UNFOLDED_MAX) void this.#fold();
+    this.#engine = undefined;
+    this.#bases = undefined;
+    this.#shownRecords = undefined;
+    const interests = savedIdentity(this.#memory)?.interests ?? null;
+    if (JSON.stringify(interests) !== JSON.stringify(this.interests)) this.interests = interests;
+    const { changed, hasNoted } = this.#memory;
+    this.#memory.changed = new Set();
+    this.#memory.hasNoted = false;
+    // A sliced removal has started to hide records, or the contents were reloaded.
+    if (hasNoted || changed === null) this.lists.forget('');
+    this.#changed(changed && this.#withoutLetGo([...changed]));
+  }
+
+  /**
+   * Filters out the records that were dropped because the store stopped holding their prefix. That is not a change to
+   * the data.
+   */
+  #withoutLetGo(changed: readonly Path[]): readonly Path[] {
+    if (this.interests === null) return changed;
+    const held = pathsOf(this.interests);
+    const isThere = (path: Path): boolean => this.#memory.get(RECORDS + path) !== undefined;
+    return changed.filter((path) => held.some((prefix) => path.startsWith(prefix)) || isThere(path));
+  }
+
+  close(): void {
+    this.#database.close();
+  }
+}
+
+/** Adapts a mirror for watches, always using its current engine. */
+export const watchedIn = (mirror: Mirror): Watched => ({
+  get clock() {
+    return mirror.engine.clock;
+  },
+  get store() {
+    return mirror.engine.store;
+  },
+  unadvertisedUpTo: (actor) => mirror.engine.unadvertisedUpTo(actor),
+  get hasCausalContext() {
+    return mirror.engine.hasCausalContext;
+  },
+  read: (path) => mirror.engine.read(path),
+  records: (start, end) => mirror.engine.records(start, end),
+  walk: (remaining, limit) => mirror.engine.walk(remaining, limit),
+  expired: (nowMs, limit, afterMs) => mirror.engine.expired(nowMs, limit, afterMs),
+});
+
+/** Tracks which records have changed. The log also repeats unchanged entries. */
+class TrackingStore extends LoadedStore implements KeyHook {
+  declare changing: KeyHook['changing'];
+  changed: Set<Path> | null = new Set();
+  /** True if the pending removals have changed. */
+  hasNoted = false;
+  readonly #lists: Lists;
+
+  constructor(lists: Lists) {
+    super();
+    this.#lists = lists;
+  }
+
+  override put(key: Key, value: Uint8Array): void {
+    const before = this.get(key);
+    if (before !== undefined && isEqual(before, value)) return;
+    this.changing?.(key, value);
+    super.put(key, value);
+    this.#note(key, before, value);
+  }
+
+  override delete(key: Key): void {
+    const before = this.get(key);
+    if (before === undefined) return;
+    this.changing?.(key);
+    super.delete(key);
+    this.#note(key, before);
+  }
+
+  #note(key: Key, ...versions: readonly (Uint8Array | undefined)[]): void {
+    if (key.startsWith(REMOVALS)) this.hasNoted = true;
+    if (!key.startsWith(RECORDS)) return;
+    const path = key.slice(RECORDS.length);
+    if (!this.#lists.isEmpty) this.#lists.changed(path, ...versions.map(entriesOf));
+    this.changed?.add(path);
+    if (this.changed !== null && this.changed.size > CHANGED_MAX) this.changed = null;
+  }
+}
+
+/** Key prefix of the records, with the shard number 0. See crdts/engine/key-layout.ts. */
+const RECORDS = 'r\0\0';
+/** Key prefix of the pending removals. See replica/data/pending-removals.ts. */
+const REMOVALS = 'p';
+
+const entriesOf = (row: Uint8Array | undefined): readonly Entry[] => (row && decodeStoredRecord(row)?.entries) ?? [];
+
+const isEqual = (a: Uint8Array, b: Uint8Array): boolean => a.length === b.length && a.every((byte, i) => byte === b[i]);

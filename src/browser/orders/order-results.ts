@@ -1,0 +1,178 @@
+/**
+ * What has become of one tab's unanswered orders. A result is stored in the commit of its order, so every later leader
+ * gives the same answer, and the tab's mirror has an order's dots as soon as it has its effect.
+ *
+ * An order that the tab's progress mark covers has one of three results:
+ *
+ *     applied    with these dots
+ *     rejected   with this error; an order that was skipped as `Overloaded` leaves no result
+ *     unknown    a leader applied it and stored no dots: one of an earlier release, or the tab itself
+ *
+ * Each order names the tab's oldest unanswered one, and the results before that are deleted.
+ */
+import { Clock, clockOf, dotsOf } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import { keyOfNumber } from '../../../crdts/engine/engine.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
+import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
+import { defaultTime } from '../../../crdts/causality/timestamp.ts';
+import { batchNumberOf, editIndexOf } from '../../api/store/space/provisional.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import type { DotRuns, Earlier, SerializedError } from '../tabs/tabs.ts';
+
+/** Followed by the tab's name, a space and the order's number. The value is an `OrderResult` as JSON. */
+const RESULTS: Key = 'h\0\0b';
+
+/** `total` is that of the chain afterwards: of its additions, or of its subtractions if the amount is negative. */
+export type Addition = readonly [path: Path, dot: Dot, amount: number, total: number];
+
+/** With neither `runs` nor `error`, the result is unknown, and so is that of each earlier order that has none. */
+export interface OrderResult {
+  readonly number: number;
+  readonly runs?: DotRuns;
+  readonly earlier?: Earlier | undefined;
+  /** The batch's timestamp. */
+  readonly time?: number | undefined;
+  /** The number of each edit's event, or 0 if it changed nothing. */
+  readonly events?: readonly number[];
+  readonly additions?: readonly Addition[];
+  readonly error?: SerializedError;
+  /** The rejected order has been handed back to the app. */
+  readonly isWithheld?: true;
+}
+
+const SKIPPED: SerializedError = {
+  code: 'Overloaded',
+  message: 'The leader tab could not accept the write. Nothing was written.',
+  facts: {},
+};
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export class OrderResults {
+  /** The dots of all results. */
+  readonly dots = new Clock();
+  readonly #store: OrderedStore;
+  readonly #prefix: Key;
+  readonly #mark: () => number;
+  /** Oldest first. */
+  readonly #results = new Map<number, OrderResult>();
+  /** The results that have added to each counter. */
+  readonly #adding = new Map<Path, Set<OrderResult>>();
+  #lastUnknown = 0;
+
+  /** `mark` returns the tab's progress mark. */
+  constructor(store: OrderedStore, tab: string, mark: () => number) {
+    this.#store = store;
+    this.#prefix = `${RESULTS}${tab} `;
+    this.#mark = mark;
+    for (const [, bytes] of store.range(this.#prefix, endOfKeys(this.#prefix)))
+      this.#index(JSON.parse(decoder.decode(bytes)) as OrderResult);
+  }
+
+  /** Returns undefined if no leader has got as far as this order. */
+  of(number: number): OrderResult | undefined {
+    if (number > this.#mark()) return undefined;
+    return this.#results.get(number) ?? (this.areKnownSince(number) ? { number, error: SKIPPED } : { number });
+  }
+
+  areKnownSince(number: number): boolean {
+    const mark = this.#mark();
+    return mark < number || (this.#lastUnknown < number && this.#results.has(mark));
+  }
+
+  /** Returns the dot that the edit with this provisional dot has got, if any. */
+  finalOf(provisional: Dot): Dot | undefined {
+    const { runs, events } = this.#results.get(batchNumberOf(provisional)) ?? {};
+    const actor = runs?.[0]?.[0];
+    const n = events?.[editIndexOf(provisional)];
+    return actor && n ? { actor, n } : undefined;
+  }
+
+  /** Whether one of the orders has written its values or defaults with this timestamp. */
+  hasTime(wanted: number): boolean {
+    for (const { time } of this.#results.values())
+      if (time && (time === wanted || defaultTime(time) === wanted)) return true;
+    return false;
+  }
+
+  additionsSince(number: number, path: Path): Addition[] {
+    const results = [...(this.#adding.get(path) ?? [])].filter((result) => result.number >= number);
+    return results.flatMap(({ additions = [] }) => additions.filter(([at]) => at === path));
+  }
+
+  // ---------------------------------------------------------------- in the leader, while a commit is open
+
+  /** Call before the mark moves on. Afterwards, the orders that it covers without a result would read as skipped. */
+  closeGap(): void {
+    const number = this.#mark();
+    if (number > 0 && !this.#results.has(number)) this.put({ number });
+  }
+
+  put(result: OrderResult): void {
+    this.#store.put(this.#prefix + keyOfNumber(result.number), encoder.encode(JSON.stringify(result)));
+    this.#index(result);
+  }
+
+  /** Deletes the results before `oldest`. Beyond `countMax`, the oldest of the others become unknown. */
+  prune(oldest: number, countMax: number): void {
+    let isCut = false;
+    for (const result of this.#results.values()) {
+      const { number } = result;
+      const isKept = number >= oldest && this.#results.size <= countMax;
+      if (isKept && !isCut) return;
+      this.#unindex(result);
+      if (isKept) return this.put({ number });
+      isCut = number >= oldest;
+      this.#results.delete(number);
+      this.#store.delete(this.#prefix + keyOfNumber(number));
+    }
+  }
+
+  #index(result: OrderResult): void {
+    const { number, runs, error, additions = [] } = result;
+    this.#results.set(number, result);
+    if (runs === undefined && error === undefined) this.#lastUnknown = Math.max(this.#lastUnknown, number);
+    for (const run of runs ?? []) this.dots.add(...run);
+    for (const [path] of additions) this.#adding.set(path, (this.#adding.get(path) ?? new Set()).add(result));
+  }
+
+  #unindex(result: OrderResult): void {
+    for (const run of result.runs ?? []) this.dots.remove(...run);
+    for (const [path] of result.additions ?? []) {
+      const adding = this.#adding.get(path);
+      if (adding?.delete(result) && adding.size === 0) this.#adding.delete(path);
+    }
+  }
+}
+
+/** Returns the keys of the results of all other tabs. */
+export function resultKeysExcept(store: OrderedStore, tabs: readonly string[]): Key[] {
+  const keys = Array.from(store.range(RESULTS, endOfKeys(RESULTS)), ([key]) => key);
+  return keys.filter((key) => !tabs.includes(key.slice(RESULTS.length, key.indexOf(' '))));
+}
+
+export function toRuns(dots: readonly Dot[] | Clock): DotRuns {
+  const runs: [Actor, number, number][] = [];
+  (dots instanceof Clock ? dots : clockOf(dots)).forEach((actor, from, to) => runs.push([actor, from, to]));
+  return runs;
+}
+
+/** Returns the events that these writes rely on, or undefined if they have skipped nothing. */
+export function earlierOf(writes: readonly Write[]): Earlier | undefined {
+  const all = writes.flatMap(({ reliance }) => reliance ?? []);
+  if (all.length === 0) return undefined;
+  const events = new Clock();
+  for (const reliance of all) events.addAll(reliance.events);
+  return { runs: toRuns(events), prefixes: [...new Set(all.flatMap(({ prefixes = [] }) => prefixes))] };
+}
+
+export function clockOfRuns(runs: DotRuns): Clock {
+  const clock = new Clock();
+  for (const run of runs) clock.add(...run);
+  return clock;
+}
+
+export const dotsOfRuns = (runs: DotRuns): Dot[] => [...dotsOf(clockOfRuns(runs))];

@@ -1,0 +1,34 @@
+/**
+ * Checks a tab's takes and gifts against the leader's share. The tab has decided them from its mirror, so two tabs may have
+ * counted on the same items.
+ */
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { isHappened, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
+import { Refusal } from '../../core/quorum/operations.ts';
+import type { Keeper } from '../../core/replica/stock/keeper.ts';
+import type { Intent } from './intent.ts';
+
+/** Returns undefined if the share covers the order. */
+export function shortageOf(intents: readonly Intent[], keeper: Keeper): Refusal | undefined {
+  const { holder } = keeper;
+  const spent = new Map<string, { readonly map: Path; readonly generation: number; amount: number }>();
+  for (const intent of intents) {
+    const record = 'amount' in intent ? stockRecordAt(intent.path) : null;
+    if (!record?.line || !('amount' in intent)) continue;
+    const { map, generation, line } = record;
+    // The device has had another id since the tab decided.
+    if (line.writer !== holder)
+      return new Refusal(intent.path, keeper.ledgerOf(map).shortage(holder, intent.amount, true));
+    const sum = spent.get(map + generation) ?? { map, generation, amount: 0 };
+    spent.set(map + generation, sum);
+    // A take that has already happened needs no share, so its two lines cancel out.
+    if (isHappened(line) || (line.sign === '+' && line.other === '')) sum.amount -= intent.amount;
+    else if (line.sign === '-' || line.sign === '>') sum.amount += intent.amount;
+  }
+  for (const { map, generation, amount } of spent.values()) {
+    const [ledger, isFenced] = [keeper.ledgerOf(map), keeper.isFenced(map)];
+    if (amount > 0 && (isFenced || amount > ledger.balanceOf(holder, generation)))
+      return new Refusal(map, ledger.shortage(holder, amount, isFenced));
+  }
+  return undefined;
+}

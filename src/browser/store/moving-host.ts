@@ -1,0 +1,107 @@
+/**
+ * The object through which a page's handles read and write. It forwards every call to wherever the store is open at the
+ * moment: this tab or another one (tab-coordinator.ts).
+ */
+import type { Edit } from '../../../crdts/engine/engine.ts';
+import type { Lists } from '../../../crdts/lists/list-counts.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../crdts/records/record.ts';
+import { checkHandleOptions } from '../../platform/system/checks.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import type { Demand, WritingHost } from '../../api/store/space/store-host.ts';
+import type { SpaceContext } from '../../api/store/space/context.ts';
+import { positions } from '../../api/store/space/positions.ts';
+import { type SpaceStocks, withShares } from '../../api/store/space/taking.ts';
+
+export class MovingHost implements WritingHost {
+  readonly context: SpaceContext;
+  current: WritingHost | undefined;
+  stocks: SpaceStocks | undefined;
+  /** If true, writes throw `StorageClosed`. */
+  isClosed = false;
+  /** Called before each write. */
+  onWrite = (): void => {};
+  /** See `Write.limit`. */
+  limit: Write['limit'];
+  /** Refuses a write by throwing. */
+  guard = (): void => {};
+  /** Above 0 while a batch is being composed. */
+  batchDepth = 0;
+
+  constructor(context: SpaceContext) {
+    this.context = context;
+  }
+
+  get #writing(): WritingHost {
+    if (this.isClosed) throw storeClosed();
+    this.guard();
+    this.onWrite();
+    return this.#host;
+  }
+
+  get #reading(): WritingHost | undefined {
+    return this.context.isDestroyed ? undefined : this.#host;
+  }
+
+  get #host(): WritingHost {
+    if (this.current === undefined) throw storeClosed();
+    return this.current;
+  }
+
+  entries(path: Path): readonly Entry[] {
+    return this.#reading?.entries(path) ?? [];
+  }
+
+  scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
+    return this.#reading?.scan(start, end, reverse) ?? [];
+  }
+
+  get revision(): object | undefined {
+    return this.current?.revision;
+  }
+
+  get unapplied(): readonly Edit[] | undefined {
+    return this.current?.unapplied;
+  }
+
+  get lists(): Lists | undefined {
+    return this.#reading?.lists;
+  }
+
+  nowMs(): number {
+    return Date.now();
+  }
+
+  readonly check = checkHandleOptions;
+  readonly positions = positions;
+
+  taking(attempt: () => unknown): Write {
+    return withShares(this, undefined, attempt as () => Write);
+  }
+
+  write(edits: readonly Edit[], demand?: Demand): Write {
+    return this.context.aroundWrite(edits, () => this.#limited(this.#writing.write(edits, demand)));
+  }
+
+  removeUnder(prefix: Path, demand?: Demand): Write {
+    return this.context.aroundWrite(prefix, () => this.#limited(this.#writing.removeUnder(prefix, demand)));
+  }
+
+  batch(compose: () => unknown, demand?: Demand): Write {
+    const counted = (): unknown => {
+      this.batchDepth++;
+      try {
+        return compose();
+      } finally {
+        this.batchDepth--;
+      }
+    };
+    return this.context.aroundWrite(null, () => this.#limited(this.#writing.batch(counted, demand)));
+  }
+
+  #limited(write: Write): Write {
+    write.limit = this.limit;
+    return write;
+  }
+}

@@ -1,0 +1,231 @@
+/**
+ * The messages between the tabs that share a store. The *leader* tab has the store and the connections. The other tabs
+ * are *followers*: they read a copy and send their writes to the leader.
+ *
+ *     follower → leader    who leads? · apply these writes · call this method · goodbye
+ *     leader → all         opening the store · status · durable log frames · answers · resigning
+ *
+ * There are two channels, so that followers do not receive the messages meant for the leader.
+ */
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import type { Chain } from '../../../crdts/types/counter.ts';
+import type { StoreId } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
+import type { Frame } from '../../platform/storage/indexeddb/rolling-log.ts';
+import type { Level } from '../../core/quorum/levels.ts';
+import type { LostSpace } from '../../api/types/device.ts';
+import type { StoreStatus } from '../../api/types/status.ts';
+import type { Runs, UndoLineage } from '../../api/store/space/undo-lineage.ts';
+import type { Intent } from '../orders/intent.ts';
+
+/** Raise it when followers begin to rely on something new in their leader. They then take the lead from older tabs. */
+const TAB_PROTOCOL = 1;
+
+/** See tab-versions.ts. */
+export interface TabVersion {
+  readonly app: number;
+  readonly protocol: number;
+}
+
+export const tabVersionOf = (appVersion = 0): TabVersion => ({ app: appVersion, protocol: TAB_PROTOCOL });
+
+/**
+ * An order is one write that a tab sends to the leader. Orders are numbered, so that none is applied twice when the
+ * leader changes.
+ */
+export interface Order {
+  readonly number: number;
+  readonly what: readonly Intent[] | { readonly removeUnder: Path };
+  readonly w: Level | undefined;
+  readonly timeoutMs: number | undefined;
+  readonly operationId: string | undefined;
+  /** See `Demand`. Earlier releases omit this field and the next three. */
+  readonly reliesOn?: readonly Path[] | undefined;
+  /** The number of the tab's oldest unanswered order, which may be this one. */
+  readonly oldest?: number;
+  readonly shown?: Shown | undefined;
+  /** The number of the tab's first order that `shown` does not include. */
+  readonly since?: number;
+  /** For an undo or redo. It names this tab's unanswered writes by their numbers. Earlier versions ignore it. */
+  note?: UndoLineage<Runs | number>;
+}
+
+export type DotRuns = readonly (readonly [actor: Actor, from: number, to: number])[];
+
+/** What the tab's copy of the store had in the records that an order replaces (shown.ts). */
+export interface Shown {
+  readonly runs: DotRuns;
+  readonly chains: readonly (readonly [counter: Path, readonly Chain[]])[];
+  /** The timestamps of the values in the other records. Earlier releases omit them. */
+  readonly times?: readonly (readonly [Path, readonly number[]])[];
+  /** For the removal of a prefix: its first records. They describe the order if it is withheld. */
+  readonly paths?: readonly Path[];
+}
+
+export interface SerializedError {
+  readonly code: string;
+  readonly message: string;
+  readonly facts: Readonly<Record<string, unknown>>;
+}
+
+export type Done = { readonly number: number } & (
+  | {
+      readonly dots: readonly Dot[];
+      readonly acknowledged: readonly string[];
+      readonly isNoted?: boolean;
+      readonly earlier?: Earlier | undefined;
+    }
+  /** An earlier leader applied the order, and its dots are unknown. */
+  | { readonly isRepeated: true }
+  | { readonly error: SerializedError }
+);
+
+/** A write's `Reliance`, in a form that can be sent and stored. */
+export interface Earlier {
+  readonly runs: DotRuns;
+  readonly prefixes: readonly Path[];
+}
+
+export type Question = { readonly id: number; readonly method: string; readonly values: readonly unknown[] };
+
+/** Leaders without a `TabVersion` may answer these two methods wrongly. They ignore `call`, as they do `orders`. */
+export const questionTypeOf = (method: string): 'ask' | 'call' =>
+  method === 'replicate' || method === 'spaces' ? 'call' : 'ask';
+
+export type ToLeader = {
+  readonly tab: string;
+  /** With orders and questions: the store that the message is for. Earlier versions omit it. */
+  readonly birth?: StoreId | undefined;
+  /** 0.3.0 and earlier omit it. */
+  readonly readsBlocks?: true;
+} & (
+  | { readonly type: 'who' }
+  /**
+   * Tabs without a `TabVersion` send `write`. As leaders, they would miss parts of a newer order. They ignore `orders`,
+   * which therefore wait until their tab has taken the lead.
+   */
+  | { readonly type: 'orders' | 'write'; readonly orders: readonly Order[] }
+  | { readonly type: 'ask' | 'call'; readonly question: Question }
+  /**
+   * `keepsMark` is true if a copy of the tab's writes may still be found (rescue.ts), so its progress mark must stay.
+   */
+  | { readonly type: 'bye'; readonly keepsMark?: boolean }
+);
+
+/** `leader` identifies one term of leadership. It starts with the tab's name. */
+export type FromLeader = {
+  readonly leader: string;
+} /** `comes`: this tab is opening the store, which may be slow. `stall` says why. */ & (
+  | { readonly type: 'comes'; readonly stall?: StoreStatus['failure'] }
+  | {
+      readonly type: 'leads';
+      /** Earlier releases omit it. */
+      readonly version?: TabVersion;
+      readonly last: number;
+      /**
+       * The frame that has all the data that `status` describes. It may not be durable yet. It is infinite while that
+       * data is in an open batch, and another message then follows. Earlier versions omit it.
+       */
+      readonly statusFrame?: number;
+      readonly memberCount: number | null;
+      readonly status: StoreStatus;
+      /** The latest connection options from any tab (connection-options.ts). Earlier versions omit it. */
+      readonly given?: string;
+      /** For each tab, the number of its last order that `status` includes. Earlier versions omit it. */
+      readonly applied?: ReadonlyMap<string, number | undefined>;
+    }
+  | { readonly type: 'frames'; readonly frames: readonly Pick<Frame, 'number' | 'bytes'>[] }
+  | { readonly type: 'done'; readonly tab: string; readonly done: readonly Done[]; readonly last?: number }
+  | {
+      readonly type: 'answer';
+      readonly tab: string;
+      readonly id: number;
+      readonly value?: unknown;
+      readonly error?: SerializedError;
+      /** As in `done`: the frame that the calling tab must have read before it continues. */
+      readonly last?: number;
+    }
+  /** From any tab: all must close and forget the store. It is sent again, with `isErased`, once the disk is clear. */
+  | { readonly type: 'destroy'; readonly isErased?: boolean | undefined }
+  | { readonly type: 'spaceLost'; readonly space: LostSpace }
+  /** The leader resigns. A `failure` of the store applies to all tabs. With `isForOlder`, tabs that read blocks ignore it. */
+  | { readonly type: 'free'; readonly failure: SerializedError | undefined; readonly isForOlder?: true }
+);
+
+/** Sends on one `BroadcastChannel`, and receives on another. */
+export class BroadcastPair<Sent, Received> {
+  readonly #out: BroadcastChannel;
+  readonly #in: BroadcastChannel;
+  readonly #common: Partial<Sent>;
+  #isClosed = false;
+
+  /** `common` is added to each message sent. */
+  constructor(out: string, into: string, receive: (message: Received) => void, common: Partial<Sent> = {}) {
+    this.#common = common;
+    this.#out = new BroadcastChannel(out);
+    this.#in = new BroadcastChannel(into);
+    this.#in.onmessage = ({ data }) => receive(data as Received);
+  }
+
+  /** Does nothing after `close`, because operations in flight may still finish and try to reply. */
+  send(message: Sent): void {
+    if (!this.#isClosed) this.#out.postMessage({ ...message, ...this.#common });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#out.close();
+    this.#in.close();
+  }
+}
+
+const nameFor = (store: string, whom: 'leader' | 'tabs'): string => `hearsay: ${store} (${whom})`;
+
+export const leaderChannel = (
+  store: string,
+  receive: (message: ToLeader) => void,
+): BroadcastPair<FromLeader, ToLeader> => new BroadcastPair(nameFor(store, 'tabs'), nameFor(store, 'leader'), receive);
+
+export const tabChannel = (
+  store: string,
+  receive: (message: FromLeader) => void,
+): BroadcastPair<ToLeader, FromLeader> =>
+  new BroadcastPair<ToLeader, FromLeader>(nameFor(store, 'leader'), nameFor(store, 'tabs'), receive, {
+    readsBlocks: true,
+  });
+
+export function serializeError(error: unknown): SerializedError {
+  const { code = 'Internal', message, facts = {} } = error as Partial<HearsayError> & Error;
+  return { code, message, facts: plain(facts) as SerializedError['facts'] };
+}
+
+/** Makes the facts cloneable. They may include a call's arguments, which can be of any type. */
+function plain(facts: unknown): unknown {
+  try {
+    return JSON.parse(JSON.stringify(facts));
+  } catch {
+    return {};
+  }
+}
+
+/** Returns true if the error means that another tab has the store. */
+export const isTaken = (error: unknown): error is HearsayError =>
+  error instanceof HearsayError && error.code === 'StorageLocked';
+
+/**
+ * Returns true if this tab has lost the store or is closing it. Another tab has it or will take it, so the request is
+ * retried there.
+ */
+export const isOfRole = (error: unknown): error is HearsayError =>
+  error instanceof HearsayError && (error.code === 'StorageLocked' || error.code === 'StorageClosed');
+
+/**
+ * Returns true if the former leader failed because a newer tab upgraded the store's format. The newer tab may then
+ * lead. The first versions reported this only in the browser's own error text.
+ */
+export const isOutdated = ({ code, message }: SerializedError): boolean =>
+  code === 'FormatTooNew' || / failed \(.*\bversion\b/.test(message);
+
+export const errorOf = ({ code, message, facts }: SerializedError): HearsayError =>
+  new HearsayError(code, message, facts);
