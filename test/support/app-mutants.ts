@@ -30,7 +30,7 @@ const STOCKS: board.BoardOptions = { stocks: 'kept', hasUndo: false };
 
 /** It turns the line of an addition into that of a take. */
 const TAKE_WITHOUT_SHARE: Patch = [
-  '../crdts/stock',
+  '../crdts/stocks/stock',
   'this.#spendable(amount).take(writer, amount)',
   "this.#ledger.add(writer, amount).slice(1).map((edit) => ({ ...edit, path: edit.path.replace('+', '-') }))",
 ];
@@ -72,7 +72,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: {},
     seed: 1,
     replay: [1, 2, 3],
-    patches: [['app/collections/edits', 'isSame(value, shown.output)', 'false']],
+    patches: [['app/collections/writing/edits', 'isSame(value, shown.output)', 'false']],
   },
   {
     law: 'Law4',
@@ -182,7 +182,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { ...VOTING_TEAMS, tabs: 2 },
     seed: 4,
     replay: [13, 14, 15, 16],
-    patches: [['browser/tab-status', 'local.unsent + count', 'local.unsent']],
+    patches: [['browser/status/tab-status', 'local.unsent + count', 'local.unsent']],
   },
   {
     law: 'Law5',
@@ -192,7 +192,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     replay: [22, 23, 24, 28],
     patches: [
       [
-        'browser/orders',
+        'browser/orders/orders',
         '{ ...edit, decide }',
         "{ ...edit, decide: (...all) => (edit.decide(...all)?.kind === 'ghost' ? null : decide(...all)) }",
       ],
@@ -204,7 +204,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { ...VOTING, tabs: 2 },
     seed: 10,
     replay: [6, 7, 8, 9],
-    patches: [['browser/orders', 'dotsOfRuns(result.runs)', '[]']],
+    patches: [['browser/orders/orders', 'dotsOfRuns(result.runs)', '[]']],
   },
   {
     law: 'Law8',
@@ -239,7 +239,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { hasUndo: false, tabs: 2 },
     seed: 1,
     replay: [13, 14, 15, 16],
-    patches: [['browser/orders', 'new ShownValues(shown, since, results, this.#engine, made)', 'undefined']],
+    patches: [['browser/orders/orders', 'new ShownValues(shown, since, results, this.#engine, made)', 'undefined']],
   },
   {
     law: 'Law11',
@@ -247,7 +247,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: ORPHANS,
     seed: 1,
     replay: [3, 4, 7, 8, 9, 10],
-    patches: [['app/collections/parents', 'this.#withDependents(paths)', 'paths']],
+    patches: [['app/collections/relations/parents', 'this.#withDependents(paths)', 'paths']],
   },
   {
     law: 'Law11',
@@ -263,7 +263,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: DUPLICATES,
     seed: 2,
     replay: [11, 12, 13, 14, 15],
-    patches: [['app/collections/relation-rules', 'issues.length === 0', 'true']],
+    patches: [['app/collections/rules/relation-rules', 'issues.length === 0', 'true']],
   },
   {
     law: 'Law12',
@@ -273,7 +273,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     replay: [11, 12, 13, 14, 15],
     patches: [
       [
-        'app/collections/unique',
+        'app/collections/relations/unique',
         'ids.flatMap((id) => table.current(id)?.row ?? [])',
         'ids.flatMap((id) => table.current(id)?.row ?? []).reverse()',
       ],
@@ -287,7 +287,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     replay: [1, 2],
     patches: [
       [
-        'app/collections/relations',
+        'app/collections/relations/relations',
         '!hasId(source, definition, id) || isTrashed(source, definition, id)',
         '!hasId(source, definition, id)',
       ],
@@ -307,7 +307,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: TRASH,
     seed: 1,
     replay: [1, 2, 3, 4, 5, 6, 7, 8],
-    patches: [['app/collections/unsent-moves', 'left?.some(isDeleted) === false', 'true']],
+    patches: [['app/collections/orphans/unsent-moves', 'left?.some(isDeleted) === false', 'true']],
   },
   {
     law: 'Law4',

@@ -18,7 +18,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     replay: [1, 2, 3, 4, 5, 6],
     law: 'Law6',
     // The original bug was a race with a late tab, which this story no longer reaches. This mutant is coarser.
-    patches: [['browser/erase', '[...(await spaces.find()).keys()].map(eraseSpace)', '[]']],
+    patches: [['browser/storage/erase', '[...(await spaces.find()).keys()].map(eraseSpace)', '[]']],
   },
   {
     name: 'the files of a leader tab that has died are uploaded or handed back',
@@ -26,7 +26,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 129,
     replay: [35, 36, 37],
     law: 'Law5',
-    patches: [['browser/space-tally', 'context.features.files', 'undefined']],
+    patches: [['browser/spaces/space-tally', 'context.features.files', 'undefined']],
   },
   {
     name: "a follower tab's refused restore of a counter is listed with its whole amount",
@@ -42,7 +42,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 7,
     replay: [14, 15, 33],
     law: 'Law1',
-    patches: [['browser/shown', 'this.#isReissue(path, entry)', 'false']],
+    patches: [['browser/orders/shown', 'this.#isReissue(path, entry)', 'false']],
   },
   {
     name: 'the undo of a refused delete that another tab had made first restores nothing twice',
@@ -53,8 +53,8 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     // Either mechanism saves this story: the second delete writes tombstones of its own, or its undo depends on the first.
     // browser/orders.test.ts has a case that needs the dependency.
     patches: [
-      ['browser/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null'],
-      ['browser/orders', 'dotsOfRuns(result.earlier?.runs ?? [])', '[]'],
+      ['browser/orders/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null'],
+      ['browser/orders/orders', 'dotsOfRuns(result.earlier?.runs ?? [])', '[]'],
     ],
   },
   {
@@ -63,7 +63,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 211,
     replay: [5, 7, 11],
     law: 'Law1',
-    patches: [['browser/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null']],
+    patches: [['browser/orders/shown', 'this.#repeatedRemoval(path, entries, unseen)', 'null']],
   },
   {
     name: 'a restored row keeps its defaults after a refused delete and a late one',
@@ -79,7 +79,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 216,
     replay: [3, 4],
     law: 'Law1',
-    patches: [['browser/shown', '!held.has(chain.actor + chain.begin)', 'false']],
+    patches: [['browser/orders/shown', '!held.has(chain.actor + chain.begin)', 'false']],
   },
   {
     name: 'live values drop a rejected write although its leader dies before it answers',
@@ -87,7 +87,9 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 203,
     replay: [25, 30, 31, 32],
     law: 'Law11',
-    patches: [['browser/following', 'this.#withdraw(pending, this.#results?.of(number)?.error !== undefined)', 'null']],
+    patches: [
+      ['browser/follower/following', 'this.#withdraw(pending, this.#results?.of(number)?.error !== undefined)', 'null'],
+    ],
   },
   {
     name: 'an orphan that is deleted and then restored with its parent leaves the list',
@@ -97,7 +99,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     law: 'Law11',
     patches: [
       [
-        'app/collections/orphans',
+        'app/collections/orphans/orphans',
         'this.#finder.staysListed(id)',
         'this.#finder.staysListed(id) && (this.#change([note.id], []), true)',
       ],
@@ -128,7 +130,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 640_037,
     replay: [32, 34, 35, 38],
     law: 'Law1',
-    patches: [['browser/shown', 'this.#overtakenRemoval(path, entries, unseen)', 'null']],
+    patches: [['browser/orders/shown', 'this.#overtakenRemoval(path, entries, unseen)', 'null']],
   },
   {
     name: 'law 4 lets an undo pass the insert of a row that another user refers to',
@@ -160,7 +162,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 1_001,
     replay: [9, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27],
     law: 'Law9',
-    patches: [['app/collections/unsent-moves', 'write.currentDots.length === 0', 'false']],
+    patches: [['app/collections/orphans/unsent-moves', 'write.currentDots.length === 0', 'false']],
   },
   {
     name: 'a delete does not depend on the undo of an unrelated delete',
@@ -168,7 +170,9 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 2_014,
     replay: [16, 21, 27, 28],
     law: 'Law9',
-    patches: [['app/collections/unsent-moves', 'cameWith(entry, id)', "id.kind === 'live' && cameWith(entry, id)"]],
+    patches: [
+      ['app/collections/orphans/unsent-moves', 'cameWith(entry, id)', "id.kind === 'live' && cameWith(entry, id)"],
+    ],
   },
   {
     name: 'the undo of a refused write is refused, although a change of rights has taken that write out of the clock',
