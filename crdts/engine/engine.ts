@@ -8,7 +8,7 @@
  *   those dots to the clock.
  * - State that survives a restart. Before every commit, `closeBatch` writes the changes to the clocks and causal
  *   contexts.
- * - An index of expiry times, and the operations that repair a replica that has lost events.
+ * - An index of expiry times, and the operations that repair a replica that has lost events (repairs.ts).
  *
  * src/core/replica adds sync streams, fingerprints and durability around this class, but has no join or index of its own.
  *
@@ -53,6 +53,7 @@ import { RecordDecoder } from './record-decoder.ts';
 import { recordsIn, RowMap } from '../rows/row-map.ts';
 import { runAt } from '../rows/run.ts';
 import type { OrderedStore } from '../ordered/store.ts';
+import { Repairs } from './repairs.ts';
 import { StoredClock } from './stored-clock.ts';
 import { StoredMap, type ValueCodec } from '../ordered/stored-map.ts';
 import { defaultTime, type Timestamp } from '../causality/timestamp.ts';
@@ -445,24 +446,6 @@ export class Engine extends Records {
   }
 
   /**
-   * Adds the live dots of `records` that are not held here, regardless of the clocks, and returns their number. Only
-   * for repairing two replicas with equal clocks and different contents. That repair copies what one side lacks and
-   * never removes anything.
-   */
-  copy(records: readonly SentRecord[]): number {
-    let copied = 0;
-    for (const { path, entries } of records) {
-      const before = this.read(path);
-      const lacking = entries.filter(({ kind, actor, n }) => kind === 'live' && this.pathOf(actor, n) === null);
-      if (lacking.length === 0) continue;
-      copied += lacking.length;
-      this.write(path, before, { entries: [...before.entries, ...lacking], causalContext: before.causalContext });
-      for (const { actor, n } of lacking) this.learn(actor, n, n);
-    }
-    return copied;
-  }
-
-  /**
    * Removes the dots in `dead` from the paths with `start` <= path < `end`, because a peer with the clock `advertised`
    * no longer holds them. The events that replaced them may be in `advertised` but not in the local clock.
    * ⚑ dead-covered: so the changed records get those events as their causal context.
@@ -532,27 +515,30 @@ export class Engine extends Records {
     this.#mayHaveEmpty = !isAtEnd || !isFromStart || keptCount > 0;
   }
 
-  /**
-   * Recovers from lost events. Shrinks the clock, so that peers resend them, and rebuilds everything derived from the
-   * records. Deletes the rows for which `isCorrupt` is true, by default the undecodable ones. Reads the whole store and
-   * calls `visit` for each remaining row. The replica needs a new actor afterwards.
-   *
-   * ⚑ forget-lost: the clock loses the dots that the index lists and no row holds. If the index is incomplete, or
-   * `isWholeLoss` doubts that those are all, the clock keeps only the dots that the rows hold. That also forgets which
-   * dots were replaced, so a peer that has missed a delete brings the value back.
-   */
-  shrinkToHeld(
-    visit: (path: Path, row: StoredRecord) => void,
-    isCorrupt: (path: Path, row: StoredRecord | null) => boolean = (_, row) => row === null,
-    isWholeLoss: (lost: Clock) => boolean = () => false,
-  ): void {
-    const indexed = new Clock();
-    for (const [key] of this.dots.range('', KEYS_END)) {
-      const { actor, n } = dotOfKey(key);
-      if (this.clock.has(actor, n)) indexed.add(actor, n);
-    }
-    const corrupt: Path[] = [];
-    for (const [path, row] of this.storedRows('', PATHS_END)) if (isCorrupt(path, row)) corrupt.push(path);
+  // ---------------------------------------------------------------- repairs
+
+  /** repairs.ts describes each of the parts. */
+  get repairs(): Repairs {
+    return new Repairs({
+      engine: this,
+      storedRows: () => this.storedRows('', PATHS_END),
+      indexedDots: () => this.#indexedDots(),
+      write: (path, before, after) => this.write(path, before, after),
+      learn: ({ actor, n }) => this.learn(actor, n, n),
+      dropDerived: (corrupt) => this.#dropDerived(corrupt),
+      derive: (path, row) => this.#derive(path, row),
+      fallBackTo: (clock) => {
+        this.#fallBackTo(clock);
+        this.end();
+      },
+    });
+  }
+
+  *#indexedDots(): Generator<Dot> {
+    for (const [key] of this.dots.range('', KEYS_END)) yield dotOfKey(key);
+  }
+
+  #dropDerived(corrupt: readonly Path[]): void {
     for (const index of [this.dots, this.tombstoneDots, this.#expiries, this.#empty]) {
       for (const [key] of [...index.range('', KEYS_END)]) index.delete(key);
     }
@@ -560,26 +546,18 @@ export class Engine extends Records {
     this.counters.dropHeadless();
     this.#unsplit.clear();
     this.lists.forget('');
-    const held = new Clock();
     this.#contexts.clearUnion();
     // ⚑ forget-lost: otherwise lost dots on the previously held paths would count as removed here, and members would
     // remove them too.
     this.#earlier.narrow(() => []);
-    for (const [path, row] of this.records('', PATHS_END)) {
-      const { entries, causalContext } = row;
-      visit(path, row);
-      this.#note(path, EMPTY_RECORD, row);
-      // A row's causal context may contain dots that the clock is about to lose. They count as context again.
-      const covered = this.#contexts.resolve(causalContext);
-      if (covered !== null) this.#contexts.uncover(covered);
-      for (const entry of entries) {
-        held.add(entry.actor, entry.n);
-        this.index(path, entry);
-      }
-    }
-    const lost = indexed.minus(held);
-    this.#fallBackTo(indexed.contains(held) && isWholeLoss(lost) ? this.clock.minus(lost) : held);
-    this.actor = null;
+  }
+
+  #derive(path: Path, row: StoredRecord): void {
+    this.#note(path, EMPTY_RECORD, row);
+    // A row's causal context may contain dots that the clock is about to lose. They count as context again.
+    const covered = this.#contexts.resolve(row.causalContext);
+    if (covered !== null) this.#contexts.uncover(covered);
+    for (const entry of row.entries) this.index(path, entry);
   }
 
   /** Number of times the clock has shrunk in this run. */
@@ -604,10 +582,7 @@ export class Engine extends Records {
   widen(prefixes: readonly Path[], isOwn: (actor: Actor) => boolean, emptied: readonly Path[] = []): void {
     for (const path of emptied) this.restore(path, EMPTY_RECORD);
     const held = new Clock();
-    for (const [key] of this.dots.range('', KEYS_END)) {
-      const { actor, n } = dotOfKey(key);
-      held.add(actor, n);
-    }
+    for (const { actor, n } of this.#indexedDots()) held.add(actor, n);
     this.clock.forEach((actor, from, to) => {
       if (isOwn(actor)) held.add(actor, from, to);
     });

@@ -536,8 +536,8 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'CameBack',
     patches: [
       patch(
-        'crdts/engine/engine.ts',
-        'indexed.contains(held) && isWholeLoss(lost) ? this.clock.minus(lost) : held',
+        'crdts/engine/repairs.ts',
+        'indexed.contains(held) && isWholeLoss(lost) ? engine.clock.minus(lost) : held',
         'held',
       ),
     ],

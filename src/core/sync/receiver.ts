@@ -458,7 +458,7 @@ export class Receiver {
     const valid = this.#validOf(all);
     this.#hooks.arriving(valid);
     this.#hooks.copied(this.#link, valid);
-    const copied = this.#core.engine.copy(valid);
+    const copied = this.#core.engine.repairs.copy(valid);
     if (copied > 0) this.#core.count('guard: dots copied');
     this.#acknowledge(false);
   }

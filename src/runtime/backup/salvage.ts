@@ -56,7 +56,7 @@ export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
   const sum = new Fingerprint(sha256);
   const isLostOf = (...letters: string[]): boolean => gaps.some(({ start, end }) => isAnyOf(letters, start, end));
   const isAtLeast = isLostOf('d', 'i') && isLostOf('r');
-  engine.shrinkToHeld(
+  engine.repairs.shrinkToHeld(
     (path, row) => sum.addRow(path, row),
     isLost,
     () => !isAtLeast,

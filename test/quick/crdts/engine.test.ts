@@ -599,7 +599,7 @@ describe('the methods of an engine', { timeout: LONG_MS }, () => {
         for (const step of history) cluster.step(step);
         for (const { engine } of cluster.peers) {
           const rowsBefore = [...engine.records(...ALL)].map(([at, { entries }]) => [at, entries.map(nameOf)]);
-          engine.shrinkToHeld(() => {});
+          engine.repairs.shrinkToHeld(() => {});
           expect(dotNames(engine.clock)).toEqual(rowsBefore.flatMap(([, names]) => names as string[]).sort());
           expect(engine.actor, 'its actor is not to be trusted any more').toBe(null);
           expect([...engine.records(...ALL)].map(([at, { entries }]) => [at, entries.map(nameOf)])).toEqual(rowsBefore);

@@ -120,7 +120,7 @@ describe('a split counter', () => {
     else engine.store.put(key, Uint8Array.of(0xff));
     expect(() => engine.read(PATH).entries).toThrow(expect.objectContaining({ code: 'RecordDamaged' }));
     expect(engine.storedRecord(PATH)).toBeNull();
-    engine.shrinkToHeld(() => {});
+    engine.repairs.shrinkToHeld(() => {});
     expect([partKeys(engine), engine.clock.isEmpty]).toEqual([[], true]);
   });
 });

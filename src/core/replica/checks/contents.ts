@@ -170,7 +170,7 @@ export class Contents {
     // A member finds what the dot index does not show by comparing contents with another member.
     const canCompare = role === 'member' && holders.listed().size > 1;
     // Only an explicit repair also drops records that fail validation. A newer version may have written valid ones.
-    engine.shrinkToHeld(
+    engine.repairs.shrinkToHeld(
       (path, row) => sum.addRow(path, row),
       isRepair ? (path, row) => corruptionOf(engine, path, row) !== null : undefined,
       (lost) => !lost.isEmpty || canCompare || sum.equals(deficit.bytes()),

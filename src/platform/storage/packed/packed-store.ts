@@ -17,7 +17,7 @@
  *
  * A pack that cannot be decoded is never taken for an empty one. Each of its keys reads as an undecodable record, and a
  * range yields such a record under the key of the map. Deleting that key drops the pack, which is how the engine
- * recovers (`Engine.shrinkToHeld`).
+ * recovers (`Repairs.shrinkToHeld`).
  */
 import { copyOf, hasPrefix } from '../../../../crdts/encoding/bytes.ts';
 import { corruptRecordError } from '../../../../crdts/errors/corruption.ts';

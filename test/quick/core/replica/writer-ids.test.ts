@@ -182,7 +182,7 @@ describe('a writer id', () => {
     first.data.counter('visits').add(1);
     const actor = actorOf(first);
     go(first);
-    member.replica.engine.shrinkToHeld(() => {});
+    member.replica.engine.repairs.shrinkToHeld(() => {});
     const next = come();
     next.data.counter('visits').add(1);
     expect(actorOf(next)).not.toBe(actor);
