@@ -243,6 +243,16 @@ export class Place<W> {
     this.prefix = prefix;
   }
 
+  /** Internal: for code that works on records, such as the HTTP API. */
+  static hostOf<W>(place: Place<W>): Host<W> {
+    return place.host;
+  }
+
+  /** Internal: the start of the paths at a place. */
+  static prefixOf(place: Place<unknown>): Path {
+    return place.prefix;
+  }
+
   /** Returns the register at this place. */
   register<T extends Storable<T> = Value>(): RegisterHandle<W, T> {
     return new RegisterHandle(this.host, typed(this.prefix, 'register'));

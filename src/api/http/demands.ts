@@ -16,6 +16,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { Place } from '../../../crdts/handles/handles.ts';
 import { Refusal } from '../../core/quorum/operations.ts';
 import type { Level } from '../../core/protocol/terms.ts';
 import { awaitsIndex } from '../../core/replica/rules/reader.ts';
@@ -186,7 +187,7 @@ export async function orEarlierAttempt(
     if (!mayBeRetry || !codes.includes(error.code)) throw error;
     const root = places.key('');
     // ⚑ try-once: no record has this path, so a retry succeeds only if the clock has the whole first attempt.
-    return root['host'].write([new Refusal(root['prefix'], error)]);
+    return Place.hostOf(root).write([new Refusal(Place.prefixOf(root), error)]);
   }
 }
 

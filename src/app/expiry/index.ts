@@ -1,7 +1,7 @@
 /** `hearsay/expiry`: lets a whole key expire, with its counters and the fields that are added later. */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { ExpiringKey } from '../../../crdts/deadlines/expiring-key.ts';
-import type { Handles } from '../../../crdts/handles/handles.ts';
+import { type Handles, Place } from '../../../crdts/handles/handles.ts';
 import { keyPrefix } from '../../../crdts/encoding/path.ts';
 
 export type { ExpiringKey };
@@ -11,7 +11,8 @@ export type { ExpiringKey };
  * Throws `InvalidOption`, `PathTooLong`.
  */
 export function expiringKey<W>(store: Pick<Handles<W>, 'key'>, key: string): ExpiringKey<W> {
-  const host = store?.key?.(key)['host'];
+  const place = store?.key?.(key);
+  const host = place && Place.hostOf(place);
   if (host?.scan === undefined)
     throw new HearsayError(
       'InvalidOption',

@@ -584,8 +584,8 @@ describe('the methods of an engine', { timeout: LONG_MS }, () => {
     broken.begin(ACTORS[1] as Actor);
     broken.apply(edit(path(0), 'put'), 1);
     const records = sent(whole, path(0), path(1), path(3));
-    expect(broken.copy(records)).toBe(2);
-    expect(broken.copy(records)).toBe(0);
+    expect(broken.repairs.copy(records)).toBe(2);
+    expect(broken.repairs.copy(records)).toBe(0);
     expect(liveNames(broken.read(path(0)))).toHaveLength(2);
     expect(liveNames(broken.read(path(1)))).toHaveLength(1);
     expect(broken.read(path(3)).entries).toEqual([]);

@@ -263,7 +263,7 @@ export class Assignment {
     const items = Array.from(list.items(), (item) => {
       const register = item.register();
       // This is the thing that `item.value` reads.
-      const [first = register.path] = thingsAt(this.#host, item['prefix']);
+      const [first = register.path] = thingsAt(this.#host, Place.prefixOf(item));
       return {
         id: item.id,
         value: item.value ?? null,

@@ -1,6 +1,6 @@
 /** The remaining time to live in a read. The node computes it, so it does not depend on the client's wall clock. */
 import { deadlineOf } from '../../../../crdts/deadlines/deadline.ts';
-import type { Place } from '../../../../crdts/handles/handles.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import { groupsIn, type Host, readRecord } from '../../../../crdts/handles/host.ts';
 import { kindOfName } from '../../../../crdts/handles/map-kinds.ts';
 import { elementPath, keyPrefixOf, nameAt, type Path, typed, type TypeName } from '../../../../crdts/encoding/path.ts';
@@ -32,7 +32,7 @@ export type TtlFields = {
  * includes it. Any other value would get a time to live of its own, which no later extension of the key could move.
  */
 export function ttlFields(place: Place<Writes>, type: TypeName, element?: Value): TtlFields {
-  const [host, prefix] = [place['host'], place['prefix']];
+  const [host, prefix] = [Place.hostOf(place), Place.prefixOf(place)];
   const nowMs = host.nowMs();
   const keyMs = keyExpiry(host, prefix);
   const isKeyRegister = type === 'register' && prefix === keyPrefixOf(prefix);
@@ -51,10 +51,10 @@ export function keyExpiry(host: Host<unknown>, path: Path): number {
 
 /** Only a register, a flag, a set's `element`, or a map with a `sharedExpiry` has one. */
 function ownExpiry(place: Place<Writes>, type: TypeName, element?: Value): number {
-  if (type === 'map') return sharedExpiry(place['host'], place.map().path);
+  if (type === 'map') return sharedExpiry(Place.hostOf(place), place.map().path);
   if (element === undefined && type !== 'register' && !type.startsWith('flag')) return 0;
-  const path = typed(place['prefix'], type);
-  return readRecord(place['host'], element === undefined ? path : elementPath(path, element), expiryOf);
+  const path = typed(Place.prefixOf(place), type);
+  return readRecord(Place.hostOf(place), element === undefined ? path : elementPath(path, element), expiryOf);
 }
 
 /**

@@ -4,7 +4,7 @@
  * map holds one of them.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import type { Place } from '../../../../crdts/handles/handles.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import { ITEM, itemsOfFields } from '../../../../crdts/lists/list-fields.ts';
 import { kindOfName, kindsIn, type MapKind, removeFields } from '../../../../crdts/handles/map-kinds.ts';
 import type { TypeName } from '../../../../crdts/encoding/path.ts';
@@ -30,10 +30,11 @@ export const KINDS: Schema = {
 export function kindsField(place: () => Place<Writes>, type: TypeName): { kinds: MapKind[] } | undefined {
   if (type !== 'map') return undefined;
   try {
-    const map = place().map();
+    const found = place();
+    const map = found.map();
     // Most maps have no field name that sorts this late, so they cost one seek.
     if (map.keys({ after: ITEM }).next().done === true) return undefined;
-    const kinds = [...kindsIn(map['host'], map.path)];
+    const kinds = [...kindsIn(Place.hostOf(found), map.path)];
     return kinds.some(isInMap) ? { kinds } : undefined;
   } catch (error) {
     if (error instanceof HearsayError) return undefined;
@@ -42,8 +43,7 @@ export function kindsField(place: () => Place<Writes>, type: TypeName): { kinds:
 }
 
 export function removeKind(place: Place<Writes>, kind: MapKind): Writes {
-  const map = place.map();
-  return removeFields(map['host'], map.path, kind);
+  return removeFields(Place.hostOf(place), place.map().path, kind);
 }
 
 /** Extracts the list from a map that was read in full. */

@@ -1,5 +1,5 @@
 /** Sets the value of a place, for a `PUT` and for `{ op: "set" }` in a batch. */
-import type { Place } from '../../../../crdts/handles/handles.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import { readRecord } from '../../../../crdts/handles/host.ts';
 import { kindOfName } from '../../../../crdts/handles/map-kinds.ts';
 import { liveEntries } from '../../../../crdts/records/record.ts';
@@ -51,14 +51,15 @@ export function putValue(
 function meansStock(place: Place<Writes>, asked: AskedType | undefined, { value }: Body): boolean {
   if (asked === 'stock') return true;
   if (typeof value !== 'number' || (asked !== undefined && asked !== 'map')) return false;
-  const isRegister = asked === undefined && readRecord(place['host'], place.register().path, liveEntries).length > 0;
-  return !isRegister && hasStock(place['host'], place.stock().path);
+  const isRegister =
+    asked === undefined && readRecord(Place.hostOf(place), place.register().path, liveEntries).length > 0;
+  return !isRegister && hasStock(Place.hostOf(place), place.stock().path);
 }
 
 /** Writes nothing. Throws `TypeMismatch`, `InvalidRequest`. */
 function putStock(place: Place<Writes>, { value, ttlMs }: Body): Writes {
   if (typeof ttlMs === 'number') throw invalidRequest("A stock cannot expire. Omit 'ttlMs'.");
-  const [host, { path }] = [place['host'] as BatchingHost, place.stock()];
+  const [host, { path }] = [Place.hostOf(place) as BatchingHost, place.stock()];
   checkUnchanged(host, path, fromAnswer(value));
   return host.batch(() => {}, [path]);
 }

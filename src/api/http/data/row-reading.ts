@@ -7,6 +7,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { hasCode } from '../../../../crdts/errors/error.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import { groupsIn, type Host, isPresent } from '../../../../crdts/handles/host.ts';
 import type { MapKind } from '../../../../crdts/handles/map-kinds.ts';
 import {
@@ -79,9 +80,9 @@ export async function readRow({ store, query, signal }: Asking, key: string, spe
   const prefixes = names.size === 0 ? [map] : Array.from(names, (name) => fieldPrefix(map, name));
   const fields: Field[] = [];
   for (const prefix of prefixes) {
-    for (const [path, entries] of groupsIn(place['host'], prefix, (each) => endOfName(each, map.length) + 1)) {
+    for (const [path, entries] of groupsIn(Place.hostOf(place), prefix, (each) => endOfName(each, map.length) + 1)) {
       if (fields.length === ITEMS_MAX) return { key, fields, isTruncated: true };
-      fields.push(readStored(path, () => fieldAt(place['host'], map, path, entries, spent)));
+      fields.push(readStored(path, () => fieldAt(Place.hostOf(place), map, path, entries, spent)));
     }
   }
   for (const field of fields) {
@@ -157,7 +158,7 @@ export async function listRows(asking: Asking): Promise<{ items: Item[]; next: s
 
 function mayBeTrashed(store: Asking['store'], key: string): boolean {
   try {
-    return isMarked(store.key(key)['host'], key);
+    return isMarked(Place.hostOf(store.key(key)), key);
   } catch (error) {
     // The read of the row reports it.
     if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return true;
@@ -171,7 +172,9 @@ export async function readRows(
   keys: readonly string[],
 ): Promise<{ items: (Item | null)[] }> {
   const { store, caller, query, signal } = asking;
-  const { context } = store.key('')['host'] as { context?: { observed?: { interests?: readonly string[] | null } } };
+  const { context } = Place.hostOf(store.key('')) as {
+    context?: { observed?: { interests?: readonly string[] | null } };
+  };
   const limits = [caller.prefixes, context?.observed?.interests];
   const items: (Item | null)[] = [];
   let [bytes, records] = [0, 0];

@@ -1,5 +1,6 @@
 /** Turns the insert or update of a row into edits, for `POST /v1/rows/{key}` and for a batch. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import { groupsIn, type Host, isPresent, readRecord } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
@@ -99,7 +100,7 @@ function fieldEditOf(json: Body): FieldEdit {
 /** Writes the row, with its stocks. It must run inside a batch. */
 export function writeRow(places: ApiPlaces, request: RowWrite): void {
   const row = places.key(`${request.collection}/${request.id}`);
-  row['host'].write(editsOf(places, row['host'], request));
+  Place.hostOf(row).write(editsOf(places, Place.hostOf(row), request));
   for (const { field, op, value } of request.edits.filter(isStockEdit)) row.map().field(field).stock()[op](value);
 }
 

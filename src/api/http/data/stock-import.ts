@@ -4,6 +4,7 @@
  * Two members that both create a stock add its amount twice. So the connected members take turns. A quorum is read before
  * the import and written after it, for the members that are not connected.
  */
+import { Place } from '../../../../crdts/handles/handles.ts';
 import type { Host } from '../../../../crdts/handles/host.ts';
 import { type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { StockHandle } from '../../../../crdts/stocks/stock.ts';
@@ -78,7 +79,10 @@ export async function importingStocks(
   const needsTurn = newStocks !== 'skip' && (isStocktake === true || absent().length > 0);
   const result = await (needsTurn ? inStockTurn(store, signal, work) : work());
   if (newStocks === 'quorum')
-    await (store.with({ w: 'quorum', signal }).key('')['host'] as BatchingHost).batch(() => {}, stocks.map(mapOf));
+    await (Place.hostOf(store.with({ w: 'quorum', signal }).key('')) as BatchingHost).batch(
+      () => {},
+      stocks.map(mapOf),
+    );
   return result;
 }
 

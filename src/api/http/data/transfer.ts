@@ -1,5 +1,6 @@
 /** How routes reach the files of a space. Handles do not expose them, so this uses their host. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import type { FileTransfer } from '../../../runtime/backup/file-transfer.ts';
 import type { StoredFiles } from '../../../runtime/files/stored-contents.ts';
 import type { ApiStore } from '../../types/api-store.ts';
@@ -10,7 +11,7 @@ interface SpaceHost {
   readonly storedFiles?: StoredFiles;
 }
 
-const hostOf = (store: ApiStore): SpaceHost => store.key('')['host'] as SpaceHost;
+const hostOf = (store: ApiStore): SpaceHost => Place.hostOf(store.key('')) as SpaceHost;
 
 /** Undefined on a leaf. */
 export function storedFilesOf(store: ApiStore): StoredFiles | undefined {

@@ -3,7 +3,13 @@
  * src/core/inspect/listing.ts.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import type { BiasOption, List, Place, SetHandle, TtlOption } from '../../../../crdts/handles/handles.ts';
+import {
+  type BiasOption,
+  type List,
+  Place,
+  type SetHandle,
+  type TtlOption,
+} from '../../../../crdts/handles/handles.ts';
 import { TYPE_BYTES, type TypeName } from '../../../../crdts/encoding/path.ts';
 import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
@@ -115,7 +121,7 @@ export function readOne(place: Place<Writes>, type: Exclude<TypeName, ContainerT
 }
 
 export const stockJson = (place: Place<Writes>): Json =>
-  toJson(plainNumber(new Ledger(place['host'], place.stock().path).amount));
+  toJson(plainNumber(new Ledger(Place.hostOf(place), place.stock().path).amount));
 
 /** Returns all concurrent values of a register, winner first, or undefined if there is no conflict. */
 export function conflictsOf(place: Place<Writes>): Json[] | undefined {

@@ -6,7 +6,7 @@
  * map, and a field that another node writes concurrently survives.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import type { Place } from '../../../../crdts/handles/handles.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import { expiryAt, groupsIn, type Host, readRecord } from '../../../../crdts/handles/host.ts';
 import { endOfName, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { expiryOf, liveEntries } from '../../../../crdts/records/record.ts';
@@ -59,7 +59,7 @@ export interface Typing {
 
 /** Throws `InvalidRequest`, and as `Assignment`. Nothing is written then. */
 export function putMap(place: Place<Writes>, body: Body, isMerged: boolean, { columns, described }: Typing): Writes {
-  const host = place['host'] as BatchingHost;
+  const host = Place.hostOf(place) as BatchingHost;
   const { path: map } = place.map();
   const given = described?.fields ?? fromAnswer(body['value']);
   const expires = expiresOf(host, body) ?? (isFields(given) && endsExpiry(host, map, given) ? 0 : undefined);
@@ -117,7 +117,7 @@ function namedTypes(
 
 /** Merges an object into a guest copy, which has nothing to compare it with. Each property becomes a register. */
 export function putMapBlindly(place: Place<Writes>, body: Body, { described }: Typing): Writes {
-  const host = place['host'];
+  const host = Place.hostOf(place);
   const expires = expiresOf(host, body) ?? 0;
   return host.write(
     Object.entries(described?.fields ?? fieldsOf(fromAnswer(body['value']))).map(([name, value]) =>
@@ -197,7 +197,7 @@ export function unchangedAt(
   asked: AskedType | undefined,
   { value, ttlMs }: Body,
 ): { type: AskedType; thing: Path; host: BatchingHost } | undefined {
-  const host = place['host'] as BatchingHost;
+  const host = Place.hostOf(place) as BatchingHost;
   // Only a register reads as text. This and the next test keep most PUTs from scanning.
   if (ttlMs !== undefined || typeof value === 'string') return undefined;
   if (
@@ -206,7 +206,9 @@ export function unchangedAt(
       : !/^(counter|set|list)/.test(asked)
   )
     return undefined;
-  const [thing, other] = asked ? [typed(place['prefix'], storedType(asked))] : thingsAt(host, place['prefix']);
+  const [thing, other] = asked
+    ? [typed(Place.prefixOf(place), storedType(asked))]
+    : thingsAt(host, Place.prefixOf(place));
   if (thing === undefined || other !== undefined || !isReadable(host, thing)) return undefined;
   const type = asked ?? typeAt(thing);
   const stored =

@@ -3,6 +3,7 @@
  * those of any write, and see the batch as a whole. data/batch-operations.ts has the operations.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import type { ApiView, BatchingHost } from '../../types/api-store.ts';
 import { OPERATION, type Step, stepOf } from '../data/batch-operations.ts';
 import { catalogForWrites } from '../data/catalog.ts';
@@ -65,7 +66,7 @@ const stepsOf = (call: Call): Step[] =>
 async function applyOnce(call: Call, places: ApiView, steps: readonly Step[]): Promise<object> {
   let warningsField = {};
   const compose = (): void => {
-    const writer = new Writer(call, withReadBudget(places.key('')['host'] as BatchingHost));
+    const writer = new Writer(call, withReadBudget(Place.hostOf(places.key('')) as BatchingHost));
     for (const [at, { apply }] of steps.entries()) {
       writer.operation = at;
       naming(at, () => apply(writer));

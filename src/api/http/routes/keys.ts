@@ -1,6 +1,6 @@
 /** Data routes: read, write, list, watch, and report which members hold a key. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import type { Place } from '../../../../crdts/handles/handles.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import type { TypeName } from '../../../../crdts/encoding/path.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import { documentsAt } from '../data/document-reader.ts';
@@ -537,7 +537,7 @@ function changeOnce(call: Call, writer: Writer, plan: Plan): Change {
     const type = call.query.text<AskedType>('type');
     const place = placeAt(writer.places, addressOf(call));
     // Uses private members, because no handle method queues a write that is known to fail.
-    return { type, place, written: writer.host.write([new Refusal(place['prefix'], error)]) };
+    return { type, place, written: writer.host.write([new Refusal(Place.prefixOf(place), error)]) };
   }
 }
 

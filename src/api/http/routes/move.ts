@@ -1,4 +1,5 @@
 /** The route that moves keys from the default space into a named one, one step per request. */
+import { Place } from '../../../../crdts/handles/handles.ts';
 import type { StockHosts } from '../../../runtime/backup/move-stocks.ts';
 import type { BatchingHost } from '../../types/api-store.ts';
 import { transferOf } from '../data/transfer.ts';
@@ -51,8 +52,8 @@ export const MOVE_ROUTE: Route = {
 };
 
 async function move({ store, space, context, body, query, signal }: Call): Promise<Answer> {
-  const target = store.with({}).key('')['host'] as BatchingHost;
-  const source = context.store.key('')['host'];
+  const target = Place.hostOf(store.with({}).key('')) as BatchingHost;
+  const source = Place.hostOf(context.store.key(''));
   const hosts = { source, target, space: space as string, keeper: source.stocks as StockHosts['keeper'] };
   const options = { ...(body as { prefix: string }), hosts, timeoutMs: query.number('timeoutMs'), signal: signal() };
   return { json: await transferOf(context.store).moveTo(transferOf(store), options) };

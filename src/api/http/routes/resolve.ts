@@ -7,6 +7,7 @@
  */
 import { formatDot } from '../../../../crdts/causality/dot.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import { expiryAt, readRecord } from '../../../../crdts/handles/host.ts';
 import { kindOfName } from '../../../../crdts/handles/map-kinds.ts';
 import { elementPath, keyPrefixOf, type Path, typed } from '../../../../crdts/encoding/path.ts';
@@ -106,12 +107,12 @@ function check(type: Resolvable, fields: readonly string[], body: Body): void {
     throw invalidRequest('A document merges its own versions. Edit it through its library (Yjs, Automerge).');
 }
 
-/** Uses private members, because handles expose neither dots nor expiry times. */
+/** Works on records, because handles expose neither dots nor expiry times. */
 function replacement(writer: Writer, address: Address, type: Resolvable, body: Body): Edit {
   const { host } = writer;
   const given = 'value' in body ? writer.register(address, fromJson(body['value'])) : undefined;
   const place = placeAt(writer.places, given?.address ?? address);
-  const whole = typed(place['prefix'], type);
+  const whole = typed(Place.prefixOf(place), type);
   const path: Path = 'element' in body ? elementPath(whole, fromJson(body['element'])) : whole;
   const versions = readRecord(host, path, liveEntries);
   const seen = new Set(body['seen'] as readonly string[]);

@@ -3,6 +3,7 @@
  * one. The test for the row's existence and the write are one synchronous step, and the write is one batch.
  */
 import { PATH_BYTES_MAX } from '../../../../crdts/encoding/path.ts';
+import { Place } from '../../../../crdts/handles/handles.ts';
 import { isStockEdit, refuseTakes } from '../../../../crdts/rows/row-layout.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import { type ApiIndexes, INDEX_ENTRIES_MAX, INDEX_RANGES_MAX, type IndexRequest } from '../../types/api-indexes.ts';
@@ -200,7 +201,7 @@ export const ROW_ROUTES: readonly Route[] = [
 
 function readIndex({ store, query, body }: Call): object {
   const prefix = query.text('prefix') ?? '';
-  const { context } = store.key(prefix)['host'] as { readonly context?: { readonly indexes?: ApiIndexes } };
+  const { context } = Place.hostOf(store.key(prefix)) as { readonly context?: { readonly indexes?: ApiIndexes } };
   return { index: context?.indexes?.read(prefix, body as unknown as IndexRequest) };
 }
 
@@ -224,7 +225,7 @@ function write(call: Call): Promise<Answer> {
 
 function apply(call: Call, places: ApiView, request: RowWrite): PromiseLike<Written> {
   if (request.edits.some(isStockEdit)) return places.withStock(() => writeRow(places, request));
-  const host = places.key(call.part)['host'];
+  const host = Place.hostOf(places.key(call.part));
   const edits = editsOf(places, host, request);
   // An earlier attempt with this idempotency key may be the cause of the refusal, so the host looks it up first.
   if (edits[0] instanceof Refusal && call.headers[OPERATION_HEADER] === undefined) throw edits[0].why;
