@@ -14,6 +14,7 @@
  * and keeps those that arrived in the meantime.
  */
 import { Reader, Writer } from '../encoding/bytes.ts';
+import { addToGroup } from '../ordered/groups.ts';
 import { chunksPrefix, isMarker, kindOfField, type Marker, markerPath, slotPath, writerAfter } from './chunk-path.ts';
 import type { Actor } from '../causality/dot.ts';
 import { HearsayError } from '../errors/error.ts';
@@ -208,7 +209,7 @@ function* chunksIn(
       const chunk = piece && (piece.length > PART_BYTES ? 'part' : chunkOf([piece], piece.bytes));
       if (piece === null || chunk === null) damaged?.();
       else if (chunk !== 'part') yield chunk;
-      else if (long.get(piece.whole)?.push(piece) === undefined) long.set(piece.whole, [piece]);
+      else addToGroup(long, piece.whole, piece);
     }
   }
   for (const pieces of long.values()) {

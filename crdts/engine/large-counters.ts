@@ -18,6 +18,7 @@ import { Reader, refuseUnless, Writer } from '../encoding/bytes.ts';
 import { Clock } from '../causality/clock.ts';
 import type { Actor } from '../causality/dot.ts';
 import { type Path, SYSTEM, typeOf } from '../encoding/path.ts';
+import { addToGroup } from '../ordered/groups.ts';
 import {
   type CausalContext,
   type Entry,
@@ -67,7 +68,7 @@ export function checksumOf(entries: readonly Entry[]): number {
 
 export function byActor<Each extends { readonly actor: Actor }>(all: readonly Each[]): Map<Actor, Each[]> {
   const groups = new Map<Actor, Each[]>();
-  for (const each of all) if (groups.get(each.actor)?.push(each) === undefined) groups.set(each.actor, [each]);
+  for (const each of all) addToGroup(groups, each.actor, each);
   return groups;
 }
 

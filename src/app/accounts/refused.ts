@@ -1,4 +1,5 @@
 /** The writes of this leaf that members have refused, as live values: by action, and by record. */
+import { addToGroup } from '../../../crdts/ordered/groups.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
 import { batchOf, type Notice } from '../../core/cluster/notices.ts';
@@ -129,14 +130,13 @@ function groupsOf(stored: readonly StoredRefusal[]): Groups {
   const known = knownGroups.get(stored);
   if (known !== undefined) return known;
   const batches = new Map<string, StoredRefusal[]>();
-  for (const each of stored)
-    if (batches.get(batchOf(each.id))?.push(each) === undefined) batches.set(batchOf(each.id), [each]);
+  for (const each of stored) addToGroup(batches, batchOf(each.id), each);
   const groups = new Map<string, StoredRefusal[]>();
   for (const [id, records] of batches) {
     const [{ key }] = records as [StoredRefusal];
     const isEdit = records.every((each) => each.type === 'document' && each.key === key && !isDocumentDelete(each));
     const name = isEdit ? `/${key}` : id;
-    if (groups.get(name)?.push(...records) === undefined) groups.set(name, records);
+    for (const record of records) addToGroup(groups, name, record);
     batches.set(id, groups.get(name) as StoredRefusal[]);
   }
   const result = { all: [...groups.values()], byBatch: batches };

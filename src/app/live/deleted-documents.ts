@@ -11,6 +11,7 @@ import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import { documentOf, isMarker } from '../../../crdts/documents/chunk-path.ts';
 import type { Host } from '../../../crdts/handles/handles.ts';
 import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
+import { addToGroup } from '../../../crdts/ordered/groups.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import { replaceChunks } from '../../../crdts/types/chunks.ts';
@@ -36,8 +37,7 @@ export function documentsDeletedBy(before: ReadonlyMap<Path, readonly Entry[]>, 
   for (const [path, entries] of before) {
     const start = documentOf(path);
     if (start === null) continue;
-    for (const entry of ofKind(entries, 'live'))
-      if (touched.get(start)?.push({ path, entry }) === undefined) touched.set(start, [{ path, entry }]);
+    for (const entry of ofKind(entries, 'live')) addToGroup(touched, start, { path, entry });
   }
   // A compaction removes chunks too, but always leaves one.
   return Array.from(touched, ([start, parts]) => ({ start, parts })).filter(

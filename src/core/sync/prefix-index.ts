@@ -3,6 +3,7 @@
  * however many items there are.
  */
 import type { Path } from '../../../crdts/encoding/path.ts';
+import { addToGroup } from '../../../crdts/ordered/groups.ts';
 
 export class PrefixIndex<Item> {
   readonly #byLength = new Map<number, Map<Path, Set<Item>>>();
@@ -35,7 +36,7 @@ export class PrefixIndex<Item> {
     for (const path of paths) {
       for (const [length, prefixes] of this.#byLength) {
         const items = prefixes.get(path.slice(0, length));
-        if (items !== undefined && groups.get(items)?.push(path) === undefined) groups.set(items, [path]);
+        if (items !== undefined) addToGroup(groups, items, path);
       }
     }
     const matches = new Map<Item, readonly Path[]>();

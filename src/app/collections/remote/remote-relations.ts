@@ -3,6 +3,7 @@
  * constraints.ts and row-delete.ts. They take several requests, which are no snapshot.
  */
 import { hasCode, overLimit } from '../../../../crdts/errors/error.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
 import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
@@ -292,7 +293,7 @@ function sharing(rows: readonly AnyRow[], group: Group): AnyRow[][] {
   const lists = new Map<string, AnyRow[]>();
   for (const row of rows.filter((each) => isClaim(group, each)).sort((a, b) => compareRaw(a.id, b.id))) {
     const key = keyIn(group, row);
-    if (lists.get(key)?.push(row) === undefined) lists.set(key, [row]);
+    addToGroup(lists, key, row);
   }
   return [...lists.values()].filter(({ length }) => length > 1);
 }

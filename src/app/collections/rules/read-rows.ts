@@ -17,6 +17,7 @@ import {
   type Path,
   typed,
 } from '../../../../crdts/encoding/path.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { isId, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import { indexNotReady, type PathEntries, type SpaceReader } from '../../../core/replica/rules/reader.ts';
@@ -196,7 +197,7 @@ class JudgedRows {
     const byKey = new Map<string, PathEntries[]>();
     for (const record of this.#reader.records.scan(this.#prefix, endOfPrefix(this.#prefix))) {
       const key = nameAt(record[0], 0);
-      if (byKey.get(key)?.push(record) === undefined) byKey.set(key, [record]);
+      addToGroup(byKey, key, record);
     }
     const rows: AnyRow[] = [];
     for (const [key, records] of byKey) {

@@ -2,6 +2,7 @@
  * Rows in memory, grouped by the values of a field when a filter first names one. A rule may look up a value for each of the thousands of rows in a
  * batch, and testing every row each time would take quadratic time.
  */
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Condition } from '../queries/conditions.ts';
 import type { Definition } from '../schema/definition.ts';
 import { partOf } from '../indexes/keys.ts';
@@ -47,7 +48,7 @@ export class RowBuckets {
       const value = this.#valueOf(row, name);
       const values = isSet ? ((value ?? []) as readonly unknown[]) : [value];
       for (const key of values.length === 0 ? [bucketOf(undefined)] : values.map(bucketOf))
-        if (buckets.get(key)?.push(row) === undefined) buckets.set(key, [row]);
+        addToGroup(buckets, key, row);
     }
     this.#fields.set(name, buckets);
     return buckets;

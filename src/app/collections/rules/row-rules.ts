@@ -19,6 +19,7 @@
  * Known limit: a member judges against its own copy. Batches that two members accept at the same time are both kept.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { EDITED_SUFFIX, ORDER } from '../../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import type { AppClaims, Grant } from '../../../core/cluster/grants.ts';
@@ -169,7 +170,7 @@ class RowChecker {
     const carried = new Map<string, ProposedRow[]>();
     for (const row of rows) {
       if (this.#definition.isOrdered && row.isCarriedAlong(this.#batch.isOwn)) {
-        if (carried.get(row.prefix)?.push(row) === undefined) carried.set(row.prefix, [row]);
+        addToGroup(carried, row.prefix, row);
         continue;
       }
       yield questionAbout(row, () => this.#checkOrDiscard(row));

@@ -27,6 +27,7 @@ import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import type { Core } from '../../sync/core.ts';
@@ -103,8 +104,7 @@ export class DocumentRescue {
     for (const entry of ofKind(before.entries, 'live')) {
       // A refusal may also put an earlier value in its place. A restore of that could be refused in turn, without end.
       if (has.has(nameOf(entry)) || (gained.length > 0 && gained.every((each) => isReissue(each, entry)))) continue;
-      if (this.#removed.get(document)?.push({ path, entry }) === undefined)
-        this.#removed.set(document, [{ path, entry }]);
+      addToGroup(this.#removed, document, { path, entry });
     }
   }
 

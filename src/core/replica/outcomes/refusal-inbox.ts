@@ -9,6 +9,7 @@ import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { type Engine, isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { SentRecord } from '../../../../crdts/records/record.ts';
 import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
 import {
@@ -173,8 +174,7 @@ export class RefusalInbox {
   /** Frees a quarter of the limit, so that it rarely runs. The latest batch stays whole. */
   #trim(state: RefusalState): void {
     const batches = new Map<string, StoredRefusal[]>();
-    for (const each of refusalsIn(this.#engine.store))
-      if (batches.get(batchOf(each.id))?.push(each) === undefined) batches.set(batchOf(each.id), [each]);
+    for (const each of refusalsIn(this.#engine.store)) addToGroup(batches, batchOf(each.id), each);
     const dots = new Clock();
     const dropped: RefusedBatch[] = [];
     for (const records of [...batches.values()].slice(0, -1)) {

@@ -15,6 +15,7 @@
  */
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { batchTimeAt } from '../../../../crdts/records/origin.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, entryOf, type StoredRecord, type SentRecord } from '../../../../crdts/records/record.ts';
@@ -104,7 +105,7 @@ export class BatchReader {
     for (const event of events) {
       const by = event.replaced?.by;
       if (!this.#maySend(event) || (by?.actor === actor && by.n <= to) || this.#isOvertaken(event)) continue;
-      if (byPath.get(event.path)?.push(event) === undefined) byPath.set(event.path, [event]);
+      addToGroup(byPath, event.path, event);
     }
     const records: SentRecord[] = [];
     for (const [path, survivors] of byPath) {

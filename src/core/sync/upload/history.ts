@@ -17,6 +17,7 @@ import { crc32 } from '../../../../crdts/encoding/crc32.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Decision, Edit } from '../../../../crdts/engine/engine.ts';
 import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import {
   type Entry,
   NO_BYTES,
@@ -190,7 +191,7 @@ export class History {
   }
 
   #spare(path: Path, by: Dot, dots: Clock): void {
-    if (this.#spared.get(path)?.push({ by, dots }) === undefined) this.#spared.set(path, [{ by, dots }]);
+    addToGroup(this.#spared, path, { by, dots });
   }
 
   #putReplaced({ path, entry, size, by }: Replaced): void {
