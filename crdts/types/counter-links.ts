@@ -10,20 +10,46 @@
  *
  * A link has the format of a reset tombstone. It names its own chain with totals of 0, so it is kept as long as that
  * dot. Its other items name chains that begin at 0, which do not exist. Earlier releases therefore just add the amount.
+ *
+ * Each span takes two items, whose `plus` and `minus` are merely places for numbers. Suppose that A's chain begins at
+ * event 7, and B restores its 0–5. B writes this link as event 20, and the amount +5 as event 21:
+ *
+ *     actor   begin   plus        minus
+ *     B       21      0           0           the undo's own chain
+ *     A       0       7 (begin)   0 (total)   which total the span lies in; a cancelled span adds 4 to `total`
+ *     B       0       0 (from)    5 (to)      the range of the span
+ *
+ * These links have nothing to do with the connections between nodes, which are also called links.
  */
 import type { Actor, Dot } from '../causality/dot.ts';
 import { type Entry, ofKind } from '../records/record.ts';
 import { Reader } from '../encoding/bytes.ts';
 import { type Chain, chainKey, chainOf, greatest, markOf, readMark } from './chains.ts';
 
-/** `total` is an index into `SIGNS`. The span has the units above `from`, up to `to`. */
+/**
+ * A part of one total of one chain. `actor` and `begin` identify the chain. `total` is an index into `SIGNS`. The span
+ * has the units above `from`, up to `to`: if a chain adds 5 and then 3, the second addition is the span from 5 to 8.
+ */
 export type Span = readonly [actor: Actor, begin: number, total: number, from: number, to: number];
 
-/** A chain's additions, its subtractions, and the part of each that members have refused. */
+/**
+ * How each total of a chain affects the counter's value. The indexes are stored in links, so their order is fixed:
+ *
+ *     0  additions       2  additions that members have refused
+ *     1  subtractions    3  subtractions that members have refused
+ */
 const SIGNS = [1n, -1n, -1n, 1n];
 
+/** Added to the index of a total, it gives the index of that total's refused part. */
+const REFUSED_OFFSET = 2;
+/** Added to the index of a total in a stored link, it marks the span as cancelled. */
+const CANCELLED_OFFSET = 4;
+
+/** The contents of one link, or of a whole counter. */
 export interface Spans {
+  /** The spans that make up the value. In a link, the spans that the undo restores. An overlap counts once. */
   readonly counted: readonly Span[];
+  /** The spans that an undo has taken back. They do not count, even if `counted` has them too. */
   readonly cancelled: readonly Span[];
 }
 
@@ -31,25 +57,35 @@ export interface Spans {
 export function isLink({ actor, n, kind, body }: Entry): boolean {
   if (kind !== 'ghost' || body.length === 0) return false;
   const reader = new Reader(body);
-  return reader.byteString(8) === actor && reader.varint() === n + 1;
+  const firstActor = reader.byteString(8);
+  if (firstActor !== actor) return false;
+  const firstBegin = reader.varint();
+  return firstBegin === n + 1;
 }
 
 /** Returns the body of the link with this dot. */
 export function linkOf({ actor, n }: Dot, { counted, cancelled }: Spans): Uint8Array {
   const items = (spans: readonly Span[], offset: number): Chain[] =>
-    spans.flatMap(([of, begin, total, from, to]) => [
-      { actor: of, begin: 0, plus: begin, minus: total + offset },
+    spans.flatMap(([chainActor, begin, total, from, to]) => [
+      { actor: chainActor, begin: 0, plus: begin, minus: total + offset },
       { actor, begin: 0, plus: from, minus: to },
     ]);
-  return markOf([{ actor, begin: n + 1, plus: 0, minus: 0 }, ...items(counted, 0), ...items(cancelled, SIGNS.length)]);
+  const ownChain = { actor, begin: n + 1, plus: 0, minus: 0 };
+  return markOf([ownChain, ...items(counted, 0), ...items(cancelled, CANCELLED_OFFSET)]);
 }
 
+/** Returns the spans that `linkOf` wrote. The entry must be a link (`isLink`). */
 export function readLink({ body }: Entry): Spans {
   const items = readMark(body);
-  const [counted, cancelled]: [Span[], Span[]] = [[], []];
-  for (let at = 2; at < items.length; at += 2) {
-    const [{ actor, plus: begin, minus: total }, { plus: from, minus: to }] = [items[at - 1]!, items[at]!];
-    (total < SIGNS.length ? counted : cancelled).push([actor, begin, total % SIGNS.length, from, to]);
+  const counted: Span[] = [];
+  const cancelled: Span[] = [];
+  // Item 0 is the undo's own chain. Each following pair of items is one span.
+  for (let at = 1; at + 1 < items.length; at += 2) {
+    const { actor, plus: begin, minus: storedTotal } = items[at]!;
+    const { plus: from, minus: to } = items[at + 1]!;
+    const span: Span = [actor, begin, storedTotal % CANCELLED_OFFSET, from, to];
+    if (storedTotal < CANCELLED_OFFSET) counted.push(span);
+    else cancelled.push(span);
   }
   return { counted, cancelled };
 }
@@ -62,58 +98,80 @@ export const amountOf = (link: Spans): bigint =>
 export const sumOf = ({ counted, cancelled }: Spans): bigint =>
   lengthOf(united([...counted, ...cancelled])) - lengthOf(united(cancelled));
 
-/** Returns a counter's contents, by the names of the original additions. */
+/**
+ * Returns a counter's contents as spans of the original additions. If B and C have each restored A's 0–5, the counter
+ * has two chains of +5. Both chains are replaced by the span that their links name, and that span counts once.
+ */
 export function spansOf(entries: readonly Entry[]): Spans {
   const chains = greatest(ofKind(entries, 'live').map(chainOf));
-  const ghosts = ofKind(entries, 'ghost');
-  const marks = greatest(ghosts.flatMap(({ body }) => readMark(body)));
+  const tombstones = ofKind(entries, 'ghost');
+  const marks = greatest(tombstones.flatMap(({ body }) => readMark(body)));
+  // First, replace the chain of each undo with the undo's link.
   const links: Spans[] = [];
-  for (const ghost of ghosts.filter(isLink)) {
-    const key = chainKey({ actor: ghost.actor, begin: ghost.n + 1 });
-    const [chain, mark] = [chains.get(key), marks.get(key)!];
+  for (const tombstone of tombstones.filter(isLink)) {
+    const key = chainKey({ actor: tombstone.actor, begin: tombstone.n + 1 });
+    const chain = chains.get(key);
+    // The link itself lists this chain, with totals of 0. Greater totals mean that the undo was reset or refused.
+    const mark = marks.get(key)!;
     if (chain === undefined || mark.plus + mark.minus > 0) continue;
-    const link = readLink(ghost);
+    const link = readLink(tombstone);
     // An earlier release may have extended the chain, which then counts like any other.
     if (amountOf(link) !== BigInt(chain.plus - chain.minus)) continue;
     links.push(link);
     chains.delete(key);
   }
   const counted = links.flatMap((link) => link.counted);
-  const resets = resetsIn(ghosts);
+  // Then add the remaining chains, each from its last reset. Suppose that a chain has added 9, a reset saw 2, and a
+  // correction lists 6. The additions are 2–9 and the refused additions are 2–6, so the chain is worth 7 - 4 = 3.
+  // Without a correction, the refused span is empty.
+  const resets = resetsIn(tombstones);
   for (const [key, chain] of chains)
     for (const [total, side] of (['plus', 'minus'] as const).entries()) {
       const from = resets.get(key)?.[side] ?? 0;
       const refused = Math.min(chain[side], marks.get(key)?.[side] ?? 0);
       counted.push([chain.actor, chain.begin, total, from, chain[side]]);
-      counted.push([chain.actor, chain.begin, total + 2, from, refused]);
+      counted.push([chain.actor, chain.begin, total + REFUSED_OFFSET, from, refused]);
     }
   return { counted: united(counted), cancelled: united(links.flatMap((link) => link.cancelled)) };
 }
 
 /**
  * Returns how far each chain was reset. A member's correction, whose timestamp is 0, subtracts an amount and names no
- * span. If it repeats a reset, that reset was refused, and only its writer has it.
+ * span. If a correction lists a chain with the same totals as a reset, that reset was refused. Only the reset's writer
+ * has the refused reset, so it is ignored here.
  */
-function resetsIn(ghosts: readonly Entry[]): Map<string, Chain> {
-  const listed = (isCorrection: boolean): Chain[] =>
-    ghosts.flatMap(({ time, body }) => ((time === 0) === isCorrection ? readMark(body) : []));
+function resetsIn(tombstones: readonly Entry[]): Map<string, Chain> {
+  const corrected = tombstones.filter(({ time }) => time === 0).flatMap(({ body }) => readMark(body));
+  const reset = tombstones.filter(({ time }) => time !== 0).flatMap(({ body }) => readMark(body));
   const nameOf = (chain: Chain): string => `${chainKey(chain)} ${chain.plus} ${chain.minus}`;
-  const corrections = new Set(listed(true).map(nameOf));
-  return greatest(listed(false).filter((chain) => !corrections.has(nameOf(chain))));
+  const corrections = new Set(corrected.map(nameOf));
+  return greatest(reset.filter((chain) => !corrections.has(nameOf(chain))));
 }
 
-const byTotal = (a: Span, b: Span): number => (a[0] === b[0] ? a[1] - b[1] || a[2] - b[2] : a[0] < b[0] ? -1 : 1);
+/** Orders spans by chain and then by total. Returns 0 for spans of the same total, which alone can overlap. */
+function byTotal([actorA, beginA, totalA]: Span, [actorB, beginB, totalB]: Span): number {
+  if (actorA !== actorB) return actorA < actorB ? -1 : 1;
+  return beginA - beginB || totalA - totalB;
+}
 
-/** Merges the spans that overlap or touch, and drops the empty ones. */
+/** The positions of `from` and `to` in a `Span`. */
+const FROM = 3;
+const TO = 4;
+
+/** Merges the spans that overlap or touch, and drops the empty ones. In one total, 0–5, 3–8 and 9–9 become 0–8. */
 function united(spans: readonly Span[]): Span[] {
+  const nonEmpty = spans.filter((span) => span[FROM] < span[TO]);
+  nonEmpty.sort((a, b) => byTotal(a, b) || a[FROM] - b[FROM]);
   const result: [...Span][] = [];
-  for (const span of spans.filter(([, , , from, to]) => from < to).sort((a, b) => byTotal(a, b) || a[3] - b[3])) {
+  for (const span of nonEmpty) {
     const last = result.at(-1);
-    if (last !== undefined && byTotal(last, span) === 0 && span[3] <= last[4]) last[4] = Math.max(last[4], span[4]);
+    const continuesLast = last !== undefined && byTotal(last, span) === 0 && span[FROM] <= last[TO];
+    if (continuesLast) last[TO] = Math.max(last[TO], span[TO]);
     else result.push([...span]);
   }
   return result;
 }
 
+/** Sums the lengths of the spans, each with the sign of its total. The spans must not overlap. */
 const lengthOf = (spans: readonly Span[]): bigint =>
   spans.reduce((sum, [, , total, from, to]) => sum + SIGNS[total]! * BigInt(to - from), 0n);
