@@ -4,6 +4,16 @@
  * Comparing each backup with the present would not do: the newest one that has some missing key says nothing about when
  * the key was lost. Restoring every backup would take hours. So each chain is replayed once, in memory, with only the
  * dots under the prefix and without their values.
+ *
+ * A *chain* is a full backup and the incremental backups that build on it. The replay gives a *snapshot* for each
+ * backup, and each snapshot is compared with the next one:
+ *
+ *     backup   keys      reported as lost
+ *     09:00    a, b, c   nothing
+ *     10:00    a, b, c   b, until 11:00
+ *     11:00    a, c      a and c, until infinity
+ *
+ * The last backup has no successor, so its keys are only candidates. The caller must check them against the present.
  */
 import { copyFilter } from '../../../../crdts/deadlines/deadline.ts';
 import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
@@ -28,60 +38,75 @@ import { type Chain, piecesIn, type Shelf } from './shelf.ts';
 export interface Search {
   /** The prefix of the paths. */
   readonly start: Path;
+  /** The space to search, or `undefined` for the default space. */
   readonly space: string | undefined;
   /** Looks for removed records too, not only for keys. */
   readonly withParts: boolean;
+  /** Aborts the search at the next piece of a backup file. */
   readonly signal: AbortSignal;
 }
 
-type Row = readonly [Path, readonly Entry[]];
+/** One record: its path and its entries. */
+type PathRecord = readonly [Path, readonly Entry[]];
 
 /** The records of one key whose loss shows that it was deleted. */
-export type Traced = readonly Row[];
+export type Traced = readonly PathRecord[];
 
 export interface Delete {
-  /** The last backup before it. */
+  /** The last backup before the delete. */
   readonly backup: KeptBackup;
-  /** The time of the first backup after it, or infinity. */
+  /** The time of the first backup after the delete, or infinity. */
   readonly untilMs: number;
   /** The keys that are lost in the next backup. After the last backup, all keys. */
   readonly lost: readonly Traced[];
 }
 
-/** Each takes about 1 kB of memory. */
+/** The most records that a replay holds. Each record takes about 1 kB of memory. */
 const RECORDS_MAX = 250_000;
+/** A long loop yields to the event loop after this many steps, so that the node stays responsive. */
 const TURN_RECORDS = 2_000;
+/** Stands in for a value that the search does not need. */
 const NULL = encodeValue(null);
 
 /** Yields the deletes of one chain at a time, newest first. Throws `AnswerTooLarge`. */
 export async function* deletesIn(shelf: Shelf, search: Search): AsyncGenerator<Delete[]> {
-  let later: State | undefined;
+  // Chains are visited from newest to oldest, but a chain can only be replayed forwards. The first snapshot of a chain
+  // is therefore kept as the successor of the older chain's last snapshot.
+  let firstOfNewerChain: Snapshot | undefined;
   for (const chain of shelf.chains.toReversed()) {
     const deletes: Delete[] = [];
-    const compare = async ({ backup, keys }: State, next: State | undefined): Promise<void> => {
+    const collectDelete = async ({ backup, keys }: Snapshot, next: Snapshot | undefined): Promise<void> => {
+      // Two snapshots share one array of keys if nothing under the prefix changed between them.
       if (keys === next?.keys) return;
-      const lost: Traced[] = [];
-      for (const [at, key] of keys.entries()) {
-        if (at % TURN_RECORDS === 0) await nextTurn();
-        if (isLost(key, (path) => next?.records.get(path) ?? [], search.withParts)) lost.push(key);
-      }
+      const lost = await keysLostIn(next, keys, search);
       if (lost.length > 0) deletes.unshift({ backup, lost, untilMs: next?.backup.createdMs ?? Infinity });
     };
-    let [first, last]: (State | undefined)[] = [];
-    for await (const state of statesOf(shelf, chain, search)) {
-      if (last !== undefined) await compare(last, state);
-      first ??= state;
-      last = state;
+    let first: Snapshot | undefined;
+    let previous: Snapshot | undefined;
+    for await (const snapshot of replayChain(shelf, chain, search)) {
+      if (previous !== undefined) await collectDelete(previous, snapshot);
+      first ??= snapshot;
+      previous = snapshot;
     }
-    if (last !== undefined) await compare(last, later);
-    later = first ?? later;
+    if (previous !== undefined) await collectDelete(previous, firstOfNewerChain);
+    if (first !== undefined) firstOfNewerChain = first;
     yield deletes;
   }
 }
 
+/** Returns those of `keys` that are lost in the snapshot `next`. A missing snapshot counts as empty. */
+async function keysLostIn(next: Snapshot | undefined, keys: readonly Traced[], search: Search): Promise<Traced[]> {
+  const lost: Traced[] = [];
+  for (const [at, key] of keys.entries()) {
+    if (at % TURN_RECORDS === 0) await nextTurn();
+    if (isLost(key, (path) => next?.records.get(path) ?? [], search.withParts)) lost.push(key);
+  }
+  return lost;
+}
+
 /**
  * Returns the records of `source`, which is the backup `id`, that have since expired according to a later backup. Once
- * they are swept, nothing else tells them from deleted ones.
+ * they are swept, nothing else tells them from deleted ones. Marks a corrupt backup as broken on the shelf.
  */
 export async function expiredSince(
   shelf: Shelf,
@@ -89,21 +114,24 @@ export async function expiredSince(
   source: RecordReader,
   { start, space, signal }: Omit<Search, 'withParts'>,
 ): Promise<Set<Path>> {
-  const [expired, files, nowMs] = [new Set<Path>(), shelf.chains.flat(), Date.now()];
-  for (const file of files.slice(files.findIndex(({ backup }) => backup.id === id) + 1)) {
-    let isInside = space === undefined;
+  const expired = new Set<Path>();
+  const files = shelf.chains.flat();
+  const nowMs = Date.now();
+  const isInSource = (path: Path): boolean =>
+    isDeadlinePath(path) ? hasData(source, keyPrefixOf(path)) : isPresent(path, source.entries(path), nowMs);
+  const laterFiles = files.slice(files.findIndex(({ backup }) => backup.id === id) + 1);
+  for (const file of laterFiles) {
+    let isInSpace = space === undefined;
     try {
       for await (const piece of piecesIn(file.path)) {
         signal.throwIfAborted();
-        if (piece.type === 'space') isInside = piece.name === space;
-        if (!isInside || piece.type !== 'records') continue;
+        if (piece.type === 'space') isInSpace = piece.name === space;
+        if (!isInSpace || piece.type !== 'records') continue;
         for (const { path, entries } of piece.records) {
           if (!path.startsWith(start) || ofKind(entries, 'live').length === 0) continue;
+          // The newest backup with a live entry decides: a record may have expired and then been written again.
           if (!isExpired(entries, nowMs)) expired.delete(path);
-          else if (
-            isDeadlinePath(path) ? hasData(source, keyPrefixOf(path)) : isPresent(path, source.entries(path), nowMs)
-          )
-            expired.add(path);
+          else if (isInSource(path)) expired.add(path);
         }
       }
     } catch (error) {
@@ -118,19 +146,27 @@ export async function expiredSince(
 export const coversSpace = ({ spaces }: BackupHeader, space: string): boolean =>
   spaces !== undefined && !spaces.missingSlots.includes(shardOf(space, spaces.slots, sha256));
 
-interface State {
+/** What a restore of one backup would hold under the prefix. */
+interface Snapshot {
+  /** The backup that was replayed last. */
   readonly backup: KeptBackup;
+  /** The records that have a live entry, without most of their values. */
   readonly records: ReadonlyMap<Path, readonly Entry[]>;
+  /** The keys that an undelete could bring back from this backup. */
   readonly keys: readonly Traced[];
 }
 
-/** Skips the backups that lack the space, and those taken in the middle of a large delete. */
-async function* statesOf(shelf: Shelf, chain: Chain, search: Search): AsyncGenerator<State> {
+/**
+ * Yields a snapshot for each backup of the chain, oldest first. Skips the backups that lack the space, and those taken
+ * in the middle of a large delete. A corrupt backup is marked as broken and ends the replay, as the rest builds on it.
+ */
+async function* replayChain(shelf: Shelf, chain: Chain, search: Search): AsyncGenerator<Snapshot> {
   const replay = new Replay(search);
-  let contents: Omit<State, 'backup'> | undefined;
+  let contents: Omit<Snapshot, 'backup'> | undefined;
   for (const file of chain) {
     try {
-      if (!(await replay.apply(file.path))) continue;
+      await replay.apply(file.path);
+      if (!replay.isReliable) continue;
       if (contents === undefined || replay.isChanged)
         contents = { records: new Map(replay.records), keys: await keysOf(replay.records, search) };
       replay.isChanged = false;
@@ -142,60 +178,102 @@ async function* statesOf(shelf: Shelf, chain: Chain, search: Search): AsyncGener
   }
 }
 
+/**
+ * The state of the searched space in a backup:
+ *
+ *     absent     The backup does not have the space.
+ *     removing   A large delete was in progress, so the backup may have only some of the keys that it deletes.
+ *     settled    The backup has the space, and no large delete was in progress.
+ */
+type SpaceState = 'absent' | 'removing' | 'settled';
+
+function spaceStateOf(clocks: Pick<BackupHeader, 'removals'> | null): SpaceState {
+  if (clocks === null) return 'absent';
+  return clocks.removals === undefined ? 'settled' : 'removing';
+}
+
+/**
+ * Restores the records under the prefix in memory, one file of a chain at a time.
+ *
+ * An incremental backup shows a delete in one of two ways. For the default space, the backup lists the dots that are
+ * still alive, and the deleted dots are not among them. A named space that has changed is replaced as a whole.
+ */
 class Replay {
+  /** The records that have a live entry, as of the last applied file. */
   readonly records = new Map<Path, readonly Entry[]>();
-  /** Set by every change to `records`. Most backups change nothing under a prefix, and need no comparison. */
+  /**
+   * Set by every change to `records`, and cleared by the caller when it takes a snapshot. Most backups change nothing
+   * under a prefix, and need no comparison.
+   */
   isChanged = false;
+  /** Names the space and the prefix to restore. */
   readonly #search: Search;
-  #before: BackupHeader | undefined;
-  #hasSpace = false;
-  #isRemoving = false;
+  /** The header of the last applied file, on which the next file builds. */
+  #lastHeader: BackupHeader | undefined;
+  /** The state of the space. It carries over to the next file if the space has not changed. */
+  #spaceState: SpaceState = 'absent';
+  /** Whether the member held the space when it wrote the last applied file. Always true for the default space. */
+  #isCovered = true;
 
   constructor(search: Search) {
     this.#search = search;
   }
 
-  /** Applies the next file of the chain, as a restore would. Returns whether `records` can be relied on. */
-  async apply(file: string): Promise<boolean> {
+  /** Whether `records` is complete, so that it can be compared with the records of another backup. */
+  get isReliable(): boolean {
+    return this.#isCovered && this.#spaceState === 'settled';
+  }
+
+  /** Applies the next file of the chain, as a restore would. Throws `BackupBroken` and `AnswerTooLarge`. */
+  async apply(file: string): Promise<void> {
     const { start, space, signal } = this.#search;
-    const [before, alive] = [this.#before, new Clock()];
-    let [isInside, isCovered] = [space === undefined, true];
+    const previous = this.#lastHeader;
+    const alive = new Clock();
+    // A file begins with the default space. Each `space` piece then begins a named space.
+    let isInSpace = space === undefined;
     for await (const piece of piecesIn(file)) {
       signal.throwIfAborted();
-      if (piece.type === 'header') {
-        this.#before = piece.header;
-        if (space === undefined) this.#begin(piece.header, false);
-        else {
-          isCovered = coversSpace(piece.header, space);
-          if (sumsOf(piece.header).differsAt(space, sumsOf(before))) this.#begin(null, true);
-        }
-      } else if (piece.type === 'space') {
-        isInside = piece.name === space;
-        if (isInside) this.#begin(piece.clocks, true);
-      } else if (isInside && piece.type === 'alive') alive.addAll(piece.alive.held);
-      else if (isInside && piece.type === 'records')
+      if (piece.type === 'header') this.#applyHeader(piece.header, previous);
+      else if (piece.type === 'space') {
+        isInSpace = piece.name === space;
+        if (isInSpace) this.#resetSpace(spaceStateOf(piece.clocks));
+      } else if (isInSpace && piece.type === 'alive') alive.addAll(piece.alive.held);
+      else if (isInSpace && piece.type === 'records')
         for (const { path, entries } of piece.records) if (path.startsWith(start)) this.#put(path, entries);
     }
-    if (space === undefined && before !== undefined) {
-      const isDead = ({ actor, n }: Entry): boolean => before.clock.has(actor, n) && !alive.has(actor, n);
-      for (const [path, entries] of this.records) {
-        if (!entries.some(isDead)) continue;
-        this.#put(
-          path,
-          entries.filter((entry) => !isDead(entry)),
-        );
-      }
+    if (space === undefined && previous !== undefined) this.#removeDeadEntries(previous, alive);
+  }
+
+  #applyHeader(header: BackupHeader, previous: BackupHeader | undefined): void {
+    const { space } = this.#search;
+    this.#lastHeader = header;
+    if (space === undefined) {
+      this.#spaceState = spaceStateOf(header);
+      return;
     }
-    return isCovered && this.#hasSpace && !this.#isRemoving;
+    this.#isCovered = coversSpace(header, space);
+    // A different sum means that the space may have changed. If the space still exists, a later piece brings it back.
+    if (sumsOf(header).differsAt(space, sumsOf(previous))) this.#resetSpace('absent');
   }
 
-  #begin(clocks: Pick<BackupHeader, 'removals'> | null, isWhole: boolean): void {
-    if (isWhole) this.records.clear();
-    this.isChanged ||= isWhole;
-    this.#hasSpace = clocks !== null;
-    this.#isRemoving = clocks?.removals !== undefined;
+  /** Forgets the records of a named space, because the current file replaces them all. */
+  #resetSpace(state: SpaceState): void {
+    this.records.clear();
+    this.isChanged = true;
+    this.#spaceState = state;
   }
 
+  /** Removes the entries whose dots the previous backup had seen, and the current backup does not list as alive. */
+  #removeDeadEntries(previous: BackupHeader, alive: Clock): void {
+    const isDead = ({ actor, n }: Entry): boolean => previous.clock.has(actor, n) && !alive.has(actor, n);
+    for (const [path, entries] of this.records) {
+      if (!entries.some(isDead)) continue;
+      const remaining = entries.filter((entry) => !isDead(entry));
+      this.#put(path, remaining);
+    }
+  }
+
+  /** Replaces a record, or removes the record if it has no live entry. */
   #put(path: Path, entries: readonly Entry[]): void {
     // A delete leaves the ledger of a stock as it is.
     if (isLedgerPath(path)) return;
@@ -218,31 +296,37 @@ class Replay {
 const sumsOf = (header: BackupHeader | undefined): SpaceSums => new SpaceSums(sha256, header?.spaces?.sums);
 
 /** Returns the keys that an undelete could bring back. */
-async function keysOf(records: State['records'], { withParts }: Search): Promise<Traced[]> {
-  const byKey = new Map<Path, Row[]>();
+async function keysOf(records: Snapshot['records'], { withParts }: Search): Promise<Traced[]> {
+  const byKey = new Map<Path, PathRecord[]>();
   const isCopied = copyFilter((path) => records.get(path) ?? [], Date.now());
   let count = 0;
-  for (const row of records) {
-    if (++count % TURN_RECORDS === 0) await nextTurn();
-    if (isDeadlinePath(row[0]) || !isCopied(...row)) continue;
-    const key = keyPrefixOf(row[0]);
-    if (byKey.get(key)?.push(row) === undefined) byKey.set(key, [row]);
+  for (const record of records) {
+    count += 1;
+    if (count % TURN_RECORDS === 0) await nextTurn();
+    const [path, entries] = record;
+    if (isDeadlinePath(path) || !isCopied(path, entries)) continue;
+    const key = keyPrefixOf(path);
+    const group = byKey.get(key);
+    if (group === undefined) byKey.set(key, [record]);
+    else group.push(record);
   }
   const keys: Traced[] = [];
   for (const [key, all] of byKey) {
-    if (++count % TURN_RECORDS === 0) await nextTurn();
+    count += 1;
+    if (count % TURN_RECORDS === 0) await nextTurn();
     const kind = kindOf(key, (path) => records.get(path) ?? []);
     if (kind === 'leftover') continue;
     // A document's chunks come and go. Its markers stay.
     const isChunk = (path: Path): boolean => documentOf(path) !== null && !isMarker(documentOf(path) as Path, path);
-    const rows = all.filter(([path]) => (kind === 'row' && !withParts ? path === idPathOf(key) : !isChunk(path)));
-    keys.push(rows.length > 0 ? rows : all);
+    // The loss of its id shows that a collection's row was deleted. The row's other records matter only `withParts`.
+    const traced = all.filter(([path]) => (kind === 'row' && !withParts ? path === idPathOf(key) : !isChunk(path)));
+    keys.push(traced.length > 0 ? traced : all);
   }
   return keys;
 }
 
 /** Whether the key has lost all its records or, `withParts`, any. */
 export function isLost(key: Traced, read: (path: Path) => readonly Entry[], withParts: boolean): boolean {
-  const isGone = ([path, before]: Row): boolean => !survives(path, before, read(path));
+  const isGone = ([path, before]: PathRecord): boolean => !survives(path, before, read(path));
   return withParts ? key.some(isGone) : key.every(isGone);
 }
