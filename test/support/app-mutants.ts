@@ -53,8 +53,8 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     patches: [
       [
         'core/replica/rules/judge',
-        'this.#refusalOf(changed, batch, reason)',
-        '(this.#refusalOf(changed, batch, reason), null)',
+        'this.#runChecks(changed, batch, reason)',
+        '(this.#runChecks(changed, batch, reason), null)',
       ],
     ],
   },
@@ -220,7 +220,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: VOTING,
     seed: 1,
     replay: [1],
-    patches: [['core/replica/rules/gate', 'isSurplus ? SURPLUS : undefined', 'SURPLUS']],
+    patches: [['core/replica/rules/gate', 'dependsOnRefused ? DEPENDS_ON_REFUSED : undefined', 'DEPENDS_ON_REFUSED']],
   },
   {
     law: 'Law1',

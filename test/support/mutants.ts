@@ -1059,7 +1059,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/replica/rules/held-records.ts',
-        'if (this.#missingEvents().isEmpty) return',
+        'if (this.#outstandingEvents().isEmpty) return',
         'if (number > 0) return',
       ),
     ],
@@ -1083,7 +1083,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'the rest of a batch that another member has refused waits',
     failure: 'RefusedSeen',
     ruled: 439,
-    patches: [patch('src/core/replica/rules/held-records.ts', '= this.#undoneElsewhere();', '= () => false;')],
+    patches: [patch('src/core/replica/rules/held-records.ts', '= this.#waitForRefusalsElsewhere();', '= () => false;')],
   },
   {
     rule: 'refusal-once',
@@ -1187,7 +1187,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: "a leaf's members take turns to refuse a reset",
     failure: 'Miscounted',
     ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
-    patches: [patch('src/core/replica/rules/held-records.ts', ' || isEarly)', ')')],
+    patches: [patch('src/core/replica/rules/held-records.ts', " && turnStep === 'proceed')", ')')],
   },
   {
     rule: 'refusal-time',
@@ -1201,7 +1201,9 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a forwarded write is not refused',
     failure: 'OtherUndone',
     ruled: 'a write that a leaf only forwards is not refused',
-    patches: [patch('src/core/replica/rules/judge.ts', 'if (missing.isEmpty) return false;', 'return false;')],
+    patches: [
+      patch('src/core/replica/rules/missing-events.ts', "if (missing.isEmpty) return 'proceed';", "return 'proceed';"),
+    ],
   },
   {
     rule: 'refusal-waits',
@@ -1209,11 +1211,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Diverged',
     ruled: 'a refusal restores a value that the member had not received',
     patches: [
-      patch(
-        'src/core/replica/rules/judge.ts',
-        'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || this.#awaitedMembers.length > 0;',
-        'return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS;',
-      ),
+      patch('src/core/replica/rules/missing-events.ts', "wait.state === 'answered' && hasTimedOut", 'hasTimedOut'),
     ],
   },
   {
@@ -1221,7 +1219,9 @@ export const MUTANTS: readonly Mutant[] = [
     without: "the dead dots of a leaf's full round are judged",
     failure: 'NotReverted',
     ruled: 'a delete without a tombstone is judged',
-    patches: [patch('src/core/sync/receiver.ts', 'this.gate?.mayRemove(round.dead, isInTarget) === false', 'false')],
+    patches: [
+      patch('src/core/sync/receiver.ts', 'this.gate?.judgeRemovals(round.dead, isInTarget) === false', 'false'),
+    ],
   },
   {
     rule: 'refusal-unseen',
@@ -1307,7 +1307,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'HalfRefused',
     ruled: 'a batch that a lost right has split is refused whole, and the next one arrives',
     isUploading: true,
-    patches: [patch('src/core/replica/rules/gate.ts', 'isSplit ? SPLIT : isSurplus', 'isSurplus')],
+    patches: [patch('src/core/replica/rules/gate.ts', 'isSplit ? SPLIT : dependsOnRefused', 'dependsOnRefused')],
   },
   {
     rule: 'refusal-follows',

@@ -117,9 +117,9 @@ export interface Gate {
   /** Joins or reverts a whole batch at once. Returns false if it is postponed. */
   batch(batch: Batch, seen: Seen, apply: Apply): boolean;
   /** Decides about all held records. Returns false if the round must fail because some were postponed. */
-  mayComplete(target: Clock, acked: number, hasFailed: boolean): boolean;
+  endRound(target: Clock, acked: number, hasFailed: boolean): boolean;
   /** Decides about the dead dots of a full round. Without `isOwn`, others deleted them. Returns false if the round must fail. */
-  mayRemove(dead: Clock, isOwn: boolean): boolean;
+  judgeRemovals(dead: Clock, isOwn: boolean): boolean;
   /** Acknowledges a message as soon as neither it nor an earlier one is held. */
   acknowledge(number: number, isRefused: boolean): void;
 }
@@ -385,7 +385,7 @@ export class Receiver {
     engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));
     if (
       round === null ||
-      this.gate?.mayComplete(round.target, round.acked, round.hasFailed) === false ||
+      this.gate?.endRound(round.target, round.acked, round.hasFailed) === false ||
       round.hasFailed
     ) {
       this.#core.count('round: complete ignored');
@@ -409,7 +409,7 @@ export class Receiver {
     const hasLostDelete = (): boolean => !isInTarget && engine.walk(round.dead.clone(), 1).length > 0;
     // A member would deliver the delete with its causes. The leaf's own writes do not wait for that.
     if (round.target.isEmpty && hasLostDelete() && this.#mayMemberDeliver()) return this.#acknowledge(true);
-    if (this.gate?.mayRemove(round.dead, isInTarget) === false) return this.#acknowledge(true);
+    if (this.gate?.judgeRemovals(round.dead, isInTarget) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
     const isLostDelete = hasLostDelete();
     engine.removeDead(heldOf(engine, round.dead), new Clock());

@@ -19,7 +19,7 @@ import type { Seen } from '../../sync/trust.ts';
 import type { Batch } from '../../sync/upload/format.ts';
 import { sendPostponed } from '../../sync/upload/receive.ts';
 import { HeldRecords, type HeldRecordsParts } from './held-records.ts';
-import { either, Judge, SURPLUS } from './judge.ts';
+import { either, Judge, DEPENDS_ON_REFUSED } from './judge.ts';
 import { isNote } from './notes.ts';
 import { PreJoinStates } from './pre-join.ts';
 import type { Unsettled } from './unsettled.ts';
@@ -104,14 +104,14 @@ export class LinkGate implements Gate {
 
   /** Returns null if the batch is joined or reverted. Otherwise, returns the members that it waits for. */
   #take(batch: Batch, { covered, ahead, later }: Seen, apply: Apply): string[] | null {
-    const { records, isSplit, isSurplus } = batch;
+    const { records, isSplit, dependsOnRefused } = batch;
     // Another member may have accepted the whole batch before the right was lost. Reverting the rest would tear it.
     const holders = isSplit ? this.#possibleHolders(batch) : [];
     if (holders.length > 0) {
       this.#parts.core.count('refused: split batch that another member may have');
       return holders;
     }
-    if (!this.hasRules && !isSplit && !isSurplus && !records.some(isOfLedger)) {
+    if (!this.hasRules && !isSplit && !dependsOnRefused && !records.some(isOfLedger)) {
       this.#joinAll(records, apply, covered);
       return null;
     }
@@ -129,13 +129,16 @@ export class LinkGate implements Gate {
         : { record, ahead, wide, covered: record.isPartial ? own : either(covered, own) };
     });
     const judge = this.#judge;
-    const reason = isSplit ? SPLIT : isSurplus ? SURPLUS : undefined;
-    const verdict = reason !== undefined || judge.mayAskRules() ? judge.verdictOn(arrivals, reason) : null;
+    const reason = isSplit ? SPLIT : dependsOnRefused ? DEPENDS_ON_REFUSED : undefined;
+    if (reason === undefined && judge.admitToRules() === 'postpone') return [];
+    const verdict = judge.reachVerdict(arrivals, reason);
     if (verdict === null) return [];
     const judges = verdict.refusal !== null && this.#isOvertaken(batch, later) ? this.#possibleHolders(batch) : [];
-    if (judge.isPostponed(verdict, ahead) || judges.length > 0) {
+    const step = judge.scheduleVerdict(verdict, ahead);
+    if (step === 'postpone' || judges.length > 0) {
       this.#parts.core.count('rules: postponed');
-      return [...judges, ...judge.takeAwaited()];
+      const awaitedMembers = judge.missingEvents.takeAwaitedMembers();
+      return [...judges, ...awaitedMembers];
     }
     judge.carryOut(verdict);
     return null;
@@ -162,15 +165,15 @@ export class LinkGate implements Gate {
     return this.hasRules ? this.#held.countAt(path) : null;
   }
 
-  mayComplete(target: Clock, acked: number, hasFailed: boolean): boolean {
-    return !this.hasRules || this.#held.mayComplete(target, acked, hasFailed);
+  endRound(target: Clock, acked: number, hasFailed: boolean): boolean {
+    return !this.hasRules || this.#held.endRound(target, acked, hasFailed);
   }
 
-  mayRemove(dead: Clock, isOwn: boolean): boolean {
+  judgeRemovals(dead: Clock, isOwn: boolean): boolean {
     this.#preJoinStates.forgetStart();
     for (const rest = dead.clone(); this.#link.rights !== null && !this.hasRules && !rest.isEmpty; )
       this.#hasLedgerRecords = this.#parts.core.engine.walk(rest, 2_000).some(isOfLedger);
-    return !this.hasRules || this.#held.mayRemove(dead, isOwn);
+    return !this.hasRules || this.#held.judgeRemovals(dead, isOwn);
   }
 
   acknowledge(number: number, isRefused: boolean): void {

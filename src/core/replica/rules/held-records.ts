@@ -7,7 +7,12 @@
  * ⚑ refusal-removals: a leaf can remove a value without any event, by covering its dot or by leaving it out of an
  * `alive` list. That is judged as a delete.
  * ⚑ refusal-once: a leaf pushes a write to all of its members, and would add up their reissues of a counter. So they take
- * turns to refuse a reset. An upload goes to one member.
+ * turns to refuse a reset (refusal-turns.ts). An upload goes to one member.
+ *
+ *     add ─▶ held ──release──┬─▶ decided: joined or reverted
+ *                            └─▶ postponed: dropped here, and sent again by the leaf
+ *
+ * Messages are acknowledged in order, once none of their records is held. One postponed record refuses its message.
  *
  * If the rules cannot judge a batch, the batches after it are postponed too (waiting-batches.ts). A take from a
  * stock may depend on a later batch (take-covers.ts).
@@ -24,7 +29,9 @@ import type { Link } from '../../sync/link.ts';
 import { sendPostponed } from '../../sync/upload/receive.ts';
 import { endsChain } from './forwarded.ts';
 import type { Arrival, Judge, JudgeParts, Verdict } from './judge.ts';
+import type { NextStep } from './missing-events.ts';
 import { READS_MAX } from './reader.ts';
+import { RefusalTurns } from './refusal-turns.ts';
 import { TakeCovers, type VerdictOn } from './take-covers.ts';
 import { WaitingBatches } from './waiting-batches.ts';
 
@@ -40,9 +47,6 @@ const HELD_MESSAGES_MAX = 1_000;
  * record has come for this many limits of silence. A stalled connection closes sooner, and its records are sent again.
  */
 const HOLD_SILENCES = 4;
-/** How long a member leaves the refusal of a reset to each member before it. A leaf has at most three members. */
-const REFUSAL_WAIT_MS = 5_000;
-const TURNS_MAX = 2;
 /** Dots read from the index at a time. */
 const WALK_DOTS = 2_000;
 
@@ -51,37 +55,59 @@ const NOTHING = new Clock();
 const UNREAD = 'The write rules have read too many records for these deletes. Delete it again.';
 
 export interface HeldRecordsParts extends JudgeParts {
-  /** Those of all links that hold records. They share a limit. */
+  /** The `HeldRecords` of all links that hold records now. They share `ALL_HELD_BYTES_MAX`. */
   readonly holding: Set<HeldRecords>;
 }
 
 /** A message that is not acknowledged yet. */
 interface Message {
+  /** The message's sequence number on the link. */
   readonly number: number;
+  /** The size that counts towards the limit of held bytes. */
   readonly bytes: number;
-  /** Its records that are still held. */
+  /** How many of the message's records are still held. */
   heldCount: number;
+  /** Whether the leaf will be told that the message was refused, and must send its records again. */
   isRefused: boolean;
 }
 
 interface Held extends Arrival {
+  /** The message that brought the record. */
   readonly message: Message;
-  /** Its latest new event. */
+  /** The record's latest new event, which identifies its batch. Undefined if the record has no new event. */
   event: Entry | undefined;
 }
+
+/** How a record stops being held. See the diagram above. */
+type Outcome = 'decided' | 'postponed';
+
+/** Makes `#release` release every batch. */
+const KEEP_NONE = (): boolean => false;
 
 const lastMessageOf = (batch: readonly Held[]): number =>
   batch.reduce((last, { message }) => Math.max(last, message.number), 0);
 
 /** Gives each default the timestamp of its batch, which is that of the event before it (crdts/records/origin.ts). */
-function withBatchTimes(held: readonly Held[]): readonly Held[] {
+function assignBatchTimes(held: readonly Held[]): void {
   let last: Entry | undefined;
   for (const each of held.filter(({ event }) => event).sort((a, b) => byDot(a.event!, b.event!))) {
     const event = each.event!;
     if (isEntered(event)) last = event;
     else each.event = { ...event, time: last?.actor === event.actor ? last.time : event.time };
   }
-  return held;
+}
+
+/** Groups records by the actor and timestamp of their event, oldest first. Records without an event go by path. */
+function batchesOf(held: readonly Held[]): Held[][] {
+  const batches = new Map<string, Held[]>();
+  for (const arrival of held.toSorted((a, b) => (a.event?.time ?? 0) - (b.event?.time ?? 0))) {
+    const { event, record } = arrival;
+    const name = event === undefined ? record.path : event.actor + event.time;
+    const batch = batches.get(name) ?? [];
+    batch.push(arrival);
+    batches.set(name, batch);
+  }
+  return [...batches.values()];
 }
 
 export class HeldRecords {
@@ -90,16 +116,21 @@ export class HeldRecords {
   readonly #link: Link;
   readonly #evaluator: JudgeParts['evaluator'];
   readonly #judge: Judge;
+  /** The unacknowledged messages, oldest first. */
   #messages: Message[] = [];
+  /** The records that wait for the rest of their batch. */
   #held: Held[] = [];
   /** The number of dots in the held records, by path. */
   readonly #heldCounts = new Map<Path, number>();
-  #heldMs = 0;
-  /** The dots of the held records. */
+  /** The monotonic time of the last `add`. */
+  #lastArrivalMs = 0;
+  /** The new dots of the records that have arrived since nothing was held. */
   #dots: Clock | null = null;
-  /** The leaf's unsent events when a refusal was first left to another member. */
-  #turn: { readonly events: Clock; readonly sinceMs: number } | null = null;
+  /** Postpones the refusal of a reset while another member has its turn. */
+  readonly #turns: RefusalTurns;
+  /** Postpones the batches that follow a batch that the rules could not judge. */
   readonly #waiting = new WaitingBatches();
+  /** Judges a take from a stock together with the later batches that cover the take. */
   readonly #covers: TakeCovers;
   /** Whether `#dots` may have events that were postponed while others stayed held. */
   #hasPostponedDots = false;
@@ -110,6 +141,7 @@ export class HeldRecords {
     this.#link = parts.link;
     this.#evaluator = parts.evaluator;
     this.#judge = judge;
+    this.#turns = new RefusalTurns(parts);
     this.#covers = new TakeCovers(parts, judge);
   }
 
@@ -130,7 +162,7 @@ export class HeldRecords {
     const message = { number, bytes, heldCount: 0, isRefused: false };
     const ahead = peer.ahead.clone();
     const wide = WideContext.of(records, ahead, engine.clock);
-    const dots = (this.#dots ??= new Clock());
+    this.#dots ??= new Clock();
     for (const record of records) {
       const { path, entries, isPartial } = record;
       if (path[0] === SYSTEM) continue;
@@ -142,7 +174,7 @@ export class HeldRecords {
       let event: Entry | undefined;
       for (const entry of entries) {
         if (entry.kind === 'omitted' || engine.clock.has(entry.actor, entry.n)) continue;
-        dots.add(entry.actor, entry.n);
+        this.#dots.add(entry.actor, entry.n);
         if (entry.time >= (event?.time ?? 0)) event = entry;
       }
       this.#held.push({ record, message, ahead, covered, wide, event });
@@ -150,20 +182,20 @@ export class HeldRecords {
       this.#countHeld(record, 1);
     }
     this.#messages.push(message);
-    this.#heldMs = this.#parts.now().monoMs;
+    this.#lastArrivalMs = this.#parts.now().monoMs;
     this.#parts.holding.add(this);
-    if (this.#missingEvents().isEmpty) return this.#release(() => false);
+    if (this.#outstandingEvents().isEmpty) return this.#release(KEEP_NONE);
     this.#link.sendNow({ type: 'arrived', upTo: number });
     if (this.#isFull) this.#makeRoom();
   }
 
   /** Judges what is held. */
   releaseAll(): void {
-    if (this.#held.length > 0) this.#release(() => false);
+    if (this.#held.length > 0) this.#release(KEEP_NONE);
   }
 
   /** The leaf's own events that are neither applied nor held. */
-  #missingEvents(): Clock {
+  #outstandingEvents(): Clock {
     const own = new Clock();
     this.#link.peer.ahead.forEach((actor, from, to) => {
       if (this.#mayBeOwn(actor)) own.add(actor, from, to);
@@ -177,7 +209,10 @@ export class HeldRecords {
     return node === null || node === this.#link.info?.node;
   }
 
-  /** Such records wait for none of the leaf's events. And the leaf uploads none until they are acknowledged. */
+  /**
+   * Whether every held record is another node's write. Holding such records would stall the leaf: it uploads none of
+   * its own events until they are acknowledged.
+   */
   get #isAllForwarded(): boolean {
     return (
       this.#held.length > 0 && this.#held.every(({ event }) => event !== undefined && !this.#mayBeOwn(event.actor))
@@ -194,78 +229,89 @@ export class HeldRecords {
     );
   }
 
-  /** A round sends events in order, so the batch that arrived last is the one that may go on. */
+  /**
+   * Releases batches early to stay within the limits. A round sends events in order, so only the last batch may be
+   * incomplete. That batch stays held if it fits.
+   */
   #makeRoom(): void {
     const last = this.#held.at(-1);
     if (last !== undefined) this.#release((batch) => batch.includes(last));
-    if (this.#isFull) this.#release(() => false);
+    if (this.#isFull) this.#release(KEEP_NONE);
   }
 
+  /** Call periodically. Releases the records if the leaf has fallen silent, or if it only forwards them. */
   sweep({ monoMs }: Now): void {
-    const quietMs = monoMs - Math.max(this.#heldMs, this.#link.lastPartMs);
+    const quietMs = monoMs - Math.max(this.#lastArrivalMs, this.#link.lastPartMs);
     const isSilent = quietMs >= HOLD_SILENCES * this.#core.pace.silenceMs;
     if (this.#link.state === 'closed') this.#parts.holding.delete(this);
     else if (isSilent || this.#isAllForwarded) {
-      this.#release(() => false);
+      this.#release(KEEP_NONE);
       if (isSilent) this.#covers.roundEnded(false);
       this.#flush();
     }
   }
 
-  mayComplete(target: Clock, acked: number, hasFailed: boolean): boolean {
+  /**
+   * Releases all records at the end of the leaf's round. Returns whether the round may complete, which it may not if a
+   * message after `acked` was refused.
+   */
+  endRound(target: Clock, acked: number, hasFailed: boolean): boolean {
     // A failed round may have lost the awaited batch before it got here.
     if (!hasFailed) this.#waiting.roundEnded(acked);
-    if (this.#held.length > 0) this.#endRound(target, !hasFailed && acked >= this.#link.refused);
+    if (this.#held.length > 0) this.#releaseRound(target, !hasFailed && acked >= this.#link.refused);
     this.#covers.roundEnded(!hasFailed && acked >= this.#link.refused);
     return acked >= this.#link.refused;
   }
 
   /** With `isWhole`, the leaf has overwritten the events of `target` that have not arrived. */
-  #endRound(target: Clock, isWhole: boolean): void {
+  #releaseRound(target: Clock, isWhole: boolean): void {
     // A batch that was written during the round may have arrived in part.
-    const isOpen = !this.#missingEvents().minus(target).isEmpty;
+    const isOpen = !this.#outstandingEvents().minus(target).isEmpty;
     const isLate = ({ event }: Held): boolean => event !== undefined && !target.has(event.actor, event.n);
     this.#release((batch) => isOpen && batch.some(isLate), isWhole && !isOpen);
-    for (const arrival of this.#held.splice(0)) this.#done(arrival, true);
+    for (const arrival of this.#held) this.#stopHolding(arrival, 'postponed');
+    this.#held = [];
     this.#dots = null;
     this.#hasPostponedDots = false;
   }
 
   /** Judges the held batches in the order of writing, except those that `isKept` selects. With `isWhole`, no more is to come. */
-  #release(isKept: (batch: readonly Held[]) => boolean, isWhole = this.#missingEvents().isEmpty): void {
-    const batches = new Map<string, Held[]>();
-    for (const arrival of withBatchTimes(this.#held).toSorted((a, b) => (a.event?.time ?? 0) - (b.event?.time ?? 0))) {
-      const { event, record } = arrival;
-      const name = event === undefined ? record.path : event.actor + event.time;
-      if (batches.get(name)?.push(arrival) === undefined) batches.set(name, [arrival]);
-    }
-    const isUndone = this.#undoneElsewhere();
-    const uncheckedCount = this.#judge.uncheckedCount;
+  #release(isKept: (batch: readonly Held[]) => boolean, isWhole = this.#outstandingEvents().isEmpty): void {
+    assignBatchTimes(this.#held);
+    const batches = batchesOf(this.#held);
+    const isUndone = this.#waitForRefusalsElsewhere();
+    const uncheckedCountBefore = this.#judge.uncheckedCount;
+    // Once the rules could not judge a batch, all later batches are postponed, because they may depend on that batch.
+    const hasUncheckedBatch = (): boolean => this.#judge.uncheckedCount > uncheckedCountBefore;
+    // The same holds once a batch has to wait behind an earlier batch in `#waiting`.
     let isWaiting = false;
-    let postponed: Entry | undefined;
-    const judged = [...batches.values()].filter((batch) => !isKept(batch) && !isUndone(batch));
-    const isPartial = !isWhole || this.#hasPostponedDots || judged.length < batches.size;
-    const verdictOn = this.#covers.among(judged, () => isPartial || postponed !== undefined);
+    let firstPostponed: Entry | undefined;
+    const judged = batches.filter((batch) => !isKept(batch) && !isUndone(batch));
+    const isPartial = !isWhole || this.#hasPostponedDots || judged.length < batches.length;
+    const verdictOn = this.#covers.among(judged, () => isPartial || firstPostponed !== undefined);
+
     this.#held = [];
-    for (const batch of batches.values()) {
-      if (isKept(batch)) this.#held = this.#held.concat(batch);
-      else {
-        const events = batch.flatMap(({ event }) => event ?? []);
-        isWaiting = this.#waiting.postpones(events, this.#core.engine.clock, isWaiting) || isWaiting;
-        const isPostponed =
-          isWaiting ||
-          this.#judge.uncheckedCount > uncheckedCount ||
-          isUndone(batch) ||
-          !this.#decide(batch, verdictOn);
-        if (!isWaiting && this.#judge.uncheckedCount > uncheckedCount)
-          this.#waiting.beginWith(events, lastMessageOf(batch));
-        if (isPostponed) postponed ??= events[0];
-        for (const arrival of batch) this.#done(arrival, isPostponed);
+    for (const batch of batches) {
+      if (isKept(batch)) {
+        this.#held = this.#held.concat(batch);
+        continue;
       }
+      const events = batch.flatMap(({ event }) => event ?? []);
+      const isQueued = this.#waiting.queueIfBlocked(events, this.#core.engine.clock, isWaiting);
+      if (isQueued) isWaiting = true;
+      const isBlocked = isWaiting || hasUncheckedBatch() || isUndone(batch);
+      const outcome = isBlocked ? 'postponed' : this.#decide(batch, verdictOn);
+      if (!isWaiting && hasUncheckedBatch()) this.#waiting.beginWith(events, lastMessageOf(batch));
+      if (outcome === 'postponed') firstPostponed ??= events[0];
+      for (const arrival of batch) this.#stopHolding(arrival, outcome);
     }
-    if (postponed !== undefined) sendPostponed(this.#core, this.#link, clockOf([postponed]), this.#judge.takeAwaited());
+
+    if (firstPostponed !== undefined) {
+      const awaitedMembers = this.#judge.missingEvents.takeAwaitedMembers();
+      sendPostponed(this.#core, this.#link, clockOf([firstPostponed]), awaitedMembers);
+    }
     if (this.#held.length === 0) this.#dots = null;
-    this.#hasPostponedDots = this.#dots !== null && (this.#hasPostponedDots || postponed !== undefined);
+    this.#hasPostponedDots = this.#dots !== null && (this.#hasPostponedDots || firstPostponed !== undefined);
     // The receiver acknowledges the newest message itself.
     this.#flush(1);
   }
@@ -273,47 +319,52 @@ export class HeldRecords {
   /**
    * ⚑ refusal-whole: another member may have refused a batch, and its corrections may have replaced only part of it on
    * the leaf. So if the leaf forwards corrections, a batch that borders on a missing event waits for that member.
+   * Advances that wait, and returns a test for the batches that must be postponed.
    */
-  #undoneElsewhere(): (batch: readonly Held[]) => boolean {
+  #waitForRefusalsElsewhere(): (batch: readonly Held[]) => boolean {
     const { engine } = this.#core;
-    const missing = this.#missingEvents();
+    const missing = this.#outstandingEvents();
     const isCorrection = ({ record: { path, entries } }: Held): boolean => {
       const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
       return this.#judge.mayBeCorrection({ before: engine.read(path).entries, added });
     };
-    if (missing.isEmpty || !this.#held.some(isCorrection) || !this.#judge.mustWait([], this.#link.peer.ahead))
-      return () => false;
+    if (missing.isEmpty || !this.#held.some(isCorrection)) return () => false;
+    const step = this.#judge.missingEvents.advance([], this.#link.peer.ahead);
+    if (step === 'proceed') return () => false;
     const isAtGap = ({ actor, n }: Dot): boolean => missing.has(actor, n - 1) || missing.has(actor, n + 1);
     return (batch) => batch.some(({ event }) => event !== undefined && isAtGap(event));
   }
 
-  #done({ message, record }: Held, isPostponed: boolean): void {
+  #stopHolding({ message, record }: Held, outcome: Outcome): void {
     this.#countHeld(record, -1);
     message.heldCount--;
-    if (!isPostponed) return;
+    if (outcome === 'decided') return;
     message.isRefused = true;
     this.#link.refused = Math.max(this.#link.refused, message.number);
   }
 
-  /** Joins or reverts one batch. Returns false if it is postponed. */
-  #decide(batch: readonly Held[], verdictOn: VerdictOn): boolean {
-    const verdict = this.#judge.mayAskRules() ? this.#unlessPostponed(verdictOn(batch)) : null;
-    if (verdict === null || (verdict.refusal !== null && !this.#coverSkipped(verdict.batch))) return false;
+  /** Joins or reverts one batch, unless one of the steps postpones the batch. */
+  #decide(batch: readonly Held[], verdictOn: VerdictOn): Outcome {
+    if (this.#judge.admitToRules() === 'postpone') return 'postponed';
+    const verdict = verdictOn(batch);
+    if (verdict === null) return 'postponed';
+    if (this.#scheduleVerdict(verdict) === 'postpone') return 'postponed';
+    if (verdict.refusal !== null) {
+      const isCovered = this.#coverSkipped(verdict.batch);
+      if (!isCovered) return 'postponed';
+    }
     this.#judge.carryOut(verdict);
-    return true;
+    return 'decided';
   }
 
-  /** Returns null if the batch is postponed. */
-  #verdictOn(batch: readonly Arrival[], reason?: string): Verdict | null {
-    return this.#unlessPostponed(this.#judge.verdictOn(batch, reason));
-  }
-
-  #unlessPostponed(verdict: Verdict | null): Verdict | null {
-    if (verdict === null) return null;
-    const isEarly = verdict.refusal !== null && verdict.changed.some(endsChain) && !this.#hasTurn();
-    if (!(this.#judge.isPostponed(verdict, this.#link.peer.ahead) || isEarly)) return verdict;
+  /** Advances the wait for this member's turn and the wait for missing events. The two waits run at the same time. */
+  #scheduleVerdict(verdict: Verdict): NextStep {
+    const refusesReset = verdict.refusal !== null && verdict.changed.some(endsChain);
+    const turnStep = refusesReset ? this.#turns.advance() : 'proceed';
+    const judgeStep = this.#judge.scheduleVerdict(verdict, this.#link.peer.ahead);
+    if (judgeStep === 'proceed' && turnStep === 'proceed') return 'proceed';
     this.#core.count('rules: postponed');
-    return null;
+    return 'postpone';
   }
 
   /**
@@ -336,52 +387,45 @@ export class HeldRecords {
     return true;
   }
 
-  /** The leaf's members go by id. Once one has answered, the others lack its events and wait for them. */
-  #hasTurn(): boolean {
-    const { engine, holders, identity, forwarding } = this.#core;
-    const { monoMs } = this.#parts.now();
-    const { rights, peer } = this.#link;
-    const events = rights?.ownOf(peer.ahead) ?? NOTHING;
-    // A removal without any event must get its turn too.
-    if (this.#turn === null || (!events.isEmpty && engine.clock.contains(this.#turn.events)))
-      this.#turn = { events, sinceMs: monoMs };
-    const earlier = [...holders.listed()].filter(
-      (node) => node < identity.node && forwarding.secondHop?.reaches(this.#link, node),
-    );
-    return monoMs - this.#turn.sinceMs >= REFUSAL_WAIT_MS * Math.min(earlier.length, TURNS_MAX);
-  }
-
-  /** ⚑ dead-last: an allowed removal of dead dots is left to the round, which may still fail. Each key is judged whole. */
-  mayRemove(dead: Clock, isOwn: boolean): boolean {
+  /**
+   * Judges the removal of the `dead` dots as deletes, one whole key at a time, and reverts the refused deletes.
+   * Returns false if a key is postponed. ⚑ dead-last: an allowed removal is left to the round, which may still fail.
+   */
+  judgeRemovals(dead: Clock, isOwn: boolean): boolean {
     const { engine } = this.#core;
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
-    if (paths.size > 0 && !this.#judge.mayAskRules()) return false;
-    // A retry would judge all of them again and get no further. So they share the limit of one batch.
+    if (paths.size > 0 && this.#judge.admitToRules() === 'postpone') return false;
+    // A retry would judge all keys again and get no further. So the keys share the limit of one batch.
     const readsEnd = this.#evaluator.chargedReadCount + READS_MAX;
     const byKey = new Map<string, Path[]>();
     for (const path of paths) {
       const key = nameAt(path, 0);
-      if (byKey.has(key)) byKey.get(key)?.push(path);
-      else byKey.set(key, [path]);
+      const ofKey = byKey.get(key) ?? [];
+      ofKey.push(path);
+      byKey.set(key, ofKey);
     }
-    return [...byKey.values()].every((ofKey) => {
-      const verdict = this.#verdictOn(
+    for (const ofKey of byKey.values()) {
+      const verdict = this.#judge.reachVerdict(
         ofKey.map((path) => ({ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead })),
         this.#evaluator.chargedReadCount < readsEnd ? undefined : UNREAD,
       );
-      if (verdict?.refusal) this.#judge.carryOut({ ...verdict, refusal: { ...verdict.refusal, isForeign: !isOwn } });
-      return verdict !== null;
-    });
+      if (verdict === null) return false;
+      if (this.#scheduleVerdict(verdict) === 'postpone') return false;
+      if (verdict.refusal !== null)
+        this.#judge.carryOut({ ...verdict, refusal: { ...verdict.refusal, isForeign: !isOwn } });
+    }
+    return true;
   }
 
+  /** Acknowledges a message, or queues the acknowledgement behind the messages whose records are held. */
   acknowledge(number: number, isRefused: boolean): void {
     const last = this.#messages.at(-1);
     if (last === undefined) return this.#sendResult(number, isRefused);
     if (last.number === number) last.isRefused ||= isRefused;
     else this.#messages.push({ number, bytes: 0, heldCount: 0, isRefused });
-    if (this.#messages.length > HELD_MESSAGES_MAX) this.#release(() => false);
+    if (this.#messages.length > HELD_MESSAGES_MAX) this.#release(KEEP_NONE);
     this.#flush();
   }
 

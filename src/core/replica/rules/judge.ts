@@ -1,11 +1,13 @@
 /**
  * Decides one batch of a leaf, however it has arrived (gate.ts).
  *
- *     verdictOn ─▶ isPostponed ──no──▶ carryOut: joined, or reverted
+ *     admitToRules ─▶ reachVerdict ─▶ scheduleVerdict ─▶ carryOut: joined, or reverted
+ *
+ * The caller takes these steps in order. Each of the first three steps may postpone the batch.
  *
  * ⚑ refusal-waits: a correction can restore only what this member has. So while the leaf has events of others that are
  * missing here, a batch that is not allowed is *postponed*: its message is refused, and the leaf sends it again later.
- * This also keeps a write that the leaf only forwards from being refused in its name.
+ * This also keeps a write that the leaf only forwards from being refused in its name. See missing-events.ts.
  *
  * A batch is also postponed while the rules' reads have spent the leaf's budget (src/core/sync/rewrite-budget.ts), or
  * if they meet a corrupt record or need an index that is being built.
@@ -17,13 +19,13 @@ import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, join, type SentRecord } from '../../../../crdts/records/record.ts';
 import type { WideContext } from '../../../../crdts/engine/wide-context.ts';
 import type { Grant } from '../../cluster/grants.ts';
-import type { Core, Now } from '../../sync/core.ts';
+import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
 import { lacksCause, partsOf } from './forwarded.ts';
-import type { Inquiries } from './inquiries.ts';
 import { addRepeatedRemovals } from './late-removals.ts';
 import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
+import { MissingEvents, type MissingEventsParts, type NextStep } from './missing-events.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import { awaitsIndex, READS_MAX } from './reader.ts';
 import type { HappenedTakes } from '../../inspect/happened-takes.ts';
@@ -32,18 +34,12 @@ import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
 import { checkLedgers } from './stocks.ts';
 
-/**
- * Events that all members have lost may come again from their leaf, but nothing tells whether that device still exists.
- * So they are given up when none of them has arrived for this long.
- */
-const MISSING_EVENTS_WAIT_MS = 5_000;
-
-const NOTHING = new Clock();
-
 const UNREAD = 'The write rules have read too many records for this batch.';
 
-export const SURPLUS = 'It depends on an earlier change, which was refused.';
+/** The reason that a leaf is given for a write that depends on a refused write. */
+export const DEPENDS_ON_REFUSED = 'It depends on an earlier change, which was refused.';
 
+/** What a judge needs of the write rules and their corrections. rules.ts implements it. */
 export interface RuleEvaluator {
   readonly hasNotes: boolean;
   readonly restores: Pick<Restores, 'accepting'> | null;
@@ -68,29 +64,28 @@ export interface RuleEvaluator {
   originalOf(entry: Entry): Dot | undefined;
 }
 
-export interface JudgeParts {
-  readonly core: Core;
-  readonly now: () => Now;
+export interface JudgeParts extends MissingEventsParts {
   readonly evaluator: RuleEvaluator;
-  readonly inquiries: Inquiries;
-  readonly link: Link;
   readonly receiveHooks: ReceiveHooks;
 }
 
 /** A record of a batch. The leaf's clock moves on, so what it covered on arrival is kept with it. */
 export interface Arrival {
   readonly record: SentRecord;
-  /** The dots that the leaf covered and this member lacked. `covered` has those that this member knew. */
+  /** The dots that the leaf covered and this member lacked. */
   readonly ahead: Clock;
+  /** The dots that the leaf covered and this member knew. */
   readonly covered: DotSet;
   /** Set if `ahead` is too wide to copy for each record of the message. */
   readonly wide?: WideContext | null;
 }
 
 export interface Verdict {
+  /** Every record that arrived for the batch. */
   readonly all: readonly Arrival[];
   /** Those of `all` that change a record. */
   readonly batch: readonly Arrival[];
+  /** Each affected record before and after the batch, as the rules see it. */
   readonly changed: readonly Change[];
   /** Null if the batch is allowed. */
   readonly refusal: Refusal | null;
@@ -99,22 +94,14 @@ export interface Verdict {
 export class Judge {
   /** How often a batch was postponed because the rules could not judge it. */
   uncheckedCount = 0;
+  /** The wait for events of other nodes that the leaf has and this member lacks. */
+  readonly missingEvents: MissingEvents;
   readonly #parts: JudgeParts;
   readonly #core: Core;
   readonly #link: Link;
   readonly #evaluator: RuleEvaluator;
+  /** Captures records before a join, so that corrections can follow what the join removes. */
   readonly #preJoinStates: PreJoinStates;
-  /** What the leaf had and this member lacked when a batch was first postponed, and the leaf's events at that time. */
-  #wait: {
-    readonly awaited: Clock;
-    readonly events: Clock;
-    readonly inquiry: number;
-  } | null = null;
-  /** How many of the awaited events are missing, and since when. */
-  #progress = { count: 0, sinceMs: 0 };
-  #awaitedMembers: string[] = [];
-  /** Whether all members were found to lack the awaited events. */
-  #isAnswered = false;
 
   constructor(parts: JudgeParts, preJoinStates: PreJoinStates) {
     this.#parts = parts;
@@ -122,6 +109,7 @@ export class Judge {
     this.#link = parts.link;
     this.#evaluator = parts.evaluator;
     this.#preJoinStates = preJoinStates;
+    this.missingEvents = new MissingEvents(parts);
   }
 
   get #token(): Grant | null {
@@ -132,39 +120,26 @@ export class Judge {
     return this.#link.rights !== null && this.#evaluator.applyTo(this.#token);
   }
 
-  mayAskRules(): boolean {
-    if (this.#link.rewrites?.allowsRules() !== false) return true;
+  /** Postpones a batch, and counts that, if the rules have spent the leaf's budget of reads. */
+  admitToRules(): NextStep {
+    if (this.#link.rewrites?.allowsRules() !== false) return 'proceed';
     this.#core.count('refused: rules read too much');
     this.uncheckedCount++;
-    return false;
+    return 'postpone';
   }
 
-  /** With `reason`, the batch is refused without asking the rules. Returns null if the rules cannot judge it yet. */
-  verdictOn(all: readonly Arrival[], reason?: string): Verdict | null {
-    const { engine } = this.#core;
+  /**
+   * Announces the records to the receive hooks, runs the rules, and charges their reads to the leaf. Joins nothing.
+   * With `reason`, the batch is refused without asking the rules. Returns null if the rules cannot judge the batch yet.
+   */
+  reachVerdict(all: readonly Arrival[], reason?: string): Verdict | null {
     this.#parts.receiveHooks.arriving(all.map(({ record }) => record));
-    const changes = new Map<Path, Change>();
-    const batch = all.filter(({ record: { path, entries, isPartial }, ahead, covered }) => {
-      const row = engine.read(path);
-      const earlier = changes.get(path);
-      const seen = earlier?.after ?? row.entries;
-      const after = join(
-        seen,
-        entries,
-        engine.clock,
-        engine.coverage(row, path),
-        isPartial ? covered : either(ahead, covered),
-      );
-      const before = earlier?.before ?? seen;
-      if (after !== seen) changes.set(path, { path, before, after, added: except(after, before) });
-      // A record that changes nothing must not leave causal context, which would remove values that arrive later.
-      return after !== seen;
-    });
+    const { batch, changes } = this.#previewJoin(all);
     const records = batch.map(({ record }) => record);
     addRepeatedRemovals(this.#core, this.#link.info?.node ?? '', records, changes);
-    const changed = this.#followed([...changes.values()], batch);
+    const changed = this.#withReissues([...changes.values()], batch);
     try {
-      return { all, batch, changed, refusal: this.#refusalOf(changed, batch, reason) };
+      return { all, batch, changed, refusal: this.#runChecks(changed, batch, reason) };
     } catch (error) {
       if (!isCorruptionError(error) && !awaitsIndex(error)) throw error;
       // The record is repaired or the index is built meanwhile, and the leaf sends the batch again.
@@ -174,13 +149,40 @@ export class Judge {
     }
   }
 
-  /** Whether the verdict may not be carried out yet. `lacking` is as for `mustWait`. */
-  isPostponed({ changed, refusal }: Verdict, lacking: Clock): boolean {
+  /** Returns what joining `all` would change, and the arrivals that cause those changes. */
+  #previewJoin(all: readonly Arrival[]): { batch: Arrival[]; changes: Map<Path, Change> } {
+    const { engine } = this.#core;
+    const batch: Arrival[] = [];
+    const changes = new Map<Path, Change>();
+    for (const arrival of all) {
+      const { path, entries, isPartial } = arrival.record;
+      const row = engine.read(path);
+      // If a path arrives twice, the second record is joined with the result of the first.
+      const earlier = changes.get(path);
+      const current = earlier?.after ?? row.entries;
+      const leafCoverage = isPartial ? arrival.covered : coverageOf(arrival);
+      const after = join(current, entries, engine.clock, engine.coverage(row, path), leafCoverage);
+      // A record that changes nothing must not leave causal context, which would remove values that arrive later.
+      if (after === current) continue;
+      const before = earlier?.before ?? current;
+      changes.set(path, { path, before, after, added: except(after, before) });
+      batch.push(arrival);
+    }
+    return { batch, changes };
+  }
+
+  /**
+   * Decides whether the verdict is carried out now. If missing events could matter to the verdict, this advances the wait
+   * for them, which may send messages. `lacking` is what the leaf had seen and this member lacked.
+   */
+  scheduleVerdict({ changed, refusal }: Verdict, lacking: Clock): NextStep {
     const isUnclear = (change: Change): boolean =>
       this.mayBeCorrection(change) || this.#evaluator.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
     const mayWait = refusal !== null || this.#evaluator.mayBeEarly(changed) || changed.some(isUnclear);
-    const isCrowded = refusal !== null && !this.#evaluator.mayRefuse(this.#link);
-    return (mayWait && this.mustWait(changed, lacking)) || isCrowded;
+    const lacksRoomForNotice = refusal !== null && !this.#evaluator.mayRefuse(this.#link);
+    // The wait advances even if the lack of room postpones the batch anyway.
+    const step = mayWait ? this.missingEvents.advance(changed, lacking) : 'proceed';
+    return lacksRoomForNotice ? 'postpone' : step;
   }
 
   /** Joins or reverts the batch. */
@@ -213,7 +215,8 @@ export class Judge {
     );
   }
 
-  #refusalOf(changes: readonly Change[], batch: readonly Arrival[], reason: string | undefined): Refusal | null {
+  /** Returns the first refusal: for `reason`, for forged additions, by a ledger, or by the rules. */
+  #runChecks(changes: readonly Change[], batch: readonly Arrival[], reason: string | undefined): Refusal | null {
     const path = changes[0]?.path;
     if (path === undefined) return null;
     if (reason !== undefined) return { path, key: nameAt(path, 0), reason };
@@ -229,6 +232,7 @@ export class Judge {
     }
   }
 
+  /** Returns a change that names or resets additions to a counter that the leaf cannot have seen. */
   #forgedAmong(changes: readonly Change[], batch: readonly Arrival[]): Change | undefined {
     const { engine, identity } = this.#core;
     const aheads = new Map(batch.map(({ record, ahead }) => [record.path, ahead]));
@@ -239,6 +243,10 @@ export class Judge {
     });
   }
 
+  /**
+   * Runs the rules on each part of the batch in turn (forwarded.ts). A later part is refused once `chargedReadCount`
+   * has reached `readsEnd`.
+   */
   #evaluateParts(changes: readonly Change[], readsEnd: number): Refusal | null {
     const { info, rewrites } = this.#link;
     let earlier: readonly Change[] = [];
@@ -255,7 +263,7 @@ export class Judge {
   }
 
   /** Adds to each change the reissues that it would remove. If it is refused, they are reissued again, in its name. */
-  #followed(changes: Change[], batch: readonly Arrival[]): Change[] {
+  #withReissues(changes: Change[], batch: readonly Arrival[]): Change[] {
     if (!this.#evaluator.hasNotes) return changes;
     const stateOf = this.#preJoinStates.among(batch, coverageOf);
     const preJoinStates = new Map(batch.map((arrival) => [arrival.record.path, stateOf(arrival)]));
@@ -265,46 +273,14 @@ export class Judge {
     });
   }
 
-  /** A leaf forwards another member's correction without its note, so that member had better deliver it. */
+  /**
+   * Whether the change may be another member's correction. A leaf forwards a correction without its note, so it is
+   * better to wait until that member delivers both.
+   */
   mayBeCorrection({ before, added }: Pick<Change, 'before' | 'added'>): boolean {
     const { identity } = this.#core;
     const latest = before.reduce((most, { time }) => Math.max(most, time), CORRECTION_TIME);
     return added.some(({ actor, time }) => identity.nodeOf(actor) !== this.#link.info?.node && time <= latest);
-  }
-
-  /** `lacking` is what the leaf had seen and this member lacked. An upload leaves out the leaf's unsent events. */
-  mustWait(changes: readonly Change[], lacking: Clock): boolean {
-    const { engine } = this.#core;
-    const { inquiries } = this.#parts;
-    const { monoMs } = this.#parts.now();
-    const own = this.#link.rights?.ownOf(this.#link.peer.ahead) ?? NOTHING;
-    const missing = lacking.minus(own).minus(engine.clock);
-    if (missing.isEmpty) return false;
-    // A leaf of a busy cluster may always be ahead, but an event has replaced only what the leaf had seen before it.
-    const earlier = this.#wait;
-    const isOld = ({ added }: Change): boolean =>
-      added.length > 0 && added.every(({ actor, n }) => earlier?.events.has(actor, n));
-    const isNew = ({ actor, n }: Dot): boolean => own.has(actor, n) && !earlier?.events.has(actor, n);
-    if (earlier === null || (engine.clock.contains(earlier.awaited) && !(changes.length > 0 && changes.every(isOld)))) {
-      this.#wait = { awaited: missing, events: own, inquiry: inquiries.begin() };
-      this.#progress.count = 0;
-    }
-    // An answer says nothing about the events that the leaf has got since the question.
-    else if (!earlier.awaited.contains(missing) && changes.some(({ added }) => added.some(isNew)) && this.#isAnswered)
-      this.#wait = { awaited: missing, events: own, inquiry: inquiries.begin() };
-    const { awaited, inquiry } = this.#wait as NonNullable<typeof earlier>;
-    const count = awaited.minus(engine.clock).dotCount;
-    if (count === 0) return false;
-    if (count !== this.#progress.count) this.#progress = { count, sinceMs: monoMs };
-    const { sinceMs } = this.#progress;
-    this.#awaitedMembers = inquiries.possibleHolders(missing, inquiry);
-    this.#isAnswered = this.#awaitedMembers.length === 0;
-    return monoMs - sinceMs < MISSING_EVENTS_WAIT_MS || this.#awaitedMembers.length > 0;
-  }
-
-  /** Returns the members that `mustWait` has waited for since the last call. */
-  takeAwaited(): string[] {
-    return this.#awaitedMembers.splice(0);
   }
 }
 

@@ -29,7 +29,7 @@ import { DocumentBarriers } from './document-barriers.ts';
 import { LinkGate } from './gate.ts';
 import type { HeldRecords } from './held-records.ts';
 import { Inquiries } from './inquiries.ts';
-import { SURPLUS } from './judge.ts';
+import { DEPENDS_ON_REFUSED } from './judge.ts';
 import { isNote, isSameDot, Notes, type Write } from './notes.ts';
 import { repeatedRemoval } from './late-removals.ts';
 import { Notices } from './notices.ts';
@@ -352,7 +352,7 @@ export class Rules {
   /** A leaf that sends records instead of batches cannot mark the undo of a refused write (upload/dependencies.ts). */
   #checkUndos(changes: readonly Change[]): Refusal | null {
     const path = this.hasNotes ? changes.find((change) => this.#counters.cancelsRefused(change))?.path : undefined;
-    return path === undefined ? null : { path, key: nameAt(path, 0), reason: SURPLUS };
+    return path === undefined ? null : { path, key: nameAt(path, 0), reason: DEPENDS_ON_REFUSED };
   }
 
   /** A deadline makes the members delete the key, so it would get around each rule that protects a part of that key. */

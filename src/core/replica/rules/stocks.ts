@@ -148,8 +148,9 @@ function byStock(changes: readonly Change[]): Map<Path, { change: Change; line: 
   for (const change of changes) {
     const record = stockRecordAt(change.path);
     if (record === null) continue;
-    const item = { change, line: record.line };
-    if (stocks.get(record.map)?.push(item) === undefined) stocks.set(record.map, [item]);
+    const items = stocks.get(record.map) ?? [];
+    items.push({ change, line: record.line });
+    stocks.set(record.map, items);
   }
   return stocks;
 }

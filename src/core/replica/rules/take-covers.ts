@@ -49,9 +49,9 @@ export class TakeCovers {
     let position = 0;
     return (batch) => {
       position = batches.indexOf(batch, position);
-      const alone = this.#judge.verdictOn(batch);
+      const alone = this.#judge.reachVerdict(batch);
       if (stockLackingCover(alone?.refusal) === null) return alone;
-      if (budget <= 0) return this.#postpones() ? null : alone;
+      if (budget <= 0) return this.#tryPostpone() ? null : alone;
       covers ??= coversIn(batches, this.#parts.link.info?.node ?? '');
       const together = new Set([position]);
       // A covering batch may take from another stock, and need a cover itself.
@@ -64,14 +64,14 @@ export class TakeCovers {
         if (added.length === 0 || budget <= 0) break;
         const all = [...together].sort((a, b) => a - b).flatMap((at) => batches[at] ?? []);
         budget -= all.length;
-        verdict = this.#judge.verdictOn(all);
+        verdict = this.#judge.reachVerdict(all);
         if (verdict === null || verdict.refusal === null) return verdict;
       }
-      return (together.size > 1 || mayLack()) && this.#postpones() ? null : alone;
+      return (together.size > 1 || mayLack()) && this.#tryPostpone() ? null : alone;
     };
   }
 
-  #postpones(): boolean {
+  #tryPostpone(): boolean {
     if (this.#parts.now().monoMs - this.#sinceMs >= COVER_WAIT_MS) return false;
     this.#parts.core.count('rules: postponed');
     this.#hasPostponed = true;

@@ -33,7 +33,7 @@ export class WaitingBatches {
   }
 
   /** Returns true, and remembers the batch, if it must wait for an earlier one. With `isForced`, it also waits again. */
-  postpones(events: readonly Event[], clock: DotSet, isForced: boolean): boolean {
+  queueIfBlocked(events: readonly Event[], clock: DotSet, isForced: boolean): boolean {
     const waiting = this.#events;
     while (waiting[0] !== undefined && clock.has(waiting[0].actor, waiting[0].n)) waiting.shift();
     const [event] = events;

@@ -3,7 +3,7 @@
  * format of `writeRecords`.
  *
  *     head      8 × its number of records + flags, [its actor], the gap before its first event, its number of events
- *     flags     1: it is split, 2: its actor differs from that of the batch before, 4: it is surplus
+ *     flags     1: it is split, 2: its actor differs from that of the batch before, 4: it depends on a refused write
  *
  * A path that an earlier record of the message has is written as the byte 0xff and that record's distance. The payload of
  * the first dot is then a difference from the first payload of that record. A keystroke thus takes about 30 bytes.
@@ -24,7 +24,7 @@ const COPIED_BYTES_MAX = 16 * 2 ** 20;
 
 const IS_SPLIT = 1;
 const HAS_ACTOR = 2;
-const IS_SURPLUS = 4;
+const DEPENDS_ON_REFUSED = 4;
 const REPEATED = '\xff';
 
 /** The events `from`–`to` of one actor, as the records that they left. It may stand for several successive batches. */
@@ -35,7 +35,7 @@ export interface Batch {
   /** The records of some events are missing, because the leaf's token has stopped allowing them. */
   readonly isSplit: boolean;
   /** It depends on a batch that was handed back (dependencies.ts), so the member refuses it too. */
-  readonly isSurplus?: true;
+  readonly dependsOnRefused?: true;
   readonly records: readonly SentRecord[];
 }
 
@@ -97,9 +97,10 @@ export class BatchWriter {
     const [heads, records] = [new Writer(), new Writer()];
     let last: Batch | undefined;
     for (const batch of this.batches) {
-      const { actor, from, to, isSplit, isSurplus } = batch;
+      const { actor, from, to, isSplit, dependsOnRefused } = batch;
       const end = actor === last?.actor ? last.to : null;
-      const flags = (isSplit ? IS_SPLIT : 0) + (end === null ? HAS_ACTOR : 0) + (isSurplus ? IS_SURPLUS : 0);
+      const flags =
+        (isSplit ? IS_SPLIT : 0) + (end === null ? HAS_ACTOR : 0) + (dependsOnRefused ? DEPENDS_ON_REFUSED : 0);
       heads.varint(8 * batch.records.length + flags);
       if (end === null) heads.byteString(actor);
       heads.varint(from - (end ?? 0) - 1);
@@ -147,7 +148,7 @@ export function readBatches(packed: Packed): Unpacked {
     refuseUnless(from <= to && to < NUMBERS_END, 'an upload');
     const own = records.slice(first, (first += Math.floor(head / 8)));
     const batch = { actor: last.actor, from, to, isSplit: head % 2 === IS_SPLIT, records: own };
-    batches.push(head % 8 >= IS_SURPLUS ? { ...batch, isSurplus: true } : batch);
+    batches.push(head % 8 >= DEPENDS_ON_REFUSED ? { ...batch, dependsOnRefused: true } : batch);
   }
   refuseUnless(first === records.length, 'an upload');
   return { batches, copiedBytes, shortened };

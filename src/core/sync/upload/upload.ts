@@ -201,7 +201,7 @@ export class Upload {
         const checked = this.#afterValidation(batch, writer);
         if (checked === null && writer.batches.length === 0) return false;
         if (checked === null || !this.#mayFollow(writer.batches.at(-1), batch) || !writer.add(checked)) break;
-        this.#hasMarked ||= checked.isSplit || checked.isSurplus === true;
+        this.#hasMarked ||= checked.isSplit || checked.dependsOnRefused === true;
       }
       position = reader.position;
       if (typeof batch === 'string') break;
@@ -224,14 +224,14 @@ export class Upload {
     const first = { actor: batch.actor, n: batch.from };
     const earlier = history.dependencies.of(first)?.earlier;
     if (earlier === undefined) return batch;
-    if (outcomes.isHandedBack(earlier)) return { ...batch, isSurplus: true };
+    if (outcomes.isHandedBack(earlier)) return { ...batch, dependsOnRefused: true };
     const isLacking = !peer.contains(earlier);
     const mayRefuse = info?.appliesRules === true || this.#hasMarked;
     if (mayRefuse && isLacking && (writer.batches.length > 0 || !this.#outbox.isEmpty)) return null;
     if (outcomes.awaitsRefusal(info?.node ?? '')) return null;
     // A write-off needs the later batches to arrive, so this one cannot wait for that outcome.
     const isWithheld = isLacking && [...dotsOf(earlier)].some((dot) => this.#isWithheld(dot));
-    return isWithheld ? { ...batch, isSurplus: true } : batch;
+    return isWithheld ? { ...batch, dependsOnRefused: true } : batch;
   }
 
   #isWithheld(dot: Dot): boolean {
