@@ -5,11 +5,11 @@
 import type { Path } from '../../../crdts/encoding/path.ts';
 import { isHappened, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { Refusal } from '../../core/quorum/operations.ts';
-import type { Keeper } from '../../core/replica/stock/keeper.ts';
+import type { ShareKeeper } from '../../core/replica/stock/keeper.ts';
 import type { Intent } from './intent.ts';
 
 /** Returns undefined if the share covers the order. */
-export function shortageOf(intents: readonly Intent[], keeper: Keeper): Refusal | undefined {
+export function shortageOf(intents: readonly Intent[], keeper: ShareKeeper): Refusal | undefined {
   const { holder } = keeper;
   const spent = new Map<string, { readonly map: Path; readonly generation: number; amount: number }>();
   for (const intent of intents) {

@@ -53,7 +53,7 @@ import { Roster } from './members/roster.ts';
 import type { SpaceHooks } from './space-hooks.ts';
 import { Status } from './status.ts';
 import { Writing } from './writing.ts';
-import { Keeper } from './stock/keeper.ts';
+import { ShareKeeper } from './stock/keeper.ts';
 
 const PACE: Pace = {
   roundDelayMs: 150,
@@ -188,7 +188,7 @@ export class Components extends Inputs {
     touched: this.touched,
   });
   readonly reach: Reach = new Reach(this.core, this.holding);
-  readonly stocks: Keeper = new Keeper({
+  readonly stocks: ShareKeeper = new ShareKeeper({
     core: this.core,
     now: () => this.now,
     ensureActor: this.#ensureActor,

@@ -61,7 +61,7 @@ import type { Removals } from './data/removals.ts';
 import type { Rules } from './rules/rules.ts';
 import type { ClockTrouble, WallClock } from './checks/wall-clock.ts';
 import type { Duplicates } from './retries/duplicates.ts';
-import type { Keeper } from './stock/keeper.ts';
+import type { ShareKeeper } from './stock/keeper.ts';
 import type { StockStatus } from './stock/reviews.ts';
 
 export type IsUnread = (replica: Pick<Core, 'engine' | 'bases'>, tombstone: Dot, nowMs: number) => boolean;
@@ -271,7 +271,7 @@ export interface ReplicaData {
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
   /** This replica's shares of stocks. */
-  readonly stocks: Keeper;
+  readonly stocks: ShareKeeper;
   /** Reverts the writes that two members have applied. Undefined on a leaf. */
   readonly duplicates: Duplicates | undefined;
   /** Throws `OutsideInterests` or `NotPermitted` if a write at this path would. */

@@ -48,7 +48,7 @@ import { holdersOf, seenHere, sessionClock } from './members/seen.ts';
 import type { SpaceHooks } from './space-hooks.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 import type { WriterIds } from './leaves/writer-ids.ts';
-import type { Keeper } from './stock/keeper.ts';
+import type { ShareKeeper } from './stock/keeper.ts';
 
 export class Replica implements ReplicaCore {
   readonly admin: NodeOperations;
@@ -64,7 +64,7 @@ export class Replica implements ReplicaCore {
   readonly refusals: RefusalInbox | null;
   readonly outcomes: Outcomes | undefined;
   readonly history: History | null;
-  readonly stocks: Keeper;
+  readonly stocks: ShareKeeper;
   readonly duplicates: Duplicates | undefined;
   /** Undefined on a leaf. */
   readonly trashNotes: TrashNotes | undefined;

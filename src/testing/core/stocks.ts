@@ -15,7 +15,7 @@ import { StockHandle } from '../../../crdts/stocks/stock.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import type { Replica } from '../../core/replica/replica.ts';
-import type { Keeper } from '../../core/replica/stock/keeper.ts';
+import type { ShareKeeper } from '../../core/replica/stock/keeper.ts';
 import { failure } from '../kit/failure.ts';
 import type { Disasters } from './disasters.ts';
 import { hasDurable } from './disk-clocks.ts';
@@ -48,7 +48,7 @@ interface Wait {
 }
 
 const mapOf = (at: string): Path => typed(prefixOf(at), 'map');
-const keeperOf = ({ core }: SimulatedNode): Keeper => (core as Replica).stocks;
+const keeperOf = ({ core }: SimulatedNode): ShareKeeper => (core as Replica).stocks;
 
 export class Stocks {
   readonly counts = new Map<string, number>();
@@ -274,7 +274,7 @@ export class Stocks {
     for (const [id, wait] of this.#waits) if (wait.node === node) this.#waits.delete(id);
   }
 
-  #withKeeper(node: SimulatedNode, work: (keeper: Keeper) => void): void {
+  #withKeeper(node: SimulatedNode, work: (keeper: ShareKeeper) => void): void {
     this.#processes.call(node, (now) => (node.core as Replica).withStocks(now, () => work(keeperOf(node))));
     this.#processes.after(node);
   }

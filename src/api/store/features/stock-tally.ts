@@ -15,7 +15,7 @@
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
-import type { Keeper } from '../../../core/replica/stock/keeper.ts';
+import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
 import type { StockStatus } from '../../../core/replica/stock/reviews.ts';
 import { readChecksummed, withChecksum } from '../../../core/sync/checksummed.ts';
 import type { Node } from '../../../runtime/node/node.ts';
@@ -46,7 +46,7 @@ export class StockTally {
   }
 
   /** Updates the counts of a loaded space from the keeper of its stocks. Writes only if a count has changed. */
-  note(space: string, { status, isHandingOver: isReviewing }: Keeper): void {
+  note(space: string, { status, isHandingOver: isReviewing }: ShareKeeper): void {
     const remembered = this.#bySpace.get(space);
     const isUnchanged = COUNTS.every((name) => remembered?.[name] === status?.[name]);
     if (isUnchanged) return;

@@ -5,7 +5,7 @@ import type { ReserveOptions } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
-import type { Keeper } from '../../../core/replica/stock/keeper.ts';
+import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
 import type { Need } from '../../../core/replica/stock/wants.ts';
 import { check, checkWait } from '../../../platform/system/checks.ts';
 import { Waiters } from '../../../platform/system/waiters.ts';
@@ -20,7 +20,7 @@ const ANSWER_MS = 1_500;
 
 export interface LocalStocksParts {
   readonly node: Node;
-  readonly keeper: Keeper;
+  readonly keeper: ShareKeeper;
   /** Whether reads under this prefix show what the replica has. */
   readonly isPlain: (prefix: Path) => boolean;
   readonly isRepeated: (operationId: string) => boolean;
@@ -32,7 +32,7 @@ export interface LocalStocksParts {
 type Check = () => boolean | HearsayError;
 
 export class LocalStocks implements SpaceStocks {
-  readonly keeper: Keeper;
+  readonly keeper: ShareKeeper;
   readonly #parts: LocalStocksParts;
   readonly #node: Node;
   readonly #waiters = new Waiters<Check, true | HearsayError>();

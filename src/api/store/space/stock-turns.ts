@@ -4,14 +4,14 @@
  * member has what the others had.
  */
 import { hasCode, type HearsayError } from '../../../../crdts/errors/error.ts';
-import type { Keeper } from '../../../core/replica/stock/keeper.ts';
+import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
 import { TURN } from '../../../core/replica/stock/reclaims.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 
 /** See local-stocks.ts. */
 interface Stocks {
-  readonly keeper: Keeper;
+  readonly keeper: ShareKeeper;
   until(check: () => boolean | HearsayError, signal: AbortSignal): Promise<void>;
 }
 

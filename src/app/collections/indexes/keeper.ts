@@ -32,7 +32,7 @@ export interface KeeperHost {
   readonly wake: () => void;
 }
 
-export class Keeper {
+export class IndexKeeper {
   readonly #layout: Layout;
   readonly #engine: Engine;
   readonly #sets: IndexSets;

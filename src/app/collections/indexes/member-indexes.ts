@@ -15,7 +15,7 @@ import type { Definition } from '../schema/definition.ts';
 import type { QueryPlan } from '../queries/query-plan.ts';
 import type { ValidRow } from '../queries/row-list.ts';
 import { SETS_MAX } from './catalog.ts';
-import type { Keeper } from './keeper.ts';
+import type { IndexKeeper } from './keeper.ts';
 import { idOfName, Layout } from './layout.ts';
 import { wayOf } from './search.ts';
 import { CorruptIndex, type StoredSet } from './stored-set.ts';
@@ -60,7 +60,7 @@ export class MemberIndexes implements IndexesFeature {
   /** The collections of the rules that have no rows so far. */
   readonly #empty: Set<Layout>;
   /** The keepers that `prepare` has not seen yet. */
-  readonly #new: Keeper[] = [];
+  readonly #new: IndexKeeper[] = [];
   #askedCount = 0;
   #upkeep: Upkeep | undefined;
 
@@ -86,7 +86,7 @@ export class MemberIndexes implements IndexesFeature {
     this.#upkeep?.stop();
   }
 
-  #keep(layout: Layout): Keeper | undefined {
+  #keep(layout: Layout): IndexKeeper | undefined {
     this.#empty.delete(layout);
     const upkeep = (this.#upkeep ??= upkeepIn(this.#space));
     upkeep.add(layout);
@@ -117,7 +117,7 @@ export class MemberIndexes implements IndexesFeature {
     return stored && unindexed ? { layout, stored, unindexed } : 'later';
   }
 
-  #keeperOf(definition: Definition): Keeper | undefined {
+  #keeperOf(definition: Definition): IndexKeeper | undefined {
     const known = layouts.get(definition);
     const keeper = known && this.#upkeep?.keeperOf(known);
     if (keeper !== undefined || !this.hasMoreRecords(keysPrefix(`${definition.name}/`), SMALL_RECORDS)) return keeper;

@@ -8,7 +8,7 @@ import type { IndexedSpace, Observed, SpaceContext } from '../../../api/store/sp
 import { soon } from '../../../platform/system/timers.ts';
 import { hostOf, type Source } from '../../live/source.ts';
 import { SETS_MAX, sweep, today } from './catalog.ts';
-import { Keeper, type KeeperHost } from './keeper.ts';
+import { IndexKeeper, type KeeperHost } from './keeper.ts';
 import type { Layout } from './layout.ts';
 import { throughStalls } from '../../../platform/system/stalled-waits.ts';
 
@@ -34,7 +34,7 @@ const keyOf = ({ prefix, signature }: Layout): string => `${signature} ${prefix}
 export class Upkeep {
   readonly #space: IndexedSpace;
   readonly #layouts = new Map<string, Layout>();
-  readonly #keepers = new Map<string, Keeper>();
+  readonly #keepers = new Map<string, IndexKeeper>();
   /** The replica that the keepers belong to. */
   #replica: Observed | undefined;
   /** Called once, when no work is left. */
@@ -88,7 +88,7 @@ export class Upkeep {
   }
 
   /** Returns undefined in a follower tab. */
-  keeperOf(layout: Layout): Keeper | undefined {
+  keeperOf(layout: Layout): IndexKeeper | undefined {
     this.#attach();
     return this.#keepers.get(keyOf(layout));
   }
@@ -117,7 +117,7 @@ export class Upkeep {
     if (replica === undefined || this.#keepers.size === this.#layouts.size) return replica;
     try {
       for (const [key, layout] of this.#layouts)
-        if (!this.#keepers.has(key)) this.#keepers.set(key, new Keeper(layout, replica, this.#host));
+        if (!this.#keepers.has(key)) this.#keepers.set(key, new IndexKeeper(layout, replica, this.#host));
     } catch {
       // The storage is closed or has failed. Whoever reads it next gets the error.
     }

@@ -31,7 +31,7 @@ export interface KeeperParts extends SharesParts {
   readonly ensureActor: () => void;
 }
 
-export class Keeper {
+export class ShareKeeper {
   readonly wants: Wants;
   readonly reclaims: Reclaims;
   readonly #parts: KeeperParts;

@@ -18,7 +18,7 @@ import {
   set,
   startsWith,
 } from '../../../../src/app/collections/index.ts';
-import { Keeper } from '../../../../src/app/collections/indexes/keeper.ts';
+import { IndexKeeper } from '../../../../src/app/collections/indexes/keeper.ts';
 import { Layout } from '../../../../src/app/collections/indexes/layout.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import {
@@ -182,7 +182,7 @@ test('a write waits while the index of a large collection is built', async () =>
   const first = await openMember({ dir });
   await fill(first, 1_500);
   await first.close();
-  const step = vi.spyOn(Keeper.prototype, 'step').mockReturnValue(false);
+  const step = vi.spyOn(IndexKeeper.prototype, 'step').mockReturnValue(false);
   const reads: number[] = [];
   const member = await openMember({ dir, validate: uniqueSlugs(reads) });
   const remote = collection(clientOf(member), plain);
@@ -214,7 +214,7 @@ test('a named space gets its indexes with its first row, keeps them when it is u
   await remote.insert({ slug: 'x' });
   await team.close();
   await until(() => member.spaces.placement().local.loaded === 0);
-  const step = vi.spyOn(Keeper.prototype, 'step');
+  const step = vi.spyOn(IndexKeeper.prototype, 'step');
   await expect(remote.insert({ slug: 's7' })).rejects.toMatchObject({ code: 'WriteRefused' });
   expect(step.mock.results.filter(({ value }) => value)).toEqual([]);
   step.mockRestore();
