@@ -536,7 +536,7 @@ function changeOnce(call: Call, writer: Writer, plan: Plan): Change {
       throw error;
     const type = call.query.text<AskedType>('type');
     const place = placeAt(writer.places, addressOf(call));
-    // Uses private members, because no handle method queues a write that is known to fail.
+    // Works on records, because no handle method queues a write that is known to fail.
     return { type, place, written: writer.host.write([new Refusal(Place.prefixOf(place), error)]) };
   }
 }
