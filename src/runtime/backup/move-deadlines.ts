@@ -15,8 +15,9 @@ import type { Edit } from '../../../crdts/records/records.ts';
 import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { RECEIPT_MS, receiptPathOf, type SourceRecord } from './move-plan.ts';
 
-const hasDeadline = (host: Host<unknown>, key: Path): boolean =>
-  (deadlineOf((path) => host.entries(path), key)?.atMs ?? 0) > host.nowMs();
+/** Returns 0 if the key has no deadline. */
+const deadlineMsOf = (host: Host<unknown>, key: Path): number =>
+  deadlineOf((path) => host.entries(path), key)?.atMs ?? 0;
 
 export class DeadlineMoves {
   readonly #source: Host<unknown>;
@@ -43,14 +44,16 @@ export class DeadlineMoves {
     for (const [key, targetKey] of keys) {
       // The values of an expired key must not pass for copies, and a copied deadline must not bring them back.
       new DeadlineHost(target, targetKey).removeExpired();
-      if (!hasDeadline(this.#source, key) && !hasDeadline(target, targetKey)) continue;
+      const deadlineMs = Math.max(deadlineMsOf(this.#source, key), deadlineMsOf(target, targetKey));
+      if (deadlineMs <= target.nowMs()) continue;
       const note = receiptPathOf(key, targetKey);
       if (new Place(target, targetKey).has() && !hasLiveEntry(target.entries(note), target.nowMs())) {
         this.#contested.add(key);
         continue;
       }
       this.#notes.set(key, note);
-      this.#write([setRegister(note, true, target.nowMs() + RECEIPT_MS)]);
+      // If the move is never resumed, the note must not apply to a later key of that name.
+      this.#write([setRegister(note, true, Math.min(deadlineMs, target.nowMs() + RECEIPT_MS))]);
     }
   }
 
@@ -62,7 +65,7 @@ export class DeadlineMoves {
   /** Call once the step has deleted its records from the source. */
   end(): void {
     for (const [key, note] of this.#notes) {
-      const isMoved = !new Place(this.#source, key).has() && !hasDeadline(this.#source, key);
+      const isMoved = !new Place(this.#source, key).has() && deadlineMsOf(this.#source, key) <= this.#source.nowMs();
       if (isMoved) this.#write([removeRecord(note)]);
     }
   }

@@ -274,6 +274,8 @@ export class Undelete {
     const [winner, ...losers] = rivals(entries, 0) as [Entry, ...Entry[]];
     const file = fileIn(path, winner);
     const expires = expiryOf(entries);
+    // The key may have expired while earlier files were sent.
+    if (!copyFilter((each) => this.#source.entries(each), Date.now())(path, entries)) return;
     // Describing the file replaces its key's deadline, so that is written again.
     const deadlineMs = deadlineOf((each) => this.#source.entries(each), keyPrefixOf(path))?.atMs ?? 0;
     const deadline = deadlineMs > Date.now() ? [turnOn(deadlinePath(keyPrefixOf(path)), deadlineMs)] : [];
