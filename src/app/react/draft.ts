@@ -7,7 +7,7 @@
  *     the draft is       it is shown
  *     being typed        until a pause, or the end of an IME composition. Remote changes and refusals do not interrupt
  *     saved              until the input loses the focus, or the stored value changes
- *     invalid            until the stored value changes while the input does not have the focus
+ *     invalid            until the user changes it. It is stored nowhere else, so a remote change leaves it
  *     refused, withheld  until the refusal is dismissed, or the stored value changes again
  *
  * Any other write of this tab to the field, such as an undo, ends the draft at once.
@@ -34,7 +34,7 @@ export interface Shown {
 
 interface Entry extends Shown {
   /** The stored value when the draft was made. */
-  stored: unknown;
+  readonly stored: unknown;
   /** The refusals that were listed before it. */
   readonly refusedBefore: ReadonlySet<string>;
   /** Set once the stored value has replaced it. Only a refusal brings it back. */
@@ -46,6 +46,8 @@ interface Entry extends Shown {
 type Refusal = Pick<RefusedWrite, 'id' | 'key' | 'fields' | 'value' | 'reason'>;
 
 const WITHHELD = 'You may not change this any more.';
+const NO_ROW = 'The row does not exist.';
+const ROW_IS_BACK = 'This is not saved, because the row was missing.';
 
 /** Typing ends after a pause of this length. A longer one delays remote changes; a shorter one lets them interrupt. */
 export const PAUSE_MS = 1_500;
@@ -59,7 +61,6 @@ export class Draft {
   readonly #stored: Live<unknown>;
   #entry: Entry | undefined;
   #last: Shown = { value: undefined, text: undefined, issue: undefined };
-  #isFocused = false;
   #isComposing = false;
   #isWriting = false;
   /** Runs while the user is typing. */
@@ -91,8 +92,6 @@ export class Draft {
     const refusedBefore = new Set(this.#refusals().map((write) => keyOf(write)));
     issue ??= this.#write(value);
     this.#entry = { value, text, issue, stored: this.#stored.get(), refusedBefore };
-    // An input that has changed its row had the focus before this object existed.
-    this.#isFocused ||= text !== undefined;
     this.#startTyping();
     this.#update();
   };
@@ -102,16 +101,10 @@ export class Draft {
     this.#endTyping();
   };
 
-  readonly focus = (): void => {
-    this.#isFocused = true;
-  };
-
   readonly blur = (): void => {
     const entry = this.#entry;
-    // Changes that came while the user was editing must not take an invalid draft away now.
-    if (entry?.issue !== undefined) entry.stored = this.#stored.get();
-    else if (entry !== undefined) entry.isOver = true;
-    this.#isFocused = this.#isComposing = false;
+    if (entry !== undefined && entry.issue === undefined) entry.isOver = true;
+    this.#isComposing = false;
     this.#endTyping();
   };
 
@@ -137,7 +130,7 @@ export class Draft {
     this.#isWriting = true;
     try {
       void this.#rows.update(this.#id, changes as never);
-      return value !== undefined && this.#stored.get() === undefined ? 'The row does not exist.' : undefined;
+      return value !== undefined && this.#stored.get() === undefined ? NO_ROW : undefined;
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error;
       const { issues } = error.facts as { issues?: readonly Issue[] };
@@ -183,7 +176,8 @@ export class Draft {
     const entry = this.#entry;
     const plain = { value: stored, text: undefined, issue: undefined };
     if (entry === undefined) return plain;
-    const { value, text, issue } = entry;
+    const { value, text } = entry;
+    const issue = entry.issue === NO_ROW && stored !== undefined ? ROW_IS_BACK : entry.issue;
     const isChanged = !isSame(stored, entry.stored);
     const isTyping = this.#pause !== undefined || this.#isComposing;
     const refusal = isChanged && issue === undefined ? this.#refusalOf(entry) : undefined;
@@ -192,7 +186,7 @@ export class Draft {
       ((isTyping && !entry.isOver) || isSame(stored, (entry.reverted ??= { stored }).stored))
     )
       return { value, text, issue: refusal };
-    if (isChanged && !isTyping && !(issue !== undefined && this.#isFocused)) entry.isOver = true;
+    if (isChanged && !isTyping && issue === undefined) entry.isOver = true;
     return entry.isOver ? plain : { value, text, issue };
   }
 

@@ -90,7 +90,8 @@ export function useField<F extends Fields, Name extends keyof F & string>(
         checked: value === true,
         'aria-invalid': issue !== undefined,
         onChange,
-        onFocus: draft.focus,
+        // A draft does not need it, but apps may call it.
+        onFocus: () => {},
         onBlur: draft.blur,
         onCompositionStart: () => draft.setComposing(true),
         onCompositionEnd: () => draft.setComposing(false),

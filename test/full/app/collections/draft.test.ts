@@ -61,3 +61,17 @@ test.each([[['tasks/']], [[]]])('a draft that is withheld stays, with an issue (
   proxy.mend();
   await shows('done', 'You may not change this any more.');
 });
+
+test('an invalid draft stays after a remote change, also without the focus', async () => {
+  const [here, there] = (await openCluster(2)) as [Store, Store];
+  await collection(there, tasks).insert({ id: 'a' });
+  await until(() => collection(here, tasks).get('a') !== undefined);
+  const { draft, shows } = draftIn(here);
+  draft.set('half a thought', 'half a thought', 'Not a state.');
+  draft.blur();
+  await collection(there, tasks).update('a', { state: 'blocked' });
+  await until(() => collection(here, tasks).get('a')?.state === 'blocked');
+  expect(draft.shown.get()).toMatchObject({ value: 'half a thought', issue: 'Not a state.' });
+  draft.reset();
+  await shows('blocked');
+});

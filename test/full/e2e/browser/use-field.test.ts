@@ -181,7 +181,7 @@ describe.skipIf(command === undefined)('an input bound with useField', () => {
     await page.focus('#plain');
     await shows('required', '', 'Enter a title.');
     await setRemotely('required', 'Rye');
-    await shows('required', 'Rye');
+    await shows('required', '', 'Enter a title.');
   });
 
   test('keeps a text that a rule refuses, and gives the reason', async () => {
