@@ -86,12 +86,13 @@ export interface UndeleteOptions extends NodeOptions {
   readonly at?: At;
   readonly parts?: boolean;
   readonly addAmounts?: boolean;
+  readonly addCounters?: boolean;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
 }
 
 export async function undelete(prefix: string, flags: UndeleteOptions): Promise<void> {
-  const { at, parts, addAmounts, dryRun, yes, json, ...options } = flags;
+  const { at, parts, addAmounts, addCounters, dryRun, yes, json, ...options } = flags;
   await using source = await sourceOf(options);
   const ask = (backup: KeptBackup | undefined, isDryRun: boolean): Promise<Undeleted> =>
     source.ask('POST', '/v1/undelete', {}, { prefix, backup: backup?.id, parts, addAmounts, dryRun: isDryRun }, WAIT);
@@ -105,6 +106,12 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
   const doubt = doubtOf(plan);
   if (doubt !== undefined && yes && !dryRun) throw usageFailure(`${doubt[0]} Nothing was changed.`, doubt[1]);
   if (doubt !== undefined) note(doubt.join(' '));
+  // Nobody reads the plan then, and a total that was entered again would count twice.
+  if (yes && !dryRun && !addAmounts && !addCounters && plan.summed.count > 0)
+    throw usageFailure(
+      `The old amounts would be added to new ones in ${counted(plan.summed.count, 'key')}. Nothing was changed.`,
+      'Pass --add-counters, and then subtract any total that you have entered again.',
+    );
   let result = plan;
   if (!dryRun && plan.backup !== null) {
     if (!yes && plan.restored.count > 0) await confirm('An undelete', 'undelete');

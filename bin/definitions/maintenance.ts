@@ -97,6 +97,7 @@ standard output.`,
     .addOption(atOption('use'))
     .option('--parts', 'also bring back fields, elements, items and reset counts of keys that exist')
     .option('--add-amounts', 'add the old amount to a stock that was created again')
+    .option('--add-counters', 'let --yes add the old amount to a counter that has begun again')
     .option('--dry-run', 'only show what would be done')
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText(
