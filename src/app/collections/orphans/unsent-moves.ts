@@ -95,6 +95,15 @@ export class UnsentMoves {
     return dots;
   }
 
+  /** Returns an event of each move of the row `id`. */
+  of(id: string): Dot[] {
+    if (this.#moves.size === 0) return [];
+    const paths = this.#references.map((reference) => this.#table.pathOf(id) + suffixOfReference(reference));
+    return paths
+      .filter((path) => this.#moves.has(path))
+      .flatMap((path) => this.#unjudgedAt(path, this.#unsent())?.dots ?? []);
+  }
+
   get #observed(): Observed | undefined {
     return hostOf(this.#table.hub.source.store).context?.observed;
   }

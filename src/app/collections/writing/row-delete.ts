@@ -3,7 +3,7 @@
  *
  * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
  * that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
- * It also depends on the device's earlier moves out of the row (unsent-moves.ts).
+ * It also depends on the device's earlier moves out of the row and into it (unsent-moves.ts).
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
@@ -34,7 +34,9 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
   if (!hasDependents(definition)) return deleteMap(host, parts.table.pathOf(id), hub.source.isLeaf);
   return host.batch(() => {
     const { deleted, cleared } = cascadeOf(parts, id);
-    const dependsOn = movesOutOf(parts, id);
+    // A child whose move into the row is refused never belonged to it. An undo of the delete would fall with that move too.
+    const [, ...children] = deleted.values();
+    const dependsOn = [...movesOutOf(parts, id), ...children.flatMap((child) => child.parts.moves.of(child.id))];
     // A clearing does not mark its row as edited. It leaves nothing behind if it meets the delete of that row.
     void host.write(cleared.map(removeRecord));
     for (const [at, row] of [...deleted.values()].entries())

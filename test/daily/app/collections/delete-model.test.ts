@@ -205,3 +205,7 @@ test.each([true, false])('a move or an undo that meets a purge is listed (rules:
   ];
   expect(await playAll(group, true, hasRules)).toEqual([]);
 });
+
+test('a project stays if the move into it is refused, and its delete was undone', async () => {
+  expect(await playAll([{ turns: [['delete old'], ['move to new', 'delete new', 'undo']] }], false, true)).toEqual([]);
+});
