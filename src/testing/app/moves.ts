@@ -1,6 +1,7 @@
 /**
  * A delete stands or falls with its device's moves out of the deleted row. A *move* changes a cascading reference of a row that
  * exists. Law 9 lets members refuse a delete with such a move, and law 5 demands that they do.
+ * A delete may also fall with any move of a row that it erases.
  *
  * A tab knows which parent a row has left only for the moves that it has made with `update`. So any other move may take a
  * delete with it, if its collection can cascade from the deleted one.
@@ -13,13 +14,16 @@ import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, rowNamed, type StoredRows } from './stored-rows.ts';
 import { NOTHING } from './values.ts';
 
-/** Sets `batch.moves`. Call when the batch is written, with the `earlier` ones of its device. */
+/** Sets `batch.moves` and `movesOfErased`. Call when the batch is written, with the `earlier` ones of its device. */
 export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Version, rows: StoredRows): void {
   const deleted = batch.intended
     .filter((write) => isTrashing(write) || (isRowId(write) && write.after === NOTHING))
     .flatMap(({ key }) => rowAt(version, key) ?? []);
   if (deleted.length === 0) return;
   const keys = new Set(deleted.map(({ key }) => key));
+  const erased = new Set(
+    batch.intended.filter((write) => isRowId(write) && write.after === NOTHING).map(({ key }) => key),
+  );
   const below = new Set<Definition>(deleted.map(({ definition }) => definition));
   for (const { referrers } of below)
     for (const { child, onDelete } of referrers) if (onDelete === 'cascade') below.add(child);
@@ -28,8 +32,10 @@ export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Vers
   for (const write of open.flatMap(({ intended }) => intended)) {
     const row = rowAt(version, write.key);
     const reference = row && cascadingOf(row).find(({ column }) => pathOfField(row, column) === write.path);
-    if (row === undefined || reference === undefined || !rows.hasId(row)) continue;
+    if (row === undefined || reference === undefined) continue;
     if (write.batch.intended.some((other) => other.key === write.key && isRowId(other))) continue;
+    if (erased.has(row.key)) batch.movesOfErased.push(write);
+    if (!rows.hasId(row)) continue;
     const left = [...write.seen].find(({ after }) => after === write.before && after !== NOTHING);
     const leftId = left && decodeValue(left.entry.body);
     const isOut =
@@ -42,7 +48,8 @@ export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Vers
 }
 
 /** Law 9: whether a move that no member has accepted explains the refusal of the batch. */
-export function fallsWithMove({ moves }: Batch): boolean {
+export function fallsWithMove({ moves, movesOfErased }: Batch): boolean {
+  if (movesOfErased.some(({ batch }) => !batch.isAccepted)) return true;
   const isOn = ({ path }: Write): boolean =>
     moves.some(({ write, isOut, isKnown }) => write.path === path && (isOut || !isKnown));
   return moves.some(({ write }) => !write.batch.isAccepted && isOn(write));

@@ -125,7 +125,7 @@ export class Verdicts {
 
   /**
    * Law 9: the rules have refused the whole batch, or it builds on work of its device that no member has accepted. A delete
-   * builds on the moves out of its row, and a take on the additions to its stock.
+   * builds on earlier moves (moves.ts), and a take on the additions to its stock.
    */
   #checkRefusal(member: string, batch: Batch, judged: readonly Write[], isAllowed: ReadonlyMap<Write, boolean>): void {
     if (batch.isRefused || batch.isStored) return;

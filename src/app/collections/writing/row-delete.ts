@@ -34,7 +34,7 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
   if (!hasDependents(definition)) return deleteMap(host, parts.table.pathOf(id), hub.source.isLeaf);
   return host.batch(() => {
     const { deleted, cleared } = cascadeOf(parts, id);
-    // A child whose move into the row is refused never belonged to it. An undo of the delete would fall with that move too.
+    // If a child's move is refused, the child may never have belonged to the row, and an undo of the delete would be refused too.
     const [, ...children] = deleted.values();
     const dependsOn = [...movesOutOf(parts, id), ...children.flatMap((child) => child.parts.moves.of(child.id))];
     // A clearing does not mark its row as edited. It leaves nothing behind if it meets the delete of that row.
