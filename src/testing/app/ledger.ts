@@ -93,7 +93,7 @@ export class Batch {
   isAgainstRules = false;
   /** If it deletes rows: the moves that it may depend on. */
   readonly moves: Move[] = [];
-  /** For a delete: its device's earlier moves of the rows that it erases. */
+  /** For a delete: its device's last moves of the children that it erases. */
   readonly movesOfErased: Write[] = [];
   /** The clock of the first member that refused it, including the corrections. */
   correction: Clock | undefined;

@@ -1,7 +1,7 @@
 /**
  * A delete stands or falls with its device's moves out of the deleted row. A *move* changes a cascading reference of a row that
  * exists. Law 9 lets members refuse a delete with such a move, and law 5 demands that they do.
- * A delete may also fall with any move of a row that it erases.
+ * A delete may also fall with the last move of a child that it erases.
  *
  * A tab knows which parent a row has left only for the moves that it has made with `update`. So any other move may take a
  * delete with it, if its collection can cascade from the deleted one.
@@ -34,13 +34,15 @@ export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Vers
     const reference = row && cascadingOf(row).find(({ column }) => pathOfField(row, column) === write.path);
     if (row === undefined || reference === undefined) continue;
     if (write.batch.intended.some((other) => other.key === write.key && isRowId(other))) continue;
-    if (erased.has(row.key)) batch.movesOfErased.push(write);
+    const isLast = !earlier.some(({ intended }) => intended.some(({ seen }) => seen.has(write)));
+    const mayCascadeTo = (other: (typeof deleted)[number]): boolean =>
+      other.key !== row.key && cascadingOf(row).some(({ parent }) => parent.name === other.definition.name);
+    if (isLast && erased.has(row.key) && deleted.some(mayCascadeTo)) batch.movesOfErased.push(write);
     if (!rows.hasId(row)) continue;
     const left = [...write.seen].find(({ after }) => after === write.before && after !== NOTHING);
     const leftId = left && decodeValue(left.entry.body);
     const isOut =
       typeof leftId === 'string' && rows.lineOf(rowNamed(reference.parent, leftId)).some(({ key }) => keys.has(key));
-    const isLast = !earlier.some(({ intended }) => intended.some(({ seen }) => seen.has(write)));
     const isKnown = write.batch.tab === batch.tab && write.batch.isRecorded;
     if (isOut || [...below].some(({ name }) => name === reference.parent.name))
       batch.moves.push({ write, isOut, isLast, isKnown });
