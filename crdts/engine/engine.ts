@@ -98,7 +98,7 @@ const NOTHING: ValueCodec<null> = { encode: () => NO_BYTES, decode: () => null }
  */
 const EMPTY_RECORDS_AT_ONCE = 128;
 
-/** The search for a deadline reads so many entries of the index of expiry times, in about a millisecond. */
+/** The search for a deadline reads so many entries of the index of expiry times. With more, any key may have one. */
 const SEARCHED_EXPIRIES_MAX = 1_000;
 
 export class Engine extends Records {

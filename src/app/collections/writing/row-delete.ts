@@ -3,7 +3,7 @@
  *
  * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
  * that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
- * It also depends on the device's earlier moves out of the row and into it (unsent-moves.ts).
+ * It also depends on the device's earlier moves out of the row, and on those of the children that it erases (unsent-moves.ts).
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';

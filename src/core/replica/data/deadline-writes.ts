@@ -18,7 +18,7 @@ import { endOfPrefix, keyPrefixOf, type Path, SYSTEM, TYPE_BYTES } from '../../.
 import { type Entry, expiryOf, hasLiveEntry } from '../../../../crdts/records/record.ts';
 import { turnOff, turnOn } from '../../../../crdts/types/toggle.ts';
 
-/** A write reads at most so many other records of its key, in about 5 ms. */
+/** A write reads at most so many other records of its key, so that tombstones cannot stall it. */
 const RECORDS_MAX = 1_000;
 
 export interface DeadlineWriteParts {
