@@ -93,7 +93,7 @@ export class Call {
       this.#since ??= await task.race(gateway.since(signal));
     } catch (error) {
       if (signal.aborted || !hasCode(error, ['NoMajority'])) throw error;
-      return { type: 'unavailable', reason: 'no leader is known' };
+      return { type: 'unavailable', reason: error.message };
     }
     signal.throwIfAborted();
     stop?.throwIfAborted();

@@ -215,6 +215,7 @@ test('a leaf reads its view offline after a restart, until its token stops cover
   const short = { timeoutMs: 100 };
   const calls = [leaf.agreed('a/2').get({ ...LOCAL, ...short }), leaf.agreed('a/é').get(short)];
   expect(await Promise.all(calls.map(outcomeOf))).toEqual(['Timeout', 'NoMajority']);
+  await expect(leaf.agreed('a/é').get()).rejects.toThrow('This leaf is not connected to a member');
   await leaf.close();
 
   leaf = await openStore({ ...options, token: await tokenFor('a/') });
