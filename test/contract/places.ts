@@ -1,4 +1,4 @@
-/** The places where an app can use the data API, all in one cluster: three members, with two copies of each space. */
+/** The places where an app can use the data API, and their cluster: three members, with two copies of each space. */
 import { Client, type RemoteSpace } from '../../src/api/client/index.ts';
 import { open as openPage } from '../../src/browser/index.ts';
 import { generateKey, issueToken, type Rule, type Space, type Store } from '../../src/index.ts';

@@ -8,34 +8,32 @@ import { gapOf, type Scene } from './feature.ts';
 import { FEED } from './feed.ts';
 import { FILES } from './files.ts';
 import { OPERATIONS } from './operations.ts';
-import { type Cluster, openContractCluster, type Place, SPACE } from './places.ts';
+import { openContractCluster, type Place, SPACE } from './places.ts';
 import { RULES } from './rules.ts';
 
 export const FEATURES = [...DATA, ...APP, ...FILES, ...RULES, ...AGREEMENT, ...FEED, ...OPERATIONS];
 
-/** Declares the tests for `places`, which share one cluster. */
+/**
+ * Declares the tests for `places`. Each place gets its own cluster, and they run in turn. All stores are in this process, and with
+ * several places at once it can be too busy for a call to meet its default deadline.
+ */
 export function testFeaturesIn(places: readonly Place[]): void {
-  let cluster: Promise<Cluster> | undefined;
   let sceneCount = 0;
 
-  afterAll(tidy);
-
-  // The checks mostly wait for messages, so several places run at once. Those of one place run in turn.
-  describe.concurrent.each(places.map((place) => [place.name, place] as const))('%s', (_, place) => {
+  describe.each(places.map((place) => [place.name, place] as const))('%s', (_, place) => {
     let sceneAt: (p: string) => Scene;
     beforeAll(async () => {
-      const members = await (cluster ??= openContractCluster());
+      const members = await openContractCluster();
       const opened = await place.open(members);
       const witness = place.isInSpace ? await members.other.space(SPACE) : members.other;
       const holder = place.isInSpace ? await members.holder.space(SPACE) : members.holder;
       sceneAt = (p) => ({ ...opened, place, p, witness, holder, openWith: (rights) => place.open(members, rights) });
     });
+    afterAll(tidy);
 
     for (const feature of FEATURES) {
       const gap = gapOf(feature, place);
-      test(feature.name.replaceAll(/\[(.*?)\]\(.*?\)/g, '$1') + (gap ? ' (not here)' : ''), {
-        concurrent: false,
-      }, async () => {
+      test(feature.name.replaceAll(/\[(.*?)\]\(.*?\)/g, '$1') + (gap ? ' (not here)' : ''), async () => {
         const scene = sceneAt(`t${++sceneCount}/`);
         if (gap === undefined) return feature.check(scene);
         if (typeof gap.instead === 'function') return gap.instead(scene);
