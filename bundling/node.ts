@@ -5,22 +5,12 @@
  * Node takes as long to load a file as to parse 15 kB of it. What `import 'hearsay'` needs is therefore in three chunks. By default, the
  * bundler would make about a hundred, one for each set of entry points and dynamic imports that share code.
  */
-import { fileURLToPath } from 'node:url';
 import { type ChunkingContext, defineConfig } from 'rolldown';
 import manifest from '../package.json' with { type: 'json' };
 import { embeddedBuilds } from './embedded-builds.ts';
+import { entryPointsFor, pathOf } from './entry-points.ts';
 
-const pathOf = (file: string): string => fileURLToPath(new URL(`../${file}`, import.meta.url));
-
-/** Each entry point's file in dist, without `.js`, and its source. */
-const entryPoints: Record<string, string> = Object.fromEntries(
-  Object.values(manifest.exports)
-    .filter((target) => typeof target !== 'string')
-    .map(({ default: file, types }) => [
-      file.slice('./dist/'.length, -'.js'.length),
-      pathOf(types.replace(/\.\/dist\/types\/(.*)\.d/, '$1')),
-    ]),
-);
+const entryPoints = entryPointsFor('default', './dist/');
 
 const COMMAND = pathOf('bin/hearsay.ts');
 const CLIENT = pathOf('src/api/client/index.ts');

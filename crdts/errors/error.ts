@@ -15,8 +15,8 @@ export class HearsayError extends Error {
   readonly facts: Readonly<Record<string, unknown>>;
 
   /**
-   * Also matches instances of another copy of this class. A page can load one with `hearsay` and another with
-   * `hearsay/client`.
+   * Also matches instances of another copy of this class. A program can load two releases of hearsay, or bundle some
+   * entry points and get the store from a node.
    */
   static override [Symbol.hasInstance](value: unknown): boolean {
     if (this !== HearsayError) return Function.prototype[Symbol.hasInstance].call(this, value);

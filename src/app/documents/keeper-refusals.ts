@@ -37,7 +37,7 @@ const RIGHT_LOST = 'The right to edit the document was lost.';
 /** The name of a part is its actor, which has 8 characters, and its number. */
 const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
 
-/** Not by its class: in a page the store may come from another bundle, with classes of its own. */
+/** Not by its class: the store may come from another copy of hearsay, with classes of its own. */
 export const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 
 /** Stores a draft. */

@@ -340,7 +340,7 @@ export class Files {
       else cancel();
       await write;
     } catch (error) {
-      // Not by its class: in a page, the store comes from another bundle.
+      // Not by its class: the store may come from another copy of hearsay.
       const { code } = error as HearsayError;
       if (isInBatch || !['NotPermitted', 'OutsideInterests', 'SpaceDeleted'].includes(code)) throw error;
       await this.#reload();

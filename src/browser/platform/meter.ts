@@ -1,5 +1,5 @@
 /**
- * The browser build's replacement for src/platform/telemetry/meter.ts (see rolldown.config.ts). A page is never scraped, so it
+ * The browser build's replacement for src/platform/telemetry/meter.ts (see bundling/browser.ts). A page is never scraped, so it
  * counts only what its status needs and loads no histograms.
  */
 import type { Meter as NodeMeter } from '../../platform/telemetry/meter.ts';

@@ -1,12 +1,12 @@
 /**
  * Users' bundlers read dist/node. Next.js bundles the main entry, also for client components, and fails on every import that it cannot
- * resolve. A page takes its other entry points from there too.
+ * resolve. For a page, they read dist/browser.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import { build } from 'esbuild';
+import { build, type BuildOptions } from 'esbuild';
 import { expect, test } from 'vitest';
 import { entryPoints } from '../../support/public-types.ts';
 
@@ -49,34 +49,52 @@ test('the main entry uses only import.meta.url, which bundlers provide', () => {
   expect(files.map(([file]) => file)).toEqual([]);
 });
 
-test('hearsay/react begins with the directive of a client component', () => {
-  expect(readFileSync(join(ROOT, 'dist/node/react.js'), 'utf8')).toMatch(/^"use client";/);
+test.each(['node', 'browser'])('hearsay/react for %s begins with the directive of a client component', (build) => {
+  expect(readFileSync(join(ROOT, `dist/${build}/react.js`), 'utf8')).toMatch(/^"use client";/);
 });
 
 const NODE_ONLY = ['hearsay', 'hearsay/mirror', 'hearsay/testing', 'hearsay/vite'];
+const FOR_PAGES = entryPoints().filter(([name]) => !NODE_ONLY.includes(name));
 /** A bundler drops an unused file whole. Of a chunk, it keeps the few statements that it cannot prove to be pure. */
 const LEFT_OVER_BYTES_MAX = 600;
 
-/** Rejects if the entry point reaches a module of Node. */
-async function gzipBytesInPage(specifier: string): Promise<number> {
-  const { outputFiles } = await build({
-    stdin: { contents: `export * from '${specifier}';`, resolveDir: ROOT },
+/** Bundles all exports of these modules for a page. Rejects if one reaches a module of Node. */
+const pageOf = (specifiers: readonly string[], options: BuildOptions = {}) =>
+  build({
+    stdin: { contents: specifiers.map((each) => `export * from '${each}';`).join('\n'), resolveDir: ROOT },
+    absWorkingDir: ROOT,
     bundle: true,
     minify: true,
     platform: 'browser',
     format: 'esm',
     target: 'es2022',
     external: OPTIONAL,
-    write: false,
     logLevel: 'silent',
+    ...options,
+    metafile: true,
+    write: false,
   });
+
+async function gzipBytesInPage(specifier: string): Promise<number> {
+  const { outputFiles } = await pageOf([specifier]);
   return gzipSync(outputFiles[0]?.contents ?? '').length;
 }
 
-test.each(entryPoints().filter(([name]) => !NODE_ONLY.includes(name)))(
+test.each(FOR_PAGES)(
   '%s costs a page about as much as its sources would, and needs nothing of Node',
   async (name, path) => {
     const [shipped, sources] = await Promise.all([gzipBytesInPage(name), gzipBytesInPage(`./${path}`)]);
     expect(shipped).toBeLessThanOrEqual(sources + LEFT_OVER_BYTES_MAX);
   },
 );
+
+test('a page takes all entry points from one build, and its bundler has no warnings', async () => {
+  const { metafile, warnings } = await pageOf(['hearsay', ...FOR_PAGES.map(([name]) => name)]);
+  expect(Object.keys(metafile.inputs).filter((file) => !file.startsWith('dist/browser/'))).toEqual(['<stdin>']);
+  expect(warnings).toEqual([]);
+});
+
+test("the app's bundler decides whether a page warns its developer", async () => {
+  const { outputFiles } = await pageOf(['hearsay/collections'], { define: { 'process.env.NODE_ENV': 'appMode' } });
+  expect(outputFiles[0]?.text).toContain('appMode!=="production"');
+});

@@ -59,7 +59,7 @@ const HEADERS = {
 };
 
 /**
- * Matches the content-hashed names of the build (rolldown.config.ts), which never change. An app's files may match by
+ * Matches the content-hashed names of the build (bundling/browser.ts), which never change. An app's files may match by
  * accident, so this applies only to hearsay's own build.
  */
 const HASHED = /-[0-9a-f]{8}\.\w+$/;
