@@ -53,7 +53,7 @@ const GLOBAL_CHANGES = [
   /fake-indexeddb\/auto|(?:assign|defineProperty|set)\(globalThis|globalThis\.\w+ = |stubGlobal/,
   /useFakeTimers|setSystemTime|useVirtualClock/,
   /process\.(?:on|once|chdir)\(|process\.env\S+ = |stubEnv|syncBuiltinESMExports|setFlagsFromString/,
-  // A release that is loaded here registers its live values for all later stores.
+  // A release that is loaded here registers its live values for the later stores of other releases.
   /buildRelease\(/,
   // Other files' garbage and timers would be measured too.
   /memoryUsage|cpuUsage|getHeapStatistics|getActiveResourcesInfo/,
@@ -74,7 +74,7 @@ export const BUNDLE: ReadonlyMap<string, string> = new Map([
 /** These patch or imitate internal modules, so they need the store's own copy of them. Other helpers work with any copy. */
 const PATCHING_HELPERS = ['agreed-http', 'http-fake', 'work'].map((name) => `test/support/${name}.ts`);
 
-/** It registers itself globally, so a second copy would replace the bundle's in every store. */
+/** A helper that imports it would attach its own copy of the live values to a store of the bundle. */
 const LIVE_SOURCE = 'src/app/live/source.ts';
 
 /**
