@@ -18,7 +18,7 @@ import { addToGroup } from '../ordered/groups.ts';
 import { chunksPrefix, isMarker, kindOfField, type Marker, markerPath, slotPath, writerAfter } from './chunk-path.ts';
 import type { Actor } from '../causality/dot.ts';
 import { HearsayError } from '../errors/error.ts';
-import type { Host, Place } from '../handles/handles.ts';
+import { type Host, Place } from '../handles/handles.ts';
 import { fieldPrefix, type Path, typed } from '../encoding/path.ts';
 import { type Entry, liveEntries, NO_BYTES } from '../records/record.ts';
 import type { Edit } from '../records/records.ts';
@@ -93,9 +93,8 @@ export class DocumentLog<W> {
       throw new HearsayError('InvalidOption', text, { kind });
     }
     this.kind = kind;
-    // These members are protected, but the log is effectively a handle too.
-    this.#host = place['host'];
-    this.#map = typed(place['prefix'], 'map');
+    this.#host = Place.hostOf(place);
+    this.#map = typed(Place.prefixOf(place), 'map');
     this.#start = chunksPrefix(this.#map, kind);
   }
 
