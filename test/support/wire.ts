@@ -170,7 +170,7 @@ export class World {
   #carryOut(node: WireNode, effect: Effect): void {
     if (effect.type === 'identified') node.identified.push(effect);
     if (effect.type === 'traced') node.traced.push(effect);
-    if (effect.type === 'verdict') node.verdicts.push(`${this.nameOf(effect.node)} ${effect.state}`);
+    if (effect.type === 'liveness') node.verdicts.push(`${this.nameOf(effect.node)} ${effect.state}`);
     if (effect.type === 'outcome') node.outcomes.push(effect.outcome);
     if (effect.type !== 'send' && effect.type !== 'close') return;
     if (effect.type === 'send') node.strangers.get(effect.link)?.(effect.bytes);

@@ -132,7 +132,7 @@ export type Effect =
       readonly relays?: true | undefined;
     }
   /** A member's liveness state has changed, as seen from this node. `reason` is human-readable. */
-  | { readonly type: 'verdict'; readonly node: string; readonly state: PeerState; readonly reason: string }
+  | { readonly type: 'liveness'; readonly node: string; readonly state: PeerState; readonly reason: string }
   /** Events that a peer is tracing have arrived and are in the open batch. `context` is the peer's trace context. */
   | { readonly type: 'traced'; readonly node: string; readonly context: Uint8Array }
   /** A presence message has arrived for a key held here. */

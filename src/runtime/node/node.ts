@@ -598,7 +598,7 @@ export class Node extends ReplicaView {
         return this.#followReceived(effect.node, effect.context);
       case 'presence':
         return this.#events.presence?.(effect.word);
-      case 'verdict':
+      case 'liveness':
         return this.#events.livenessState?.(effect.node, effect.state);
       case 'left':
         return this.#leaving.resolve('leave');

@@ -265,7 +265,7 @@ export class Cluster {
       case 'traced':
       case 'presence':
         return;
-      case 'verdict':
+      case 'liveness':
         this.tell?.(`   ${node.name} marks ${this.#nameOf(effect.node)} as ${effect.state}: ${effect.reason}`);
         // Without dialling, disconnected nodes never reconnect, so marking them down is correct.
         if (effect.state === 'down' && this.#options.dialMs !== undefined)

@@ -43,7 +43,7 @@ export interface Profile {
   /** The size of values. A few large values fill a link's window, so that rounds stall and resume. */
   readonly bytes?: number;
   /** Failure detection runs ten times as fast, and members keep dialling each other. */
-  readonly verdicts?: boolean;
+  readonly hasFastDetector?: boolean;
   /** Steps that come first. */
   readonly opening?: readonly Step[];
   readonly waits?: readonly number[];
@@ -67,7 +67,7 @@ export const PACES: readonly Pace[] = [
 ];
 
 /** A tenth of the LAN timings: suspect after 0.44 s, down after 1.44 s. */
-export const LIVENESS_STATES: Pick<Setup, 'detector' | 'dialMs' | 'pace' | 'redialMs'> = {
+export const FAST_DETECTOR: Pick<Setup, 'detector' | 'dialMs' | 'pace' | 'redialMs'> = {
   redialMs: null,
   pace: { ...PACE, silenceMs: 1_500 },
   detector: { heartbeatS: 0.1, deviationMinS: 0.025, pauseS: 0.2, downAfterS: 1, sleepS: 0.5, wakeGraceS: 0.5 },
@@ -494,7 +494,7 @@ export const PROFILES = {
       rejoin: 1,
       skew: 1,
     },
-    verdicts: true,
+    hasFastDetector: true,
     waits: [20, 100, 300, 800, 1_500],
   },
   /** A few list items that several nodes push, edit, move and delete concurrently. */

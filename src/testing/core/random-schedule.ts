@@ -10,7 +10,7 @@ import {
   type ProfileName,
   PROFILES,
   SHARES,
-  LIVENESS_STATES,
+  FAST_DETECTOR,
   SLOW_PACE,
   VISITS,
 } from './profiles.ts';
@@ -97,7 +97,7 @@ class Generator {
       // Derived from the seed, because drawing another random number would change every existing seed's schedule.
       ...(this.#seed % TRACED_SEEDS === 0 && { isTraced: true }),
       historyBytes: Random.of(this.#seed, 11).pick(HISTORY_SIZES),
-      ...(this.#profile.verdicts === true ? LIVENESS_STATES : {}),
+      ...(this.#profile.hasFastDetector === true ? FAST_DETECTOR : {}),
       ...(this.#profile.areVisits === true && this.#seed % 2 === 0 && { areLeavesFleeting: true }),
     };
   }

@@ -40,7 +40,7 @@ export class Monitor {
       const name = this.#core.identity.nodes().get(node)?.entry.name;
       this.#core.count(`verdict: ${state}`);
       this.#core.log(state === 'down' ? 'warn' : 'info', `member is ${state}`, { node, name, before, reason });
-      this.#parts.effect({ type: 'verdict', node, state, reason });
+      this.#parts.effect({ type: 'liveness', node, state, reason });
       if (state === 'down') this.#endLinks(node, reason, now);
     }
   }
