@@ -8,6 +8,7 @@
  *     components.ts       creates the components and wires them together
  *     dispatch.ts         takes a message to its handler
  *     events.ts           passes changed records, learned dots and link states on
+ *     invariants.ts       what must hold between two inputs
  *     progress.ts         sends what is ready, and runs the timers
  *     role.ts             what differs between a member and a leaf
  *     node-operations.ts  membership and tokens, which concern the node rather than one space
@@ -34,6 +35,7 @@ import { Components } from './components.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from './contract.ts';
 import { dispatch } from './dispatch.ts';
 import { Events } from './events.ts';
+import { brokenInvariants } from './invariants.ts';
 import type { Expected } from './links/hello-exchange.ts';
 import type { IndexSets } from './data/index-sets.ts';
 import { NodeOperations } from './members/node-operations.ts';
@@ -301,6 +303,10 @@ export class Replica implements ReplicaCore {
 
   get interests(): Prefixes {
     return this.#parts.holding.wanted;
+  }
+
+  brokenInvariants(): string[] {
+    return [...brokenInvariants(this.#parts)];
   }
 
   get isLettingGo(): boolean {

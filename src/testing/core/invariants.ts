@@ -35,6 +35,14 @@ const currentMembersOf = (cluster: Cluster): SimulatedNode[] =>
 /** Whether the replica has no open batch, so that its disk shows its whole state. */
 const isBatchClosed = (node: SimulatedNode): boolean => node.core !== null && !node.core.isDirty;
 
+/** Checks the invariants that each running replica states about its own components. */
+export function checkReplicas(cluster: Cluster): void {
+  for (const { name, core } of cluster.nodes) {
+    const [broken] = core?.brokenInvariants() ?? [];
+    if (broken !== undefined) failure('BrokenInvariant', `${name}: ${broken}`);
+  }
+}
+
 /** Checks that members with equal clocks and no per-record causal context have equal contents. */
 export function checkMidway(cluster: Cluster): void {
   const seen: { node: SimulatedNode; clock: Clock }[] = [];
@@ -189,6 +197,7 @@ export function checkFinal(cluster: Cluster): void {
   rest(cluster);
   checkContents(cluster);
   checkCounts(cluster);
+  checkReplicas(cluster);
   checkLiveness(cluster);
 }
 

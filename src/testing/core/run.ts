@@ -12,7 +12,7 @@ import { unreachable } from '../../core/protocol/unreachable.ts';
 import { Cluster } from './cluster.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
-import { checkFinal, checkMidway, settle } from './invariants.ts';
+import { checkFinal, checkMidway, checkReplicas, settle } from './invariants.ts';
 import type { Direction } from './network.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { describeOperation, editsOf, isHeld, keyOfPlace, type Operation, prefixOf } from './operations.ts';
@@ -107,10 +107,11 @@ function play(cluster: Cluster, steps: readonly Step[], counts: Map<string, numb
   }
 }
 
-/** Traces and executes the step at `index` of its schedule. Checks the invariants every `CHECK_STEPS` steps. */
+/** Traces and executes the step at `index` of its schedule. Checks each replica after it, and compares them every `CHECK_STEPS` steps. */
 export function takeStep(cluster: Cluster, step: Step, index: number): boolean {
   if (cluster.tell !== undefined) cluster.tell(`${index + 1}. ${describeStep(cluster, step)}`);
   const isDone = take(cluster, step);
+  checkReplicas(cluster);
   if (index % CHECK_STEPS === CHECK_STEPS - 1) checkMidway(cluster);
   return isDone;
 }

@@ -1,0 +1,33 @@
+/** The simulator relies on these checks, so they must notice a broken state. */
+import { expect, test } from 'vitest';
+import { World } from '../../../support/wire.ts';
+
+function leafInSync() {
+  const world = new World();
+  const [member, leaf] = [world.node('a'), world.node('b', { role: 'leaf', interests: ['x'] })];
+  world.connect(leaf, member);
+  leaf.data.register('x').set(1);
+  world.run(1_000);
+  expect([member, leaf].flatMap(({ replica }) => replica.brokenInvariants())).toEqual([]);
+  return { world, leaf, replica: leaf.replica };
+}
+
+test('a batch that is durable before it was closed is reported', () => {
+  const { world, replica } = leafInSync();
+  replica.durable(1_000, world.now());
+  expect(replica.brokenInvariants()).toEqual([expect.stringContaining('durable before')]);
+});
+
+test('a clock that loses a dot which its peer lacks is reported', () => {
+  const { leaf, replica } = leafInSync();
+  leaf.data.register('x').set(2);
+  const { actor, clock } = replica.engine;
+  clock.remove(actor!, clock.max(actor!));
+  expect(replica.brokenInvariants()).toEqual([expect.stringContaining('is behind by dots that the local clock lacks')]);
+});
+
+test('a leaf that does not hold a wanted prefix is reported', () => {
+  const { replica } = leafInSync();
+  replica.identity.hold(['y']);
+  expect(replica.brokenInvariants()).toEqual(['A wanted prefix is not held.']);
+});
