@@ -54,7 +54,7 @@ test("the template's own test passes", async () => {
   const project = join(temporaryDir(), 'shop');
   await newShop(project);
   expect(execFileSync('npm', ['test'], { cwd: project, encoding: 'utf8' })).toMatch(/pass 1\n.*fail 0/);
-}, 120_000);
+});
 
 describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
   test('sells whatever is tapped or scanned, refunds, and lists a shortfall until it is counted', async () => {
