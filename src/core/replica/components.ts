@@ -48,6 +48,7 @@ import { OwnEvents } from './checks/own-events.ts';
 import type { Peer } from './links/peer.ts';
 import { Reach } from './leaves/reach.ts';
 import { Removals } from './data/removals.ts';
+import { ShownRecords } from './data/shown-records.ts';
 import type { RoleHooks } from './role.ts';
 import { Roster } from './members/roster.ts';
 import type { SpaceHooks } from './space-hooks.ts';
@@ -228,6 +229,7 @@ export class Components extends Inputs {
     history: this.history,
     replica: this,
     shown: (path, row) => this.removals.notes.shown(path, row),
+    shownAt: (nowMs) => new ShownRecords(this.engine, this.removals.notes, () => nowMs),
     isEphemeral: this.options.isEphemeral ?? false,
     journalBounds: this.options.journal ?? null,
     baseIntervals: this.options.baseIntervals,

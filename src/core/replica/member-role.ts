@@ -84,8 +84,8 @@ export class MemberRole implements RoleHooks {
     this.#core = core;
     this.journal = journalOf(parts);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
-    const { hash, shown } = parts;
-    this.rules = new Rules({ core, now, links, writing, corrupt, hash, shown }, rules);
+    const { hash, shown, shownAt } = parts;
+    this.rules = new Rules({ core, now, links, writing, corrupt, hash, shown, shownAt }, rules);
     this.founding = new Founding(parts.replica);
     this.duplicates = new Duplicates({
       core,

@@ -58,6 +58,7 @@ export interface RoleParts {
     readonly linkTimers: { isAdvanceDue: boolean };
   };
   readonly shown: RulesParts['shown'];
+  readonly shownAt: RulesParts['shownAt'];
   /** See `ReplicaOptions`. */
   readonly isEphemeral: boolean;
   readonly journalBounds: JournalBounds | null;

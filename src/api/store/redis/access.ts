@@ -119,7 +119,8 @@ export class Access {
 
   #checkHeld(space: string): void {
     if (this.#parts.spaces.route(space).isHere) return;
-    const text = 'This member does not hold the space. Connect to one that "hearsay spaces where" lists.';
+    const text =
+      'This member does not hold the space, or not yet. Connect to one that "hearsay spaces where" lists, or wait for "hearsay placement --wait".';
     throw new HearsayError('SpaceUnavailable', text, { space });
   }
 

@@ -222,7 +222,11 @@ export class StoreHost implements Host<Write> {
 
   /** See `BatchingHost`. */
   askRules({ scope }: Demand): void {
-    this.#rules?.check(this.#drafting.draft?.edits ?? [], scope?.token, (path) => unhide(this.#read(path)));
+    this.#judge(this.#drafting.draft?.edits ?? [], scope);
+  }
+
+  #judge(edits: readonly Edit[], scope: Demand['scope']): void {
+    this.#rules?.check(edits, scope?.token, (path) => unhide(this.#read(path)), this.nowMs());
   }
 
   #write(edits: readonly Edit[], demand: Demand): Write {
@@ -329,7 +333,7 @@ export class StoreHost implements Host<Write> {
       operationId === undefined ||
       (this.#rules?.applyTo(scope?.token) && !this.#operations.earlier(operationId, edits, this.nowMs()))
     )
-      this.#rules?.check(edits, scope?.token, (path) => unhide(this.#read(path)));
+      this.#judge(edits, scope);
     const user = scope?.token ? userOf(scope.token) : undefined;
     const done =
       operationId === undefined

@@ -37,7 +37,7 @@ export interface ProposedWrite {
   readonly hasHappened?: true;
   /** Stocks only: after the batch, the stock allows such takes. */
   readonly allowsShortfall?: true;
-  /** The wall clock time at which the value expires, if it has a time to live. */
+  /** The wall clock time at which the value expires, if it has a time to live or its key has a deadline. */
   readonly expiresMs?: number;
   /**
    * The member has verified that the batch brings back exactly what this user last deleted under this key. It is never
@@ -132,6 +132,10 @@ export interface Change {
   readonly after: readonly Entry[];
   /** The dots that it adds. */
   readonly added: readonly Entry[];
+  /** The deadline that the record's key has after the batch, if that is still to come. */
+  readonly keyExpiresMs?: number;
+  /** It changes a deadline, and has been judged as a delete of that key. Rules are not asked about it. */
+  readonly isAllowed?: true;
 }
 
 /** Why a batch was refused, and the first record that was not allowed. */
@@ -146,13 +150,22 @@ export interface Refusal {
 export const isCounter = (path: Path): boolean => path.endsWith('\0c') && parsePath(path).type === 'counter';
 
 /** Returns one write for each added value, because a value that loses against a concurrent one can be read too. */
-export function writesOf({ path, before, after, added }: Change, token: Grant | null, nowMs: number): RecordWrite[] {
+export function writesOf(change: Change, token: Grant | null, nowMs: number): RecordWrite[] {
+  const { path, before, after, added, keyExpiresMs = Infinity } = change;
   const place = { token, ...parsePath(path) };
+  /** `ownMs` is the value's own expiry time, or 0 for never. */
+  const expiryWith = (ownMs: number): Pick<RecordWrite, 'expiresMs'> => {
+    const expiresMs = Math.min(ownMs || Infinity, keyExpiresMs);
+    return expiresMs === Infinity ? {} : { expiresMs };
+  };
   if (documentsAt(path) !== null && place.fields.length > 0)
     return [
       { ...place, fields: place.fields.slice(0, -1), type: 'document', oldValue: undefined, newValue: undefined },
     ];
-  if (place.type === 'counter') return [{ ...place, oldValue: sumOf(before), newValue: sumOf(after) }];
+  if (place.type === 'counter') {
+    const newValue = sumOf(after);
+    return [{ ...place, oldValue: sumOf(before), newValue, ...(newValue !== undefined && expiryWith(0)) }];
+  }
   const isRegister = place.type === 'register';
   const oldValue = isRegister ? registerValue(before, nowMs) : isOn(before, nowMs) || undefined;
   const values = liveEntries(added, 0);
@@ -160,7 +173,7 @@ export function writesOf({ path, before, after, added }: Change, token: Grant | 
     ...place,
     oldValue,
     newValue: isRegister ? decodeValue(entry.body) : isOn([entry], 0) || undefined,
-    ...(entry.expires === 0 ? {} : { expiresMs: entry.expires }),
+    ...expiryWith(entry.expires),
   }));
   if (writes.length > 0) return writes;
   // Removing the *off* of a flag or set in which off wins may turn it on.

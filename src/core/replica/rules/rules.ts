@@ -8,6 +8,7 @@
  */
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import { readStored, unlessCorrupt } from '../../../../crdts/errors/corruption.ts';
+import type { Read } from '../../../../crdts/deadlines/deadline.ts';
 import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
@@ -23,8 +24,11 @@ import type { Core, Now } from '../../sync/core.ts';
 import type { Link, PeerInfo } from '../../sync/link.ts';
 import type { Gate, ReceiveHooks } from '../../sync/receiver.ts';
 import { encodeClock } from '../../sync/wire-clock.ts';
+import { deadlineWritesOf } from '../data/deadline-writes.ts';
+import type { ShownRecords } from '../data/shown-records.ts';
 import type { Links } from '../links/links.ts';
 import { CounterCorrections } from './counters.ts';
+import { rewriteOf, withDeadlines } from './deadlines.ts';
 import { DocumentBarriers } from './document-barriers.ts';
 import { LinkGate } from './gate.ts';
 import type { HeldRecords } from './held-records.ts';
@@ -86,8 +90,18 @@ export interface RulesParts {
   readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
   /** See `PendingRemovals.shown`. */
   readonly shown: (path: Path, row: StoredRecord) => readonly Entry[];
+  /** Returns the records as users see them at that wall clock time. Unlike `shown`, it hides expired keys too. */
+  readonly shownAt: (nowMs: number) => ShownRecords;
   /** Tells the consistency guard of a corrupt record. */
   readonly corrupt: (path: Path) => void;
+}
+
+/** Who writes a batch, and what it is judged against. See `evaluate`. */
+interface Asking {
+  readonly token: Grant | null;
+  readonly leaf: string | undefined;
+  readonly earlier: readonly Change[];
+  readonly nowMs: number;
 }
 
 export class Rules {
@@ -116,7 +130,8 @@ export class Rules {
   readonly #reported = new Set<Path>();
   /** The added dots of the changes that a rule has discarded. Each verdict has its own lists. */
   readonly #discarded = new WeakSet<Change['added']>();
-  readonly #allowedDeadlines = new WeakSet<Edit>();
+  /** See `allowDeadline`. */
+  readonly #allowedDeadlines = new WeakMap<Edit, readonly Path[]>();
   readonly #write: Write;
   #hasNotes: boolean | undefined;
   #isEvaluating = false;
@@ -218,17 +233,18 @@ export class Rules {
     leaf?: string,
     earlier: readonly Change[] = [],
     whole = changes,
+    nowMs = this.#parts.now().wallMs,
   ): Refusal | null {
     try {
+      const asking = { token, leaf, earlier, nowMs };
       const refusal =
         this.#checkUndos(changes) ??
         this.#checkDeadlines(changes, token) ??
-        (this.#rules.length === 0 ? null : this.#askUntilKept(changes, token, leaf, earlier, changes === whole)) ??
+        (this.#rules.length === 0 ? null : this.#askUntilKept(changes, asking, changes === whole)) ??
         (token?.quotaBytes === undefined ? null : this.#checkQuota(changes.concat(earlier), token, token.quotaBytes)) ??
         this.#barriers.check(changes);
       // A refusal restores the old values, so none of them may be corrupt.
-      for (const change of refusal === null ? [] : whole)
-        readStored(change.path, () => writesOf(change, null, this.#parts.now().wallMs));
+      for (const change of refusal === null ? [] : whole) readStored(change.path, () => writesOf(change, null, nowMs));
       return refusal;
     } catch (error) {
       if (isCorruptionError(error)) this.#report((error as HearsayError).facts['path']);
@@ -256,16 +272,10 @@ export class Rules {
    * The rules have seen a discarded change in `reader.after`, and may have allowed others because of it. So they are asked
    * again without it. The changes of a batch that is not whole here are not those that are joined, and cannot be discarded.
    */
-  #askUntilKept(
-    submitted: readonly Change[],
-    token: Grant | null,
-    leaf: string | undefined,
-    earlier: readonly Change[],
-    isWhole: boolean,
-  ): Refusal | null {
+  #askUntilKept(submitted: readonly Change[], asking: Asking, isWhole: boolean): Refusal | null {
     for (let changes = submitted, round = 0; ; round++) {
-      const mayDiscard = isWhole && leaf !== undefined && round < DISCARD_ROUNDS_MAX;
-      const refusal = this.#askRules(changes, token, leaf, earlier, mayDiscard);
+      const mayDiscard = isWhole && asking.leaf !== undefined && round < DISCARD_ROUNDS_MAX;
+      const refusal = this.#askRules(changes, asking, mayDiscard);
       if (refusal !== null || !changes.some((change) => this.isDiscarded(change))) return refusal;
       changes = changes.filter((change) => !this.isDiscarded(change));
     }
@@ -274,20 +284,27 @@ export class Rules {
   /** ⚑ refusal-closed: only `true` allows a write. */
   #askRules(
     submitted: readonly Change[],
-    token: Grant | null,
-    leaf: string | undefined,
-    earlier: readonly Change[],
+    { token, leaf, earlier, nowMs }: Asking,
     mayDiscard: boolean,
   ): Refusal | null {
-    const first = submitted.find(isAsked);
-    if (first === undefined) return null;
-    const changes = submitted.map((each) =>
+    if (!submitted.some(isAsked)) return null;
+    const settled = submitted.map((each) =>
       this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each,
     );
-    const stored = earlier.length === 0 ? this.#records : overlaid(this.#records, recordsAfter(earlier));
+    const shown = this.#parts.shownAt(nowMs);
+    const mayHaveDeadlines = this.#core.engine.mayHaveDeadlines || submitted.some(({ path }) => isDeadlinePath(path));
+    const changes = mayHaveDeadlines ? withDeadlines(settled, shown, nowMs) : settled;
+    const first = changes.find(isAsked);
+    if (first === undefined) return null;
+    const records: RecordSource = {
+      ...this.#records,
+      entries: (path) => shown.entries(path),
+      scan: (start, end, reverse) => shown.scan(start, end, reverse),
+    };
+    const stored = earlier.length === 0 ? records : overlaid(records, recordsAfter(earlier));
     this.indexes?.prepare();
     const judging = { indexes: this.indexes, readCount: 0, awaitsIndex: false };
-    const reader = readerOf(stored, () => recordsAfter(changes), this.#parts.now().wallMs, judging);
+    const reader = readerOf(stored, () => recordsAfter(changes), nowMs, judging);
     const isOwn = (entry: Entry): boolean =>
       this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
     let { path } = first;
@@ -358,13 +375,18 @@ export class Rules {
   /** A deadline makes the members delete the key, so it would get around each rule that protects a part of that key. */
   #checkDeadlines(changes: readonly Change[], token: Grant | null): Refusal | null {
     if (this.#rules.length === 0 || token?.mode === 'admin') return null;
-    const path = changes.find((change) => isDeadlinePath(change.path) && ofKind(change.added, 'live').length > 0)?.path;
+    const setsDeadline = ({ path, added, isAllowed }: Change): boolean =>
+      isDeadlinePath(path) && !isAllowed && ofKind(added, 'live').length > 0;
+    const path = changes.find(setsDeadline)?.path;
     return path === undefined ? null : { path, key: nameAt(path, 0), reason: NO_DEADLINES };
   }
 
-  /** Makes `check` skip this edit of a deadline. The caller has judged it as a delete of its key. */
-  allowDeadline(edit: Edit): void {
-    this.#allowedDeadlines.add(edit);
+  /**
+   * Makes `check` accept this edit of a deadline. The caller has judged it as a delete of its key. The records at `affected` end at
+   * another time because of it, so `check` asks the rules about them as if they were written again.
+   */
+  allowDeadline(edit: Edit, affected: readonly Path[]): void {
+    this.#allowedDeadlines.set(edit, affected);
   }
 
   /** A batch that does not grow is always allowed, so that a user can make room. */
@@ -378,24 +400,10 @@ export class Rules {
   }
 
   /** Judges edits that this member is about to apply for a client. Throws `WriteRefused`, and like `evaluate`. */
-  check(edits: readonly Edit[], token: Grant | null | undefined, read: (path: Path) => readonly Entry[]): void {
+  check(edits: readonly Edit[], token: Grant | null | undefined, read: Read, nowMs: number): void {
     if (!this.applyTo(token)) return;
-    const { engine } = this.#core;
-    const actor = engine.actor ?? ('\0'.repeat(8) as Actor);
-    let n = engine.clock.max(actor);
-    const changes = new Map<Path, Change>();
-    for (const edit of edits) {
-      const { path, decide } = edit;
-      if (path[0] === SYSTEM || this.#allowedDeadlines.has(edit)) continue;
-      const earlier = changes.get(path);
-      const seen = earlier?.after ?? read(path);
-      const decision = decide(seen, { actor, n: ++n });
-      if (decision === null) continue;
-      const { keep, ...rest } = decision;
-      const entry = { actor, n, time: Number.MAX_SAFE_INTEGER, ...rest };
-      changes.set(path, { path, before: earlier?.before ?? seen, after: [...keep, entry], added: [entry] });
-    }
-    const refusal = this.evaluate([...changes.values()], token);
+    const changes = this.#changesOf([...this.#removalsOfExpired(edits, nowMs), ...edits], read, nowMs);
+    const refusal = this.evaluate(changes, token, undefined, [], changes, nowMs);
     if (refusal === null) return;
     const { key, reason } = refusal;
     this.#core.count('rules: refused');
@@ -403,6 +411,39 @@ export class Rules {
       key,
       reason,
     });
+  }
+
+  /** The replica applies these before the edits, so that an expired counter begins again at zero. */
+  #removalsOfExpired(edits: readonly Edit[], nowMs: number): Edit[] {
+    const { engine } = this.#core;
+    if (!engine.mayHaveDeadlines) return [];
+    const before = deadlineWritesOf(edits, { engine, isLeaf: false, nowMs }).flatMap((key) => key.before());
+    return before.filter(({ path }) => !isDeadlinePath(path));
+  }
+
+  /** Returns what the edits would do, with one change for each record. */
+  #changesOf(edits: readonly Edit[], read: Read, nowMs: number): Change[] {
+    const { engine } = this.#core;
+    const actor = engine.actor ?? ('\0'.repeat(8) as Actor);
+    let n = engine.clock.max(actor);
+    const changes = new Map<Path, Change>();
+    for (const edit of edits) {
+      const { path, decide } = edit;
+      if (path[0] === SYSTEM) continue;
+      const earlier = changes.get(path);
+      const seen = earlier?.after ?? read(path);
+      const decision = decide(seen, { actor, n: ++n });
+      if (decision === null) continue;
+      const { keep, ...rest } = decision;
+      const entry = { actor, n, time: Number.MAX_SAFE_INTEGER, ...rest };
+      const change = { path, before: earlier?.before ?? seen, after: [...keep, entry], added: [entry] };
+      changes.set(path, this.#allowedDeadlines.has(edit) ? { ...change, isAllowed: true } : change);
+    }
+    for (const path of edits.flatMap((edit) => this.#allowedDeadlines.get(edit) ?? [])) {
+      const rewrite = changes.has(path) ? undefined : rewriteOf(path, read(path), nowMs);
+      if (rewrite !== undefined) changes.set(path, rewrite);
+    }
+    return [...changes.values()];
   }
 
   // ---------------------------------------------------------------- correcting
@@ -488,7 +529,7 @@ export class Rules {
 }
 
 /** Moving a share changes no amount, and a refusal would strand it on the device. */
-const isAsked = ({ path }: Change): boolean => !isTransferPath(path);
+const isAsked = ({ path, isAllowed }: Change): boolean => !isAllowed && !isTransferPath(path);
 
 const recordsAfter = (changes: readonly Change[]): PathEntries[] => changes.map(({ path, after }) => [path, after]);
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
 import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import { expiringKey } from '../../../../src/app/expiry/index.ts';
 import { generateKey, open, type Store } from '../../../../src/index.ts';
@@ -172,6 +173,61 @@ describe('access', () => {
     await eventually(() => expect(leaf.has('log')).toBe(true));
     await expect(expiringKey(leaf.with({ w: 1, timeoutMs: 60_000 }), 'log').expire(1e6)).rejects.toThrow('deadline');
     expect(await redis.all('GET log', 'TTL log')).toEqual(['1', -1]);
+  });
+
+  test('is judged without the values of an expired key, and so are other writers', async () => {
+    const shiftClock = clockShifter();
+    const [redis, store] = await openRedis({
+      validate: [
+        ({ key, newValue = 0 }) => key !== 'points' || Number(newValue) >= 0 || 'Negative.',
+        ({ key, newValue = 0 }) => key !== 'uses' || Number(newValue) <= 5 || 'Too many.',
+        ({ key, oldValue, newValue }) => key !== 'table' || !oldValue || !newValue || oldValue === newValue || 'Taken.',
+        ({ key }, reader) => key !== 'door' || reader.has('pass') || 'No pass.',
+        ({ key, newValue }) => key !== 'log' || newValue !== undefined || 'Logs stay.',
+      ],
+    });
+    await redis.all('INCRBY points 10', 'INCRBY uses 5', 'SET table ann', 'SET pass 1', 'HSET log a 1');
+    for (const key of ['points', 'uses', 'table', 'pass', 'log']) await expiringKey(store, key).expire(1e6);
+    expect(await redis.all('SET table bob', 'SET door 1')).toEqual([like(/Taken/), '+OK']);
+    shiftClock(1e6 + 1);
+    const client = new Client(store.address!);
+    await expect(client.counter('points').add(-8)).rejects.toThrow('Negative');
+    await client.counter('uses').add(1);
+    expect(await redis.all('GET uses', 'SET table bob NX', 'SET door 2', 'HSET log b 1', 'HKEYS log')).toEqual([
+      '1',
+      '+OK',
+      like(/No pass/),
+      1,
+      ['b'],
+    ]);
+  });
+
+  test('tells the rules when its values expire', async () => {
+    const [redis] = await openRedis({
+      validate: ({ newValue, expiresMs = Infinity }) =>
+        newValue === undefined || expiresMs < Date.now() + 3_600_000 || 'At most an hour.',
+    });
+    const allowed = ['SET s x EX 100', 'SETEX s 100 1', 'INCR s', 'EXPIRE s 200', 'SET s y KEEPTTL'];
+    expect(await redis.all(...allowed)).toEqual(['+OK', '+OK', 2, 1, '+OK']);
+    expect((await redis.all('MULTI', 'HSET h a 1', 'EXPIRE h 100', 'EXEC')).at(-1)).toEqual([1, 1]);
+    expect(await redis.ask('HSET h b 1')).toBe(1);
+    for (const line of ['SET t x', 'SET t x EX 86400', 'SET s x', 'EXPIRE s 86400', 'PERSIST s', 'PERSIST h', 'INCR n'])
+      expect(await redis.ask(line), line).toMatch(/At most an hour/);
+    expect(await redis.all('GET s', 'DEL s h')).toEqual(['y', 2]);
+  });
+
+  test('can be held to a bound on the integer that it reads', async () => {
+    const [redis] = await openRedis({
+      validate: ({ key }, { after }) =>
+        Number(after.register(key).get() ?? 0) + after.counter(key).get() >= 0 || 'Not enough points.',
+    });
+    expect(await redis.all('SET n 10', 'DECRBY n 3', 'DECRBY n 8', 'SET n -1', 'GET n')).toEqual([
+      '+OK',
+      7,
+      like(/Not enough/),
+      like(/Not enough/),
+      '7',
+    ]);
   });
 
   test('leaves the rows of collections to their schema', async () => {

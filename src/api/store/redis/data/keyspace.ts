@@ -1,5 +1,5 @@
 /** A space as one client may use it. It checks the client's rights to each key, and writes a transaction's edits as one batch. */
-import { isDeadlinePath } from '../../../../../crdts/deadlines/deadline-path.ts';
+import { deadlinePath, isDeadlinePath } from '../../../../../crdts/deadlines/deadline-path.ts';
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { keyPrefix, type Path } from '../../../../../crdts/encoding/path.ts';
 import type { Level } from '../../../../core/quorum/levels.ts';
@@ -53,11 +53,16 @@ export class Keyspace {
     if (isWrite) checkMode(caller, { needs: 'write' });
     checkKey(caller, name, isWrite);
     if (isWrite) this.#refuseRow(name);
-    if (!hasRules) return new Key(transaction, keyPrefix(name));
-    return new Key(transaction, keyPrefix(name), ({ cell }) => {
+    const prefix = keyPrefix(name);
+    if (!hasRules) return new Key(transaction, prefix);
+    return new Key(transaction, prefix, ({ cell }) => {
       const removals = cell.removals();
       transaction.spend(JUDGING_WORK * removals.length);
-      replica.rules?.check(removals, caller.token, (path) => transaction.entries(path));
+      replica.rules?.check(removals, caller.token, (path) => transaction.entries(path), transaction.nowMs());
+      transaction.retimed.set(
+        deadlinePath(prefix),
+        removals.map(({ path }) => path),
+      );
     });
   }
 
@@ -72,9 +77,10 @@ export class Keyspace {
   /** Returns what the reply must wait for. A write without edits waits for the earlier writes that it has seen. Throws like any write. */
   commit(transaction: Transaction): PromiseLike<unknown> {
     const { host, replica, beforeWrite } = this.parts;
-    const { edits, largeRemoval } = transaction;
+    const { edits, largeRemoval, retimed } = transaction;
     beforeWrite();
-    if (this.isJudged) for (const edit of edits) if (isDeadlinePath(edit.path)) replica.rules?.allowDeadline(edit);
+    const deadlines = this.isJudged ? edits.filter(({ path }) => isDeadlinePath(path)) : [];
+    for (const edit of deadlines) replica.rules?.allowDeadline(edit, retimed.get(edit.path) ?? []);
     return largeRemoval === undefined ? host.write(edits, this.#demand) : host.removeUnder(largeRemoval, this.#demand);
   }
 

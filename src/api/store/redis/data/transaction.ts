@@ -53,6 +53,8 @@ export class Transaction implements Host<void>, Budget {
   revision: object = {};
   /** The prefix of a key that is deleted in slices, in place of any edits, because it is too large for a batch. */
   largeRemoval: Path | undefined;
+  /** Under write rules, by the path of each deadline that a command has set or removed: the records that its key had then. */
+  readonly retimed = new Map<Path, readonly Path[]>();
   readonly #parts: TransactionParts;
   /** The records with those of expired keys. The host would hide them by a later clock than the transaction's. */
   readonly #stored: Pick<Host<void>, 'entries' | 'scan'>;
