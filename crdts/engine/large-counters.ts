@@ -8,8 +8,8 @@
  *     n path m actor     the part of the reset tombstones that lists the actor's chains
  *
  * The value is a sum over actors, so an addition updates it from the `l` and `m` keys of one actor, and a read needs
- * only the head and the tombstones. A change to the tombstones rewrites all keys. The head's value ignores links
- * (types/counter-links.ts), because earlier releases compute and check it too. A read adds their effect.
+ * only the head and the tombstones. A change to the tombstones rewrites all keys. The head's value ignores undo tombstones
+ * (types/counter-undo.ts), because earlier releases compute and check it too. A read adds their effect.
  *
  * It is still one record. `entries` returns all of its dots, and fingerprints, backups and peers see no difference.
  * Every change writes the head last.
@@ -31,8 +31,8 @@ import {
   writeStoredRecord,
 } from '../records/record.ts';
 import type { OrderedStore } from '../ordered/store.ts';
-import { chainBegin, counterValue, partsOfMark, readMark, summaryOf, unlinkedValue } from '../types/counter.ts';
-import { isLink } from '../types/counter-links.ts';
+import { chainBegin, counterValue, partsOfMark, readMark, summaryOf, valueIgnoringSpans } from '../types/counter.ts';
+import { isUndoTombstone } from '../types/counter-undo.ts';
 
 /** The first byte of a head. A plain row starts with 0, 1 or 2. */
 const HEAD = 3;
@@ -115,18 +115,18 @@ export class SplitRecord implements StoredRecord {
 
   get summary(): readonly Entry[] {
     const { value, liveCount, checksum } = this.head;
-    return summaryOf(value + this.#effectOfLinks(), liveCount > 0, checksum) ?? this.entries;
+    return summaryOf(value + this.#effectOfUndos(), liveCount > 0, checksum) ?? this.entries;
   }
 
-  /** Links change only the shares of the actors that they name. */
-  #effectOfLinks(): bigint {
+  /** Undo tombstones change only the shares of the actors that they name. */
+  #effectOfUndos(): bigint {
     if (this.head.tombstones.isEmpty) return 0n;
     const ghosts = this.tombstones();
     return this.#guarded(() => {
-      const named = byActor(ghosts.filter(isLink).flatMap(({ body }) => readMark(body)));
+      const named = byActor(ghosts.filter(isUndoTombstone).flatMap(({ body }) => readMark(body)));
       if (named.size === 0) return 0n;
       const entries = ghosts.concat([...named.keys()].flatMap((actor) => this.liveOf(actor)));
-      return counterValue(entries) - unlinkedValue(entries);
+      return counterValue(entries) - valueIgnoringSpans(entries);
     });
   }
 
@@ -141,7 +141,9 @@ export class SplitRecord implements StoredRecord {
   /** Returns what these live dots of one actor add to the value. */
   shareOf(actor: Actor, live: readonly Entry[]): bigint {
     const body = this.#store.get(`${this.#prefix}m${actor}`) ?? NO_BYTES;
-    return this.#guarded(() => unlinkedValue([...live, { actor, n: 0, time: 0, kind: 'ghost', expires: 0, body }]));
+    return this.#guarded(() =>
+      valueIgnoringSpans([...live, { actor, n: 0, time: 0, kind: 'ghost', expires: 0, body }]),
+    );
   }
 
   /** Returns the work of changing the live dots of these actors, as a number of dots. */
@@ -253,7 +255,12 @@ export class LargeCounters {
       for (const { body } of parts) writer.bytes(body);
       this.#store.put(`${this.#parts}${path}m${actor}`, writer.finish());
     }
-    const head = { value: unlinkedValue(entries), liveCount: live.length, checksum: checksumOf(entries), tombstones };
+    const head = {
+      value: valueIgnoringSpans(entries),
+      liveCount: live.length,
+      checksum: checksumOf(entries),
+      tombstones,
+    };
     this.#putHead(path, { ...head, mayHideReset: true }, causalContext);
   }
 

@@ -7,7 +7,7 @@ import { corruptRecordError, unlessMalformed } from '../errors/corruption.ts';
 import { type Guarded, isHead, type LargeCounters } from './large-counters.ts';
 import type { Path } from '../encoding/path.ts';
 import { type StoredRecord, readStoredRecord } from '../records/record.ts';
-import { unlinkedValue } from '../types/counter.ts';
+import { valueIgnoringSpans } from '../types/counter.ts';
 import { UnsplitCounters } from './unsplit-counters.ts';
 
 const UNGUARDED: Guarded = (read) => read();
@@ -44,7 +44,7 @@ export class RecordDecoder {
     if (!isHead(bytes)) return decodeStoredRecord(bytes);
     return unlessMalformed(() => {
       const row = this.#counters.recordOf(path, bytes, UNGUARDED);
-      refuseUnless(unlinkedValue(row.entries) === row.head.value, 'a counter');
+      refuseUnless(valueIgnoringSpans(row.entries) === row.head.value, 'a counter');
       return row;
     });
   }

@@ -8,10 +8,10 @@
 import { type Entry, NO_BYTES } from './record.ts';
 import type { Edit } from './records.ts';
 import { defaultTime, isEntered, restoredTime, type Timestamp } from '../causality/timestamp.ts';
-import { amountOf, isLink, linkOf, type Spans, spansOf, sumOf } from '../types/counter-links.ts';
+import { amountOf, isUndoTombstone, undoTombstoneOf, type Spans, spansOf, sumOf } from '../types/counter-undo.ts';
 
-/** Each link stays until the next reset, and slows reads. Beyond this many, taking back is a plain subtraction. */
-export const LINKS_MAX = 64;
+/** Each undo tombstone stays until the next reset, and slows reads. Beyond this many, taking back is a plain subtraction. */
+export const UNDO_TOMBSTONES_MAX = 64;
 
 /** How far to look back. No batch has more defaults in a row. After many missing events, the batch is probably gone. */
 const LOOK_BACK = { eventsMax: 10_000, missingMax: 16 } as const;
@@ -32,9 +32,9 @@ export function eventsOf(edit: Edit, time: Timestamp, read: () => readonly Entry
   if (origin === undefined) return [[edit, time]];
   if (origin === 'default') return [[edit, defaultTime(time)]];
   const isValue = 'time' in origin;
-  if (!isValue && !mayLink(origin, read())) return [[edit, time]];
+  if (!isValue && !mayNameSpans(origin, read())) return [[edit, time]];
   const tombstone: Edit['decide'] = (keep, dot) => {
-    return { keep, kind: 'ghost', body: isValue ? NO_BYTES : linkOf(dot, origin), expires: 0 };
+    return { keep, kind: 'ghost', body: isValue ? NO_BYTES : undoTombstoneOf(dot, origin), expires: 0 };
   };
   const live: Edit['decide'] = (seen, dot) => {
     const keep = isValue ? seen.filter(({ actor, n }) => actor === dot.actor && n === dot.n - 1) : seen;
@@ -48,9 +48,9 @@ export function eventsOf(edit: Edit, time: Timestamp, read: () => readonly Entry
 }
 
 /** Cancelling has no effect if the addition now counts under another name, as in a member's correction. */
-function mayLink(link: Spans, entries: readonly Entry[]): boolean {
-  if (link.counted.length > 0) return true;
-  if (link.cancelled.length === 0 || entries.filter(isLink).length >= LINKS_MAX) return false;
+function mayNameSpans(undo: Spans, entries: readonly Entry[]): boolean {
+  if (undo.counted.length > 0) return true;
+  if (undo.cancelled.length === 0 || entries.filter(isUndoTombstone).length >= UNDO_TOMBSTONES_MAX) return false;
   const held = spansOf(entries);
-  return sumOf({ ...held, cancelled: [...held.cancelled, ...link.cancelled] }) - sumOf(held) === amountOf(link);
+  return sumOf({ ...held, cancelled: [...held.cancelled, ...undo.cancelled] }) - sumOf(held) === amountOf(undo);
 }

@@ -27,7 +27,7 @@ import type { Path } from '../encoding/path.ts';
 import { EMPTY_RECORD, type Entry, join, type StoredRecord, type SentRecord, without } from './record.ts';
 import type { Key, OrderedStore } from '../ordered/store.ts';
 import type { Timestamp } from '../causality/timestamp.ts';
-import type { Spans } from '../types/counter-links.ts';
+import type { Spans } from '../types/counter-undo.ts';
 
 /** A symbol, because a follower tab of any release sends an edit's other properties to the leader (src/browser/orders/intent.ts). */
 export const RUN: unique symbol = Symbol.for('hearsay.run.1');

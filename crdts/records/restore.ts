@@ -6,7 +6,7 @@ import type { Path } from '../encoding/path.ts';
 import type { Entry } from './record.ts';
 import type { Edit } from './records.ts';
 import { addToCounter, chainOf, isCounterPresent } from '../types/counter.ts';
-import { type Span, type Spans, spansOf, sumOf } from '../types/counter-links.ts';
+import { type Span, type Spans, spansOf, sumOf } from '../types/counter-undo.ts';
 import { addValue, overwrite } from '../types/register.ts';
 
 /** Writes a live dot of a register, flag or set element again, in place of all dots seen. */
@@ -21,7 +21,7 @@ export const restoreRival = (path: Path, { body, expires, time }: Entry): Edit =
   origin: { time },
 });
 
-/** Every read parses a link. A restore of more spans is a plain addition. */
+/** Every read parses an undo tombstone. A restore of more spans is a plain addition. */
 const SPANS_MAX = 1_024;
 
 const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
@@ -37,13 +37,13 @@ export function restoreCounter(path: Path, removed: readonly Entry[]): Edit[] {
     edits.push(addToCounter(path, Number(amount)));
     left -= amount;
   } while (left !== 0n);
-  // A link describes one dot.
+  // An undo tombstone describes one dot.
   return edits.length === 1 && origin.counted.length > 0 && origin.counted.length + origin.cancelled.length <= SPANS_MAX
     ? [{ ...edits[0]!, origin }]
     : edits;
 }
 
-/** Adds the counted spans, in as many links as they need. Those that the counter has already do not count again. */
+/** Adds the counted spans, in as many undo tombstones as they need. Those that the counter has already do not count again. */
 export function restoreSpans(path: Path, origin: Spans): Edit[] {
   const { counted, cancelled } = origin;
   if (counted.length === 0) return [];

@@ -33,7 +33,7 @@ import type { Path } from '../encoding/path.ts';
 import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../records/record.ts';
 import { rankOf, RESTORED } from '../causality/timestamp.ts';
 import { bodyOf, type Chain, chainOf, greatest, markOf, readMark, readTotals } from './chains.ts';
-import { isLink, spansOf, sumOf } from './counter-links.ts';
+import { isUndoTombstone, spansOf, sumOf } from './counter-undo.ts';
 
 export { type Chain, chainOf, markOf, partsOfMark, readMark, type Totals } from './chains.ts';
 
@@ -43,10 +43,10 @@ const marksOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'ghost')
 
 /** Returns the exact value, or 0n if the counter does not exist. */
 export const counterValue = (entries: readonly Entry[]): bigint =>
-  entries.some(isLink) ? sumOf(spansOf(entries)) : unlinkedValue(entries);
+  entries.some(isUndoTombstone) ? sumOf(spansOf(entries)) : valueIgnoringSpans(entries);
 
 /** Returns the value with every undo counted in full, as earlier releases read it. It is a sum over actors. */
-export function unlinkedValue(entries: readonly Entry[]): bigint {
+export function valueIgnoringSpans(entries: readonly Entry[]): bigint {
   const seen = greatest(marksOf(entries));
   let value = 0n;
   for (const [key, { plus, minus }] of greatest(chainsOf(entries))) {
@@ -102,7 +102,7 @@ export function addToCounter(path: Path, amount: number): Edit {
     isOwnOnly: true,
     decide(seen, { actor, n }) {
       const newest = newestOf(seen, actor);
-      // An undo's chain keeps the amount that its link describes.
+      // An undo's chain keeps the amount that its tombstone describes.
       const own = newest && rankOf(newest.time) === RESTORED ? undefined : newest;
       const fresh: Chain = { actor, begin: n, plus: 0, minus: 0 };
       const extended = grown(own === undefined ? fresh : chainOf(own), amount);

@@ -58,17 +58,17 @@ export interface FileKeeper {
 }
 
 /** What the files and the histories of one store share. */
-interface Link {
+interface Shared {
   keeper?: FileKeeper;
   readonly listeners: Set<(change: FileChange) => void>;
 }
 
-const links = new WeakMap<Source, Link>();
+const sharedBySource = new WeakMap<Source, Shared>();
 
-function linkOf(source: Source): Link {
-  const link = links.get(source) ?? { listeners: new Set() };
-  links.set(source, link);
-  return link;
+function sharedOf(source: Source): Shared {
+  const shared = sharedBySource.get(source) ?? { listeners: new Set() };
+  sharedBySource.set(source, shared);
+  return shared;
 }
 
 /** Returns the function that reports a change to the histories. `before` has the winner first. Inside a batch, the change belongs to its step. */
@@ -76,12 +76,12 @@ export function keepFiles(
   source: Source,
   keeper: FileKeeper,
 ): (key: string, before: readonly FileDescription[], after: Version) => void {
-  const link = linkOf(source);
-  link.keeper = keeper;
+  const shared = sharedOf(source);
+  shared.keeper = keeper;
   return (key, [before, ...others], after) => {
     const losers = { before: others, after: [] };
     const change = { key, path: typed(keyPrefix(key), 'register'), before, after, losers, atMs: Date.now() };
-    if (before !== after && !isUnrecorded(source)) for (const listener of [...link.listeners]) listener(change);
+    if (before !== after && !isUnrecorded(source)) for (const listener of [...shared.listeners]) listener(change);
   };
 }
 
@@ -120,13 +120,13 @@ export interface Reversal {
 /** The files of one history. */
 export class UndoFiles {
   readonly #source: Source;
-  readonly #link: Link;
+  readonly #shared: Shared;
   /** The changes that were reported during the running batch. */
   readonly #reported = new Map<Path, FileChange>();
 
   constructor(source: Source) {
     this.#source = source;
-    this.#link = linkOf(source);
+    this.#shared = sharedOf(source);
   }
 
   /** Calls `record` for each change outside a batch. Returns a function that stops it. */
@@ -135,8 +135,8 @@ export class UndoFiles {
       if (this.#source.isWriting) this.#reported.set(change.path, change);
       else record(change);
     };
-    this.#link.listeners.add(listener);
-    return () => void this.#link.listeners.delete(listener);
+    this.#shared.listeners.add(listener);
+    return () => void this.#shared.listeners.delete(listener);
   }
 
   get reportedPaths(): Iterable<Path> {
@@ -165,12 +165,12 @@ export class UndoFiles {
 
   keep(changes: readonly FileChange[]): void {
     for (const { key, before, losers } of changes)
-      for (const file of before ? [before, ...losers.before] : []) this.#link.keeper?.keep(key, file);
+      for (const file of before ? [before, ...losers.before] : []) this.#shared.keeper?.keep(key, file);
   }
 
   /** Adds to the edits of a step what reverts its files. A file that somebody has changed since is left alone. */
   plan(files: readonly FileChange[], recordEdits: readonly Edit[]): Reversal {
-    const { keeper } = this.#link;
+    const { keeper } = this.#shared;
     const host = hostOf(this.#source.store);
     const nowMs = host.nowMs();
     const edits = [...recordEdits];

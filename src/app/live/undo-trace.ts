@@ -24,7 +24,7 @@ import {
   isSummary,
   readMark,
 } from '../../../crdts/types/counter.ts';
-import { isLink } from '../../../crdts/types/counter-links.ts';
+import { isUndoTombstone } from '../../../crdts/types/counter-undo.ts';
 import { appliedTime } from '../../api/store/space/draft.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { narrowed } from './undo-counters.ts';
@@ -77,7 +77,8 @@ export const isSameBody = ({ body: a }: Entry, { body: b }: Entry): boolean =>
 
 /** For a counter. A delete that runs in slices has no tombstone yet. */
 export const isReset = ({ seen, made, after }: Change): boolean =>
-  isCounterPresent(seen) && (!isCounterPresent(after) || ofKind(made, 'ghost').some((entry) => !isLink(entry)));
+  isCounterPresent(seen) &&
+  (!isCounterPresent(after) || ofKind(made, 'ghost').some((entry) => !isUndoTombstone(entry)));
 
 /** Returns the entry with the timestamp that it has in the store, or would get at `nowMs`. */
 export const dated = (entry: TracedEntry, nowMs = 0): Entry =>
@@ -259,7 +260,7 @@ class CounterTrace extends Trace {
       last.applied ??= ofKind(entries, 'live').filter(isApplied).map(copyOf)[0];
     }
     const added = entries.filter((entry) => !isAmong(this.#observed, entry) && !this.isOwn(entry));
-    const resets = ofKind(added, 'ghost').filter((entry) => !isCorrection(entry) && !isLink(entry));
+    const resets = ofKind(added, 'ghost').filter((entry) => !isCorrection(entry) && !isUndoTombstone(entry));
     // The tombstone of a correction may be collected before this call.
     const gone = ofKind([...this.#observed, ...(last?.made ?? [])], 'live').filter((entry) => !isAmong(entries, entry));
     const isCopy = ({ time }: Entry): boolean => resets.length === 0 && gone.some((each) => dated(each).time === time);

@@ -21,9 +21,9 @@ import {
   counterValue,
   partsOfMark,
   readMark,
-  unlinkedValue,
+  valueIgnoringSpans,
 } from '../../../crdts/types/counter.ts';
-import { isLink } from '../../../crdts/types/counter-links.ts';
+import { isUndoTombstone } from '../../../crdts/types/counter-undo.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
 import { isOff, isOn } from '../../../crdts/types/toggle.ts';
 import { DEFAULT, rankOf, RESTORED, wallMsOf } from '../../../crdts/causality/timestamp.ts';
@@ -62,7 +62,7 @@ export function outcomesOf(
   const isSurvived = entries.some(({ kind }) => kind === 'live');
   const restores = new Set(entries.filter(({ time }) => rankOf(time) <= RESTORED).map(({ actor, n }) => actor + n));
   const isUndo = (entry: Entry): boolean =>
-    type === 'counter' ? isLink(entry) : restores.has(entry.actor + (entry.n + 1));
+    type === 'counter' ? isUndoTombstone(entry) : restores.has(entry.actor + (entry.n + 1));
   const tombstones = ofKind(entries, 'ghost').map(
     (entry): DotOutcome =>
       isUndo(entry)
@@ -75,7 +75,7 @@ export function outcomesOf(
 
 function liveOutcomes(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): DotOutcome[] {
   if (type === 'register') return registerOutcomes(entries, nowMs);
-  if (type === 'counter') return withLinks(counterOutcomes(entries), entries);
+  if (type === 'counter') return withUndos(counterOutcomes(entries), entries);
   return toggleOutcomes(type, entries, nowMs);
 }
 
@@ -193,7 +193,7 @@ function counterOutcomes(entries: readonly Entry[]): DotOutcome[] {
     // A chain's totals only grow, so its latest dot has the greatest.
     const [latest, ...copies] = dots.toSorted((a, b) => b.n - a.n) as [Entry, ...Entry[]];
     const whole = counterValue(dots);
-    const sum = unlinkedValue([...marks, ...dots]);
+    const sum = valueIgnoringSpans([...marks, ...dots]);
     const { plus, minus } = chainOf(latest);
     const totals = minus === 0 ? `${plus} added` : `${plus} added, ${minus} subtracted`;
     const why = sum === whole ? totals : `${totals}; a reset cancelled ${whole - sum}, which leaves ${sum}`;
@@ -210,12 +210,12 @@ function counterOutcomes(entries: readonly Entry[]): DotOutcome[] {
 }
 
 /** Undos may overlap with each other or with a reset. The latest one shows the difference, so that the sums add up. */
-function withLinks(outcomes: DotOutcome[], entries: readonly Entry[]): DotOutcome[] {
-  const links = new Set(entries.filter(isLink).map(({ actor, n }) => actor + (n + 1)));
+function withUndos(outcomes: DotOutcome[], entries: readonly Entry[]): DotOutcome[] {
+  const undos = new Set(entries.filter(isUndoTombstone).map(({ actor, n }) => actor + (n + 1)));
   const [last] = outcomes
-    .filter(({ entry }) => links.has(keyOf(chainOf(entry))))
+    .filter(({ entry }) => undos.has(keyOf(chainOf(entry))))
     .sort((a, b) => byPrecedence(a.entry, b.entry));
-  const twice = last === undefined ? 0n : unlinkedValue(entries) - counterValue(entries);
+  const twice = last === undefined ? 0n : valueIgnoringSpans(entries) - counterValue(entries);
   if (last === undefined || twice === 0n) return outcomes;
   const sum = (last.sum ?? 0n) - twice;
   const why = `${last.why}; undos would count ${twice} twice, which leaves ${sum}`;
@@ -224,5 +224,5 @@ function withLinks(outcomes: DotOutcome[], entries: readonly Entry[]): DotOutcom
 
 /** Returns the chains that a reset had seen. */
 export function marksOf(entry: Entry): Chain[] {
-  return isLink(entry) ? [] : readMark(entry.body);
+  return isUndoTombstone(entry) ? [] : readMark(entry.body);
 }

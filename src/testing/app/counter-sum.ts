@@ -3,22 +3,22 @@
  * has taken it back. Example: Ann adds 5. Bob and Cat each reset the counter and undo that. The sum is 5.
  */
 import { chainOf } from '../../../crdts/types/counter.ts';
-import type { Span, Spans } from '../../../crdts/types/counter-links.ts';
+import type { Span, Spans } from '../../../crdts/types/counter-undo.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 
 interface Addition {
   readonly entry: Entry;
   readonly amount: bigint;
-  readonly links: readonly Spans[];
+  readonly undos: readonly Spans[];
 }
 
 /** `left` are those of `all` that no reset had seen. */
 export function sumOfAdditions(all: readonly Addition[], left: readonly Addition[]): bigint {
-  const links = left.flatMap((write) => write.links);
+  const undos = left.flatMap((write) => write.undos);
   let sum = left.reduce((total, { amount }) => total + amount, 0n);
-  for (const addition of all.filter((each) => each.links.length === 0 && each.entry.kind === 'live')) {
-    const cancelling = links.filter(({ cancelled }) => isIn(cancelled, addition));
-    const restoring = links.filter((link) => isIn(link.counted, addition) && !cancelling.includes(link));
+  for (const addition of all.filter((each) => each.undos.length === 0 && each.entry.kind === 'live')) {
+    const cancelling = undos.filter(({ cancelled }) => isIn(cancelled, addition));
+    const restoring = undos.filter((undo) => isIn(undo.counted, addition) && !cancelling.includes(undo));
     const addedCount = restoring.length + Number(left.includes(addition));
     const subtractedCount = cancelling.filter(({ counted }) => counted.length === 0).length;
     const dueCount = Number(addedCount > 0 && cancelling.length === 0);

@@ -14,7 +14,7 @@ import { type Entry, namesOf } from '../../../crdts/records/record.ts';
 import { EDITED, ID, TRASHED } from '../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { amountOf, isLink, readLink, type Spans } from '../../../crdts/types/counter-links.ts';
+import { amountOf, isUndoTombstone, readUndoTombstone, type Spans } from '../../../crdts/types/counter-undo.ts';
 import { byPrecedence } from '../../../crdts/types/register.ts';
 import { restoredTime } from '../../../crdts/causality/timestamp.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
@@ -43,7 +43,7 @@ export interface Write {
   /** Its last event. For a follower tab, it is a placeholder until a leader has applied the batch. */
   entry: Entry;
   /** For a counter: the additions that an undo restores or takes back. */
-  links: readonly Spans[];
+  undos: readonly Spans[];
   /** The earlier writes of the record that the device had seen. */
   readonly seen: ReadonlySet<Write>;
   /** What the record read as on the device. */
@@ -220,7 +220,7 @@ export class Ledger {
     if (entry === undefined) return;
     const coverage = engine.coverage(engine.read(path), path);
     const earlier = this.byPath.get(path) ?? [];
-    const isReset = isCounter(path) && added.some((each) => each.kind === 'ghost' && !isLink(each));
+    const isReset = isCounter(path) && added.some((each) => each.kind === 'ghost' && !isUndoTombstone(each));
     const { key, fields } = parsePath(path);
     const isSeen = ({ batch: other, entry: { actor, n } }: Write): boolean =>
       (other.isApplied && coverage.has(actor, n)) || (!batch.isApplied && other.tab === batch.tab);
@@ -230,7 +230,7 @@ export class Ledger {
       key,
       fields,
       entry,
-      links: [],
+      undos: [],
       seen: new Set(earlier.filter(isSeen)),
       before: shown(path, before),
       after: shown(path, after),
@@ -248,9 +248,9 @@ export class Ledger {
   #name(write: Write, added: readonly Entry[]): void {
     const last = added.at(-1) as Entry;
     write.entry = { ...last, body: Uint8Array.from(last.body) };
-    write.links = isCounter(write.path) ? added.filter(isLink).map(readLink) : [];
-    if (write.links.length > 0 && write.links.length === added.filter(({ kind }) => kind === 'live').length)
-      write.amount = write.links.reduce((sum, link) => sum + amountOf(link), 0n);
+    write.undos = isCounter(write.path) ? added.filter(isUndoTombstone).map(readUndoTombstone) : [];
+    if (write.undos.length > 0 && write.undos.length === added.filter(({ kind }) => kind === 'live').length)
+      write.amount = write.undos.reduce((sum, undo) => sum + amountOf(undo), 0n);
     for (const { actor, n } of added) this.#byDot.set(actor + n, write);
   }
 

@@ -5,7 +5,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { Actor } from '../../../crdts/causality/dot.ts';
-import { eventsOf, LINKS_MAX } from '../../../crdts/records/origin.ts';
+import { eventsOf, UNDO_TOMBSTONES_MAX } from '../../../crdts/records/origin.ts';
 import { type Entry, join, ofKind } from '../../../crdts/records/record.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import { restoreCounter, restoreValue, takeBack } from '../../../crdts/records/restore.ts';
@@ -19,10 +19,10 @@ import {
   wallMsOf,
 } from '../../../crdts/causality/timestamp.ts';
 import { addToCounter, counterValue, resetCounter } from '../../../crdts/types/counter.ts';
-import { isLink } from '../../../crdts/types/counter-links.ts';
+import { isUndoTombstone } from '../../../crdts/types/counter-undo.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
-import { namesFutureAdditions } from '../../../src/core/replica/rules/links.ts';
+import { namesFutureAdditions } from '../../../src/core/replica/rules/counter-tombstones.ts';
 
 const NOW = 1_800_000_000_000_000;
 
@@ -256,18 +256,21 @@ describe('a counter', () => {
     expect(counterValue(undone.reduce((a, b) => a.pull(b)).votes)).toBe(200n);
   });
 
-  test('keeps a limited number of links', () => {
+  test('keeps a limited number of undo tombstones', () => {
     const device = new Device('a');
-    for (let i = 0; i < 2 * LINKS_MAX; i++)
+    for (let i = 0; i < 2 * UNDO_TOMBSTONES_MAX; i++)
       device.write(takeBack('votes', 1, device.write(addToCounter('votes', 1)).votes.at(-1)!));
-    expect([device.votes.filter(isLink).length, counterValue(device.votes)]).toEqual([LINKS_MAX, 0n]);
+    expect([device.votes.filter(isUndoTombstone).length, counterValue(device.votes)]).toEqual([
+      UNDO_TOMBSTONES_MAX,
+      0n,
+    ]);
   });
 
   test.each([
     [1, 5, false],
     [1, 6, true],
     [2, 1, true],
-  ])('a link to chain %i up to %i names future additions: %s', (begin, to, expected) => {
+  ])('an undo tombstone to chain %i up to %i names future additions: %s', (begin, to, expected) => {
     const { actor, clock, votes: before } = new Device('a').write(addToCounter('votes', 5));
     const added = new Device('b').write({
       ...addToCounter('votes', to),

@@ -20,7 +20,7 @@ import { entryOf, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
 import { spanOfAddition, takeBack } from '../../../../crdts/records/restore.ts';
 import { linePath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { addToCounter, resetCounter } from '../../../../crdts/types/counter.ts';
-import { type Span, spansOf, sumOf } from '../../../../crdts/types/counter-links.ts';
+import { type Span, spansOf, sumOf } from '../../../../crdts/types/counter-undo.ts';
 import { type Addition, type Attempt, digestOf, type Effects, type Insertion } from '../../quorum/attempt-notes.ts';
 import { itemsAround } from '../../quorum/effect-recorder.ts';
 import type { Duplicate } from './reports.ts';

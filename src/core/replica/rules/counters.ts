@@ -25,7 +25,14 @@ import {
   readMark,
   type Totals,
 } from '../../../../crdts/types/counter.ts';
-import { isLink, readLink, type Span, type Spans, spansOf, sumOf } from '../../../../crdts/types/counter-links.ts';
+import {
+  isUndoTombstone,
+  readUndoTombstone,
+  type Span,
+  type Spans,
+  spansOf,
+  sumOf,
+} from '../../../../crdts/types/counter-undo.ts';
 import { type Reissue, isSameDot, type Notes, type ChainSegment, type Write } from './notes.ts';
 import type { Change } from './rule.ts';
 import { byDot, CORRECTION_TIME, except } from './values.ts';
@@ -120,18 +127,18 @@ export class CounterCorrections {
     const kept = losses.filter(({ stretch }, at) => sizeOf(lengthOf(stretch)) > 0 || (isGone && at === 0));
     for (const loss of merged(kept)) this.#reissue(path, loss, refused);
     this.#subtract(path, marks.all, unwanted);
-    this.#reissueLinks(path, before, refused);
+    this.#reissueUndos(path, before, refused);
   }
 
-  /** Reissues have no links, so one more reissue makes up for what the links had kept from counting. */
-  #reissueLinks(path: Path, before: readonly Entry[], refused: Dot | null): void {
-    const link = before.filter(isLink).sort(byDot).at(-1);
-    if (link === undefined) return;
+  /** Reissues have no undo tombstones, so one more reissue makes up for what the undo tombstones had kept from counting. */
+  #reissueUndos(path: Path, before: readonly Entry[], refused: Dot | null): void {
+    const undo = before.filter(isUndoTombstone).sort(byDot).at(-1);
+    if (undo === undefined) return;
     this.settle(path);
     const lost = Number(counterValue(before) - counterValue(this.#engine.read(path).entries));
     if (lost === 0) return;
     const stretch = { from: ZERO, to: sum(ZERO, above({ plus: lost, minus: -lost }, ZERO)) };
-    this.#reissue(path, { original: { actor: link.actor, n: link.n }, generation: 1, stretch }, refused);
+    this.#reissue(path, { original: { actor: undo.actor, n: undo.n }, generation: 1, stretch }, refused);
   }
 
   /** A reissue that is lost again keeps its original. Its member may have added to it since. */
@@ -167,8 +174,8 @@ export class CounterCorrections {
 
   /** Whether the change takes back an addition that a correction has subtracted already. */
   cancelsRefused({ added }: Change): boolean {
-    return added.filter(isLink).some((link) => {
-      const { counted, cancelled } = readLink(link);
+    return added.filter(isUndoTombstone).some((undo) => {
+      const { counted, cancelled } = readUndoTombstone(undo);
       if (counted.length > 0 || cancelled[0] === undefined) return false;
       const [actor, n, total, from, to] = cancelled[0];
       const side = total === 0 ? 'plus' : 'minus';
@@ -196,7 +203,9 @@ export class CounterCorrections {
 
   /** A reset in `evaluated` counts even if another member has refused it. */
   #dueIn(entries: readonly Entry[], evaluated: readonly Entry[]): { raised: Chain[]; unwanted: Entry[] } {
-    const resets = ofKind(entries, 'ghost').filter((ghost) => ghost.time !== CORRECTION_TIME && !isLink(ghost));
+    const resets = ofKind(entries, 'ghost').filter(
+      (ghost) => ghost.time !== CORRECTION_TIME && !isUndoTombstone(ghost),
+    );
     const [marks, reset] = [marksIn(entries), marksIn(resets)];
     const due = new Chains();
     const reissues: (readonly [Chain, Reissue & Loss])[] = [];
@@ -215,7 +224,7 @@ export class CounterCorrections {
         byDot(firstDotOf(a), firstDotOf(b)),
     );
     const cancelled: Chain[] = [];
-    const spans = reissues.length > 0 && entries.some(isLink) ? spansOf(entries) : null;
+    const spans = reissues.length > 0 && entries.some(isUndoTombstone) ? spansOf(entries) : null;
     for (const [at, [chain, reissue]] of reissues.entries()) {
       const isSpare = reissues.slice(0, at).some(([, other]) => overlaps(reissue, other));
       const amount = isSpare ? lengthOf(reissue.stretch) : withUndone(reissue, resetOf(reissue, resets), spans);

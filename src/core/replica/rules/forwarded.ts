@@ -11,7 +11,7 @@ import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { chainBegin, readMark } from '../../../../crdts/types/counter.ts';
-import { isLink } from '../../../../crdts/types/counter-links.ts';
+import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
 import { type Change, isCounter } from './rule.ts';
 import { byDot, CORRECTION_TIME, except } from './values.ts';
 
@@ -92,7 +92,7 @@ function* stepsOf(
 
 const chainNameOf = (entry: Entry): string => entry.actor + chainBegin(entry);
 
-const isReset = (entry: Entry): boolean => entry.kind === 'ghost' && !isLink(entry);
+const isReset = (entry: Entry): boolean => entry.kind === 'ghost' && !isUndoTombstone(entry);
 
 /** Whether the change removes a chain of a counter. Its correction would include a reissue of that chain. */
 export function endsChain({ path, before, after }: Change): boolean {

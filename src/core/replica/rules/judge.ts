@@ -24,7 +24,7 @@ import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
 import { lacksCause, partsOf } from './forwarded.ts';
 import { addRepeatedRemovals } from './late-removals.ts';
-import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './links.ts';
+import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './counter-tombstones.ts';
 import { MissingEvents, type MissingEventsParts, type NextStep } from './missing-events.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import { awaitsIndex, READS_MAX } from './reader.ts';

@@ -18,7 +18,7 @@ import { ID_SUFFIX, PURGED_SUFFIX, REMAINS_SUFFIXES, TRASHED_SUFFIX } from '../.
 import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
-import { type Span, spansOf } from '../../../../crdts/types/counter-links.ts';
+import { type Span, spansOf } from '../../../../crdts/types/counter-undo.ts';
 import { registerValue, rivals } from '../../../../crdts/types/register.ts';
 import { turnOff } from '../../../../crdts/types/toggle.ts';
 import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';

@@ -28,7 +28,7 @@ function apart(prepare: Compose = () => {}) {
 }
 
 describe('a write that two members have applied', () => {
-  test('counts once, also beyond the links that a counter keeps', () => {
+  test('counts once, also beyond the undo tombstones that a counter keeps', () => {
     const { world, twice, data, reports } = apart();
     for (let i = 0; i < 100; i++) twice((each) => each.counter('n').add(3), undefined, `id ${i}`);
     world.meet();

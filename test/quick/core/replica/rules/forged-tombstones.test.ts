@@ -1,10 +1,10 @@
-/** A counter's link or reset must not cancel additions that the member has yet to see. */
+/** A counter's undo tombstone or reset must not cancel additions that the member has yet to see. */
 import { expect, test } from 'vitest';
 import type { Actor, Dot } from '../../../../../crdts/causality/dot.ts';
 import { keyPrefix, typed } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import { addToCounter, type Chain, chainOf, markOf, resetCounter } from '../../../../../crdts/types/counter.ts';
-import { linkOf } from '../../../../../crdts/types/counter-links.ts';
+import { undoTombstoneOf } from '../../../../../crdts/types/counter-undo.ts';
 import type { Rule } from '../../../../../src/core/replica/rules/rule.ts';
 import type { SimulatedNode } from '../../../../../src/testing/core/simulated-node.ts';
 import { engineOf, RuledCluster } from '../../../../support/rules/simulate.ts';
@@ -13,11 +13,11 @@ const VOTES = typed(keyPrefix('votes'), 'counter');
 const oneVote: Rule = ({ oldValue = 0, newValue = 0 }) => Math.abs(Number(newValue) - Number(oldValue)) <= 1;
 
 /** Cancels the first 100 of a chain. */
-const cancel = (chain: (link: Dot) => [Actor, number]): Edit[] => [
+const cancel = (chain: (undo: Dot) => [Actor, number]): Edit[] => [
   {
     path: VOTES,
     decide(keep, dot) {
-      const body = linkOf(dot, { counted: [], cancelled: [[...chain(dot), 0, 0, 100]] });
+      const body = undoTombstoneOf(dot, { counted: [], cancelled: [[...chain(dot), 0, 0, 100]] });
       return { keep, kind: 'ghost', body, expires: 0 };
     },
   },
@@ -33,7 +33,7 @@ function start() {
   return { stage, cluster: stage.cluster, a, b, leaf };
 }
 
-test("a link cannot cancel its writer's next addition in advance", () => {
+test("an undo tombstone cannot cancel its writer's next addition in advance", () => {
   const { stage, cluster, a, leaf } = start();
   stage.write(
     leaf,
@@ -43,7 +43,7 @@ test("a link cannot cancel its writer's next addition in advance", () => {
   expect(cluster.processes.statusOf(a).counts['rules: refused']).toBe(1);
 });
 
-test('a link cannot cancel the additions of a writer that only another member knows', () => {
+test('an undo tombstone cannot cancel the additions of a writer that only another member knows', () => {
   const { stage, cluster, a, b, leaf } = start();
   stage.disconnect(b);
   const other = cluster.processes.add('leaf');
@@ -67,7 +67,7 @@ const FORGED: [string, (chain: Chain, dot: Dot) => Chain[]][] = [
   ['more than a chain has', (chain) => [{ ...chain, plus: 100 }]],
   ['a chain that has not begun', (chain) => [{ ...chain, begin: chain.begin + 2, plus: 100 }]],
   [
-    'too much in the form of a link',
+    'too much in the form of an undo tombstone',
     (chain, { actor, n }) => [
       { actor, begin: n + 1, plus: 0, minus: 0 },
       { ...chain, plus: 100 },

@@ -1,25 +1,23 @@
 /**
- * Links say which earlier additions an undo restores or cancels, so that each addition counts at most once.
+ * The undo of a counter says which earlier additions it restores or cancels, so that each addition counts at most once.
  *
  * A chain's totals only grow (counter.ts), so a *span* of a total names additions exactly: "A's chain, plus, 0 to 5".
- * An undo writes a chain of one dot with its amount, and just before it a *link*: a tombstone that lists spans. A
- * counter with links counts the union of the unreset and the restored spans, without the cancelled ones:
+ * An undo writes a chain of one dot with its amount, and just before it an *undo tombstone*, which lists spans. A
+ * counter that has any counts the union of the unreset and the restored spans, without the cancelled ones:
  *
  *     A: +5     B and C each reset, and restore A's 0–5     value: 5
  *     A: +3     B resets, while A cancels A's 0–3           value: 0
  *
- * A link has the format of a reset tombstone. It names its own chain with totals of 0, so it is kept as long as that
+ * An undo tombstone has the format of a reset tombstone. It names its own chain with totals of 0, so it is kept as long as that
  * dot. Its other items name chains that begin at 0, which do not exist. Earlier releases therefore just add the amount.
  *
  * Each span takes two items, whose `plus` and `minus` are merely places for numbers. Suppose that A's chain begins at
- * event 7, and B restores its 0–5. B writes this link as event 20, and the amount +5 as event 21:
+ * event 7, and B restores its 0–5. B writes this undo tombstone as event 20, and the amount +5 as event 21:
  *
  *     actor   begin   plus        minus
  *     B       21      0           0           the undo's own chain
  *     A       0       7 (begin)   0 (total)   which total the span lies in; a cancelled span adds 4 to `total`
  *     B       0       0 (from)    5 (to)      the range of the span
- *
- * These links have nothing to do with the connections between nodes, which are also called links.
  */
 import type { Actor, Dot } from '../causality/dot.ts';
 import { type Entry, ofKind } from '../records/record.ts';
@@ -33,7 +31,7 @@ import { type Chain, chainKey, chainOf, greatest, markOf, readMark } from './cha
 export type Span = readonly [actor: Actor, begin: number, total: number, from: number, to: number];
 
 /**
- * How each total of a chain affects the counter's value. The indexes are stored in links, so their order is fixed:
+ * How each total of a chain affects the counter's value. The indexes are stored in undo tombstones, so their order is fixed:
  *
  *     0  additions       2  additions that members have refused
  *     1  subtractions    3  subtractions that members have refused
@@ -42,19 +40,19 @@ const SIGNS = [1n, -1n, -1n, 1n];
 
 /** Added to the index of a total, it gives the index of that total's refused part. */
 const REFUSED_OFFSET = 2;
-/** Added to the index of a total in a stored link, it marks the span as cancelled. */
+/** Added to the index of a total in a stored undo tombstone, it marks the span as cancelled. */
 const CANCELLED_OFFSET = 4;
 
-/** The contents of one link, or of a whole counter. */
+/** The contents of one undo tombstone, or of a whole counter. */
 export interface Spans {
-  /** The spans that make up the value. In a link, the spans that the undo restores. An overlap counts once. */
+  /** The spans that make up the value. In an undo tombstone, the spans that the undo restores. An overlap counts once. */
   readonly counted: readonly Span[];
   /** The spans that an undo has taken back. They do not count, even if `counted` has them too. */
   readonly cancelled: readonly Span[];
 }
 
-/** Tells a link from a reset: only a link names a chain that begins after it. */
-export function isLink({ actor, n, kind, body }: Entry): boolean {
+/** Tells an undo tombstone from a reset: only an undo tombstone names a chain that begins after it. */
+export function isUndoTombstone({ actor, n, kind, body }: Entry): boolean {
   if (kind !== 'ghost' || body.length === 0) return false;
   const reader = new Reader(body);
   const firstActor = reader.byteString(8);
@@ -63,8 +61,8 @@ export function isLink({ actor, n, kind, body }: Entry): boolean {
   return firstBegin === n + 1;
 }
 
-/** Returns the body of the link with this dot. */
-export function linkOf({ actor, n }: Dot, { counted, cancelled }: Spans): Uint8Array {
+/** Returns the body of the undo tombstone with this dot. */
+export function undoTombstoneOf({ actor, n }: Dot, { counted, cancelled }: Spans): Uint8Array {
   const items = (spans: readonly Span[], offset: number): Chain[] =>
     spans.flatMap(([chainActor, begin, total, from, to]) => [
       { actor: chainActor, begin: 0, plus: begin, minus: total + offset },
@@ -74,8 +72,8 @@ export function linkOf({ actor, n }: Dot, { counted, cancelled }: Spans): Uint8A
   return markOf([ownChain, ...items(counted, 0), ...items(cancelled, CANCELLED_OFFSET)]);
 }
 
-/** Returns the spans that `linkOf` wrote. The entry must be a link (`isLink`). */
-export function readLink({ body }: Entry): Spans {
+/** Returns the spans that `undoTombstoneOf` wrote. The entry must be an undo tombstone (`isUndoTombstone`). */
+export function readUndoTombstone({ body }: Entry): Spans {
   const items = readMark(body);
   const counted: Span[] = [];
   const cancelled: Span[] = [];
@@ -90,9 +88,9 @@ export function readLink({ body }: Entry): Spans {
   return { counted, cancelled };
 }
 
-/** The amount of a link's dot: what it restores or, if it only cancels, the opposite of that. */
-export const amountOf = (link: Spans): bigint =>
-  link.counted.length > 0 ? sumOf(link) : -lengthOf(united(link.cancelled));
+/** The amount of an undo tombstone's dot: what it restores or, if it only cancels, the opposite of that. */
+export const amountOf = (undo: Spans): bigint =>
+  undo.counted.length > 0 ? sumOf(undo) : -lengthOf(united(undo.cancelled));
 
 /** Returns the signed length of the spans that are counted and not cancelled. */
 export const sumOf = ({ counted, cancelled }: Spans): bigint =>
@@ -100,27 +98,27 @@ export const sumOf = ({ counted, cancelled }: Spans): bigint =>
 
 /**
  * Returns a counter's contents as spans of the original additions. If B and C have each restored A's 0–5, the counter
- * has two chains of +5. Both chains are replaced by the span that their links name, and that span counts once.
+ * has two chains of +5. Both chains are replaced by the span that their undo tombstones name, and that span counts once.
  */
 export function spansOf(entries: readonly Entry[]): Spans {
   const chains = greatest(ofKind(entries, 'live').map(chainOf));
   const tombstones = ofKind(entries, 'ghost');
   const marks = greatest(tombstones.flatMap(({ body }) => readMark(body)));
-  // First, replace the chain of each undo with the undo's link.
-  const links: Spans[] = [];
-  for (const tombstone of tombstones.filter(isLink)) {
+  // First, replace the chain of each undo with the spans of its tombstone.
+  const undos: Spans[] = [];
+  for (const tombstone of tombstones.filter(isUndoTombstone)) {
     const key = chainKey({ actor: tombstone.actor, begin: tombstone.n + 1 });
     const chain = chains.get(key);
-    // The link itself lists this chain, with totals of 0. Greater totals mean that the undo was reset or refused.
+    // The undo tombstone itself lists this chain, with totals of 0. Greater totals mean that the undo was reset or refused.
     const mark = marks.get(key)!;
     if (chain === undefined || mark.plus + mark.minus > 0) continue;
-    const link = readLink(tombstone);
+    const undo = readUndoTombstone(tombstone);
     // An earlier release may have extended the chain, which then counts like any other.
-    if (amountOf(link) !== BigInt(chain.plus - chain.minus)) continue;
-    links.push(link);
+    if (amountOf(undo) !== BigInt(chain.plus - chain.minus)) continue;
+    undos.push(undo);
     chains.delete(key);
   }
-  const counted = links.flatMap((link) => link.counted);
+  const counted = undos.flatMap((undo) => undo.counted);
   // Then add the remaining chains, each from its last reset. Suppose that a chain has added 9, a reset saw 2, and a
   // correction lists 6. The additions are 2–9 and the refused additions are 2–6, so the chain is worth 7 - 4 = 3.
   // Without a correction, the refused span is empty.
@@ -132,7 +130,7 @@ export function spansOf(entries: readonly Entry[]): Spans {
       counted.push([chain.actor, chain.begin, total, from, chain[side]]);
       counted.push([chain.actor, chain.begin, total + REFUSED_OFFSET, from, refused]);
     }
-  return { counted: united(counted), cancelled: united(links.flatMap((link) => link.cancelled)) };
+  return { counted: united(counted), cancelled: united(undos.flatMap((undo) => undo.cancelled)) };
 }
 
 /**
