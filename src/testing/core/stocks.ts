@@ -187,7 +187,7 @@ export class Stocks {
 
   #poll(id: string, wait: Wait): void {
     const { node, call } = wait;
-    const outcome = keeperOf(node).wants.outcomeOf(id, this.#processes.now(node));
+    const outcome = keeperOf(node).wants.holdIfReady(id, this.#processes.now(node));
     if (outcome === false) return;
     const { how, at, amount } = call;
     this.#parts.tell?.(

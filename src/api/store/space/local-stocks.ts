@@ -97,7 +97,7 @@ export class LocalStocks implements SpaceStocks {
     this.#node.change((replica, at) =>
       replica.withStocks(at, () => wants.begin(id, needs, { sinceMs, timeoutMs, isReserving }, at)),
     );
-    await this.until(() => isRepeated() || wants.outcomeOf(id, now()), signal);
+    await this.until(() => isRepeated() || wants.holdIfReady(id, now()), signal);
     return isRepeated();
   }
 

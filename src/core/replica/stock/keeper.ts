@@ -137,6 +137,7 @@ export class ShareKeeper {
     const { index } = this.#shares;
     // A share that is on its way, or that a reserve asks for again, would arrive after the eviction.
     for (const map of this.#listed()) if (!isKept(map)) index.reserve(map, { amount: 0, isStanding: false });
+    this.wants.forgetFinishedRefills();
     if (!this.wants.awaited.every(isKept)) return true;
     // A fence may last as long as a member is away, so such a share is left to a reclaim.
     const returns = this.held().flatMap((map) => (isKept(map) || this.isFenced(map) ? [] : [this.handOver(map)]));

@@ -1,6 +1,7 @@
 /**
- * Fetches shares from other replicas, and gives them to those that ask. A *want* is one need for an amount: that of a
- * take that waits here, or that of a peer.
+ * Fetches shares from other replicas, and gives shares to the replicas that ask. A *want* is one need for an amount of
+ * one stock. An *own want* is that of a caller on this replica, such as a take. A *peer's want* has come in a message.
+ * An *ask* is one `want` message that this replica has sent.
  *
  *     leaf ──want──▶ member ──want──▶ a holder that it is linked to
  *                       └─────want──▶ another member ──want──▶ a holder that only this one is linked to
@@ -8,10 +9,15 @@
  * Each replica gives what it has at once, passes on what arrives later, and then answers with `gave`. The gift itself is
  * a line of the ledger, and syncs like any record.
  *
+ * An own want goes through these states (see `WantState`). A peer's want is `lacking` until it is answered and removed.
+ *
+ *     begin ─▶ lacking ◀──▶ ready ──holdIfReady──▶ held ─▶ end
+ *                 └─▶ failed
+ *
  * ⚑ stock-total: a `want` names the total that the line from its receiver to its sender should reach. So a repeated or
- * late one moves nothing more.
- * ⚑ stock-oldest: all replicas order wants by their start, and keep from a want what older ones need. Otherwise two takes
- * of the last items could swap their shares for ever.
+ * late message moves nothing more.
+ * ⚑ stock-oldest: all replicas order wants by their start, and do not give a peer what older wants need. Otherwise two
+ * takes of the last items could swap their shares for ever.
  */
 import { fromByteString, refuseUnless, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
@@ -24,22 +30,22 @@ import { hex, type Now, unhex } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';
 import { clamped, nodeOf, type Shares } from './shares.ts';
 
-/** Writes that may wait for shares on one replica. */
+/** The most callers that may wait for shares on one replica. */
 export const WAITING_MAX = 1_000;
-/** The wants that a member passes on, in all and for one peer. It answers further ones from its own share. */
+/** The most wants that a member passes on, in all and for one link. It answers further wants from its own share. */
 const RELAYED_MAX = 2_000;
 const RELAYED_A_LINK_MAX = 200;
-/** From a leaf to its member, to another member, and to that one's leaf. */
+/** How often a want is passed on: by a leaf's member to another member, and by that member to a holder. */
 const HOPS_MAX = 2;
-/** How long a peer's want is pursued, for each hop that it has left. Both together are within a take's default timeout. */
+/** How long a peer's want is pursued, for each hop that it has left. Two hops are within a take's default timeout. */
 const RELAY_MS_A_HOP = 1_500;
-/** A peer that takes longer may be cut off, so the next one is asked too. */
+/** A peer that takes longer to answer may be cut off, so the next peer is asked too. */
 const PATIENCE_MS = 500;
-/** The pause before holders are asked again. */
+/** The pause before holders are asked again. While there are wants, `advance` is due this often too. */
 const RETRY_MS = 50;
-/** How long after its start or its last link a replica expects a connection. */
+/** How long a replica expects a connection, after it has started or a link to a member has closed. */
 const CONNECT_MS = 2_000;
-/** How long a fetched share is kept for a caller that never says that it is done, such as a closed tab. */
+/** How long wants are kept for a caller that never says that it is done, such as a closed tab. */
 const HOLD_MS = 2_000;
 
 /** An amount that this replica's share of the stock in `map` must reach. */
@@ -51,54 +57,99 @@ export interface Need {
 export interface WantOptions {
   /** When the caller began to wait, by the wall clock. */
   readonly sinceMs: number;
+  /** How long the shares are pursued from now. */
   readonly timeoutMs: number;
   /** A reservation leaves the shares of other leaves alone. */
   readonly isReserving: boolean;
 }
 
-interface Ask {
+/**
+ * - `lacking`: this replica's share does not cover the want.
+ * - `ready`: the share covers the want, but the caller does not know that yet. If the share shrinks, the want is
+ *   `lacking` again.
+ * - `held`: the caller has been told that the share is here. The want is not pursued again, even if the share shrinks.
+ * - An error: the want has failed, and the error waits for the caller. The want no longer keeps a share from peers.
+ *   A corrupt ledger fails a want in any state.
+ */
+type WantState = 'lacking' | 'ready' | 'held' | HearsayError;
+
+/** Whether a lacking want goes on waiting for its share. */
+type NextStep = 'wait' | 'giveUp';
+
+/** What stays the same while a want is passed from replica to replica. */
+interface Purpose {
+  /** The path of the map that holds the stock. */
+  readonly map: Path;
+  /** When the first caller began to wait, by its wall clock. Older wants are served first. */
+  readonly sinceMs: number;
+  /** The id of the first caller's node. It orders wants of the same age, and that node is never asked. */
+  readonly origin: string;
+  /** Whether the share is for a reservation. Leaves are then not asked. */
+  readonly isReserving: boolean;
+}
+
+/** Where the answer to a peer's want goes. */
+interface Asker {
   readonly link: Link;
-  readonly hops: number;
+  /** The number that the peer has given to its message. */
   readonly request: number;
+}
+
+interface NewWant extends Purpose {
+  /** The peer that asks. Null for an own want. */
+  readonly asker: Asker | null;
+  /** For an own want, the share that the caller needs. For a peer's want, the total that all gifts to it should reach. */
+  readonly amount: number;
+  /** How many more times the want may be passed on. */
+  readonly hops: number;
+}
+
+/** A want is pursued in *attempts*. In one attempt, no link is asked twice with the same number of hops. */
+interface Want extends NewWant {
+  state: WantState;
+  /** The monotonic time at which a `lacking` want fails, or a `held` want is dropped. */
+  deadlineMs: number;
+  /** The asks of the current attempt. */
+  asks: Ask[];
+  /** The monotonic time before which the next attempt does not begin. */
+  retryMs: number;
+  /** `Ledger.volume` when the current attempt began. If the volume differs later, the ledger has changed meanwhile. */
+  volumeBefore: bigint;
+}
+
+interface Ask {
+  /** The link on which the message was sent. An answer on any other link is ignored. */
+  readonly link: Link;
+  /** How many times the peer may pass the want on. */
+  readonly hops: number;
+  /** The number of the message, which the answer repeats. */
+  readonly request: number;
+  /** The monotonic time at which the message was sent. */
   readonly sentMs: number;
+  /** The peer's answer, once it has arrived. The peer's gifts may arrive after it. */
   answer?: Gave;
 }
-
-interface Want {
-  readonly map: Path;
-  readonly sinceMs: number;
-  readonly origin: string;
-  readonly hops: number;
-  readonly isReserving: boolean;
-  /** The peer that asks. `amount` is then the total of its `want`. */
-  readonly asker: { readonly link: Link; readonly request: number } | null;
-  readonly amount: number;
-  /** `held`: the caller has been told that the share is here. */
-  state: 'lacking' | 'ready' | 'held' | HearsayError;
-  deadlineMs: number;
-  /** The asks of the current attempt, when it may begin, and `Ledger.volume` at its start. */
-  asks: Ask[];
-  retryMs: number;
-  volume: bigint;
-}
-
-const byAge = (a: Want, b: Want): number =>
-  a.sinceMs - b.sinceMs || (a.origin < b.origin ? -1 : Number(a.origin > b.origin));
 
 export class Wants {
   readonly #shares: Shares;
   /** Called when a stock has no wants left. */
   readonly #ended: (map: Path) => void;
-  /** Oldest first. */
-  readonly #byStock = new Map<Path, Want[]>();
-  readonly #own = new Map<string, readonly Want[]>();
+  /** The own wants and peers' wants of each stock, oldest first. A list is replaced, never changed, so a loop may remove wants. */
+  readonly #byStock = new Map<Path, readonly Want[]>();
+  /** The own wants, by the id of their caller. A failed want stays here until `end`. */
+  readonly #byCaller = new Map<string, readonly Want[]>();
+  /** The asks of all current attempts and refills, by their request number. */
   readonly #asks = new Map<number, Ask>();
-  /** The latest ask for each standing reserve. */
+  /** The latest ask for each standing reserve, by stock. A refill has no want, because nobody waits for it. */
   readonly #refills = new Map<Path, Ask>();
+  /** The number of peers' wants that are not answered yet, by link and in all. */
   readonly #relayedCounts = new WeakMap<Link, number>();
   #relayedCount = 0;
+  /** The request number of the latest ask. */
   #lastRequest = 0;
+  /** The monotonic time at which a link to a member last closed, or else at which the replica started. */
   #unlinkedMs: number;
+  /** The monotonic time of the last `advance`. */
   #advancedMs = 0;
 
   constructor(shares: Shares, nowMs: number, ended: (map: Path) => void) {
@@ -107,21 +158,112 @@ export class Wants {
     this.#ended = ended;
   }
 
+  /** Whether there are no wants and no callers. Refills do not count. */
   get isIdle(): boolean {
-    return this.#byStock.size === 0 && this.#own.size === 0;
+    return this.#byStock.size === 0 && this.#byCaller.size === 0;
   }
 
+  /** Whether the stock has a want that has not failed. */
   has(map: Path): boolean {
     return this.#byStock.has(map);
   }
 
-  /** The stocks of which a share may be on its way here. */
+  /** The stocks of which a share may be on its way here. Call `forgetFinishedRefills` first, or those count too. */
   get awaited(): Path[] {
-    for (const [map, ask] of this.#refills) if (!this.#isOpen(ask, map)) this.#forgetRefill(map);
     return [...this.#byStock.keys(), ...this.#refills.keys()];
   }
 
-  #isOpen(ask: Ask, map: Path): boolean {
+  /** Returns the monotonic time at which `advance` is due. */
+  nextMs(): number {
+    return this.isIdle ? Number.POSITIVE_INFINITY : this.#advancedMs + RETRY_MS;
+  }
+
+  // ---------------------------------------------------------------- own wants
+
+  /** Replaces the needs of the caller `id`. Nobody is asked until `advance`. Throws `Overloaded`. */
+  begin(id: string, needs: readonly Need[], { sinceMs, timeoutMs, isReserving }: WantOptions, now: Now): void {
+    this.end(id);
+    if (this.#byCaller.size >= WAITING_MAX) {
+      const text = `${WAITING_MAX} writes are waiting for shares of stock. Await some before taking more.`;
+      throw new HearsayError('Overloaded', text, { limit: WAITING_MAX });
+    }
+    const common = { sinceMs, origin: this.#shares.holder, hops: HOPS_MAX, isReserving, asker: null };
+    const wants = needs.map((need) => newWant({ ...common, ...need }, now.monoMs + timeoutMs));
+    for (const want of wants) this.#add(want);
+    this.#byCaller.set(id, wants);
+  }
+
+  /**
+   * If all shares of the caller `id` are here, holds them until `end` or for `HOLD_MS`, and returns true. Returns false
+   * while a share is lacking, and the error if a share cannot be had.
+   */
+  holdIfReady(id: string, { monoMs }: Now): boolean | HearsayError {
+    const wants = this.#byCaller.get(id);
+    if (wants === undefined) return new HearsayError('Timeout', 'The wait for a share of stock has timed out. Retry.');
+    for (const { state } of wants) if (typeof state !== 'string') return state;
+    if (wants.some(({ state }) => state === 'lacking')) return false;
+    for (const want of wants) {
+      want.state = 'held';
+      want.deadlineMs = monoMs + HOLD_MS;
+    }
+    return true;
+  }
+
+  /** Drops the wants of the caller `id`, in whatever state they are. Does nothing for an unknown caller. */
+  end(id: string): void {
+    for (const want of this.#byCaller.get(id) ?? []) this.#remove(want);
+    this.#byCaller.delete(id);
+  }
+
+  #add(want: Want): void {
+    const others = this.#byStock.get(want.map) ?? [];
+    this.#byStock.set(want.map, [...others, want].sort(byAge));
+  }
+
+  /** It is safe to call twice. A failed own want is removed when it fails, and again at `end`. */
+  #remove(want: Want): void {
+    this.#forgetAsks(want);
+    const wants = this.#byStock.get(want.map);
+    if (wants === undefined) return;
+    const others = wants.filter((each) => each !== want);
+    if (others.length > 0) {
+      this.#byStock.set(want.map, others);
+      return;
+    }
+    this.#byStock.delete(want.map);
+    this.#ended(want.map);
+  }
+
+  #forgetAsks(want: Want): void {
+    for (const { request } of want.asks) this.#asks.delete(request);
+    want.asks = [];
+  }
+
+  // ---------------------------------------------------------------- standing reserves
+
+  /**
+   * Asks the richest running member for what a standing reserve lacks. Nothing waits for the answer, so no take is held
+   * up. If a gift arrives, it schedules the next review, which asks for the rest.
+   */
+  refill(map: Path, lacking: number, { wallMs, monoMs }: Now): void {
+    const shares = this.#shares;
+    const ledger = shares.ledgerOf(map);
+    const amount = Math.min(lacking, amountOutside(shares.holder, ledger));
+    const [link] = shares.runningLinks.sort(richestFirst(ledger));
+    if (link === undefined || amount === 0) return;
+    const purpose = { map, sinceMs: wallMs, origin: shares.holder, isReserving: true };
+    const ask = this.#sendAsk(link, purpose, HOPS_MAX, amount, monoMs);
+    this.#forgetRefill(map);
+    this.#refills.set(map, ask);
+  }
+
+  /** Forgets the refills for which no further gift is expected. */
+  forgetFinishedRefills(): void {
+    for (const [map, ask] of this.#refills) if (!this.#isRefillOpen(map, ask)) this.#forgetRefill(map);
+  }
+
+  /** The refill of a corrupt ledger counts as finished. */
+  #isRefillOpen(map: Path, ask: Ask): boolean {
     try {
       return ask.link.state !== 'closed' && !isComplete(ask, this.#shares.ledgerOf(map));
     } catch (error) {
@@ -131,102 +273,33 @@ export class Wants {
   }
 
   #forgetRefill(map: Path): void {
-    this.#asks.delete(this.#refills.get(map)?.request ?? 0);
+    const ask = this.#refills.get(map);
+    if (ask === undefined) return;
+    this.#asks.delete(ask.request);
     this.#refills.delete(map);
-  }
-
-  nextMs(): number {
-    return this.isIdle ? Number.POSITIVE_INFINITY : this.#advancedMs + RETRY_MS;
-  }
-
-  // ---------------------------------------------------------------- this replica's wants
-
-  /** Replaces the needs of the caller `id`. Throws `Overloaded`. */
-  begin(id: string, needs: readonly Need[], { sinceMs, timeoutMs, isReserving }: WantOptions, now: Now): void {
-    this.end(id);
-    if (this.#own.size >= WAITING_MAX) {
-      const text = `${WAITING_MAX} writes are waiting for shares of stock. Await some before taking more.`;
-      throw new HearsayError('Overloaded', text, { limit: WAITING_MAX });
-    }
-    const common = { sinceMs, origin: this.#shares.holder, hops: HOPS_MAX, isReserving, asker: null };
-    this.#own.set(
-      id,
-      needs.map((need) => this.#add({ ...common, ...need }, now.monoMs + timeoutMs)),
-    );
-  }
-
-  /** Returns true once all shares are here, and keeps them until `end`. Returns the error if one cannot be had. */
-  outcomeOf(id: string, { monoMs }: Now): boolean | HearsayError {
-    const wants = this.#own.get(id);
-    if (wants === undefined) return new HearsayError('Timeout', 'The wait for a share of stock has timed out. Retry.');
-    for (const { state } of wants) if (typeof state !== 'string') return state;
-    if (wants.some(({ state }) => state === 'lacking')) return false;
-    for (const want of wants) Object.assign(want, { state: 'held', deadlineMs: monoMs + HOLD_MS });
-    return true;
-  }
-
-  /**
-   * Asks the richest linked member for what a standing reserve lacks. Nothing waits for the answer, and a take is not held up.
-   * A gift brings the next review, which asks for the rest.
-   */
-  refill(map: Path, lacking: number, { wallMs, monoMs }: Now): void {
-    const shares = this.#shares;
-    const ledger = shares.ledgerOf(map);
-    const amount = Math.min(lacking, clamped(ledger.amount - ledger.shareOf(shares.holder)));
-    const [link] = shares.runningLinks.sort((a, b) => Number(ledger.shareOf(nodeOf(b)) - ledger.shareOf(nodeOf(a))));
-    if (link === undefined || amount === 0) return;
-    const request = this.#send(
-      link,
-      { map, sinceMs: wallMs, origin: shares.holder, isReserving: true },
-      HOPS_MAX,
-      amount,
-    );
-    const ask = { link, hops: HOPS_MAX, request, sentMs: monoMs };
-    this.#forgetRefill(map);
-    this.#asks.set(request, ask);
-    this.#refills.set(map, ask);
-  }
-
-  end(id: string): void {
-    for (const want of this.#own.get(id) ?? []) this.#remove(want);
-    this.#own.delete(id);
-  }
-
-  #add(fields: Omit<Want, 'state' | 'deadlineMs' | 'asks' | 'retryMs' | 'volume'>, deadlineMs: number): Want {
-    const want: Want = { ...fields, state: 'lacking', deadlineMs, asks: [], retryMs: 0, volume: 0n };
-    this.#byStock.set(want.map, [...(this.#byStock.get(want.map) ?? []), want].sort(byAge));
-    return want;
-  }
-
-  #remove(want: Want): void {
-    this.#forgetAsks(want);
-    const rest = this.#byStock.get(want.map)?.filter((each) => each !== want) ?? [];
-    if (rest.length > 0) this.#byStock.set(want.map, rest);
-    else if (this.#byStock.delete(want.map)) this.#ended(want.map);
-  }
-
-  #forgetAsks(want: Want): void {
-    for (const { request } of want.asks.splice(0)) this.#asks.delete(request);
   }
 
   // ---------------------------------------------------------------- messages
 
-  /** Throws `Malformed`. */
+  /** Handles a peer's `want`. Nothing is given until `advance`. Throws `Malformed`. */
   asked(link: Link, message: WantMessage, { monoMs }: Now): void {
     const { core } = this.#shares;
     const map = toByteString(message.path);
     refuseUnless(isStockPlace(map), 'the path of a stock');
     const { request, sinceMs, isReserving, total } = message;
+    const asker = { link, request };
     if (!core.isHeldHere(map) || link.rights?.isTrustedFor(map) === false) {
       core.count('stock: want refused');
-      return this.#shares.send(link, { type: 'gave', shard: core.engine.shard, request, written: 0, taken: 0 });
+      return this.#sendGave(asker, NO_SUMS);
     }
-    const count = this.#relayedCounts.get(link) ?? 0;
-    const mayRelay = core.role === 'member' && count < RELAYED_A_LINK_MAX && this.#relayedCount < RELAYED_MAX;
+    const countOfLink = this.#relayedCounts.get(link) ?? 0;
+    const mayRelay = core.role === 'member' && countOfLink < RELAYED_A_LINK_MAX && this.#relayedCount < RELAYED_MAX;
     const hops = mayRelay ? Math.min(message.hops, HOPS_MAX) : 0;
     this.#countRelayed(link, 1);
-    const fields = { map, sinceMs, origin: hex(message.origin), hops, isReserving, amount: total };
-    this.#add({ ...fields, asker: { link, request } }, monoMs + hops * RELAY_MS_A_HOP);
+    // A want without hops is overdue at once. So it gets what this replica can spare, and nobody else is asked.
+    const deadlineMs = monoMs + hops * RELAY_MS_A_HOP;
+    const origin = hex(message.origin);
+    this.#add(newWant({ map, sinceMs, origin, isReserving, asker, amount: total, hops }, deadlineMs));
   }
 
   #countRelayed(link: Link, change: number): void {
@@ -234,6 +307,7 @@ export class Wants {
     this.#relayedCount += change;
   }
 
+  /** Handles a peer's `gave`. The answer to an ask that was forgotten is ignored. */
   answered(link: Link, message: Gave): void {
     const ask = this.#asks.get(message.request);
     if (ask?.link === link) ask.answer = message;
@@ -244,185 +318,297 @@ export class Wants {
     this.#unlinkedMs = nowMs;
   }
 
-  // ---------------------------------------------------------------- progress
+  /** Asks the peer for `amount` more than it has given so far, and registers the ask for its answer. */
+  #sendAsk(link: Link, purpose: Purpose, hops: number, amount: number, nowMs: number): Ask {
+    const shares = this.#shares;
+    const { map, sinceMs, isReserving } = purpose;
+    this.#lastRequest++;
+    const request = this.#lastRequest;
+    const givenSoFar = shares.ledgerOf(map).givenBy(nodeOf(link), shares.holder);
+    const total = clamped(givenSoFar + BigInt(amount));
+    const path = fromByteString(map);
+    const origin = unhex(purpose.origin);
+    const { shard } = shares.core.engine;
+    shares.send(link, { type: 'want', shard, request, path, total, sinceMs, origin, hops, isReserving });
+    shares.core.count('stock: want sent');
+    const ask = { link, hops, request, sentMs: nowMs };
+    this.#asks.set(request, ask);
+    return ask;
+  }
 
+  #sendGave({ link, request }: Asker, { written, taken }: Sums): void {
+    this.#shares.send(link, { type: 'gave', shard: this.#shares.core.engine.shard, request, written, taken });
+  }
+
+  // ---------------------------------------------------------------- dividing this replica's share
+
+  /** Drops the callers that seem to have gone, and then serves the wants of every stock. */
   advance({ monoMs }: Now): void {
     this.#advancedMs = monoMs;
-    for (const [id, wants] of this.#own)
-      if (wants.some(({ state, deadlineMs }) => monoMs >= deadlineMs + (state === 'held' ? 0 : HOLD_MS))) this.end(id);
+    for (const [id, wants] of this.#byCaller) if (wants.some((want) => isAbandoned(want, monoMs))) this.end(id);
     for (const [map, wants] of this.#byStock) {
       try {
-        this.#advance(map, wants, monoMs);
+        this.#serve(map, wants, monoMs);
       } catch (error) {
         if (!(error instanceof HearsayError) || error.code !== 'RecordDamaged') throw error;
-        for (const want of this.#byStock.get(map) ?? []) this.#fail(want, error);
+        for (const want of this.#byStock.get(map) ?? []) this.#failAsCorrupt(want, error);
       }
     }
   }
 
-  #advance(map: Path, wants: readonly Want[], nowMs: number): void {
+  /**
+   * Divides this replica's share among the wants of one stock, oldest first, and pursues what they lack.
+   *
+   * Suppose that the share is 3, and the oldest want is a take of 5. The take is lacking, and claims 5. A younger want
+   * of a peer then gets nothing, so that the take needs only 2 more. Claims do not bind own wants: a younger take of 1
+   * on this replica is ready.
+   */
+  #serve(map: Path, wants: readonly Want[], nowMs: number): void {
     const shares = this.#shares;
+    // The part of the share that is neither given away nor set aside for an own want that it covers.
     let left = shares.spendableOf(map);
-    // What older wants need and do not have yet.
+    // The sum that the older wants need, without those that are covered. It may exceed `left`.
     let claimed = 0;
     for (const want of wants) {
-      let { amount } = want;
-      if (want.asker !== null) {
-        const owed = this.#owedFor(want, want.asker.link);
+      const { asker } = want;
+      let needed = want.amount;
+      if (asker !== null) {
+        const owed = this.#owedTo(asker, want);
         const gift = Math.min(owed, Math.max(0, left - claimed));
-        if (gift > 0) shares.give(map, nodeOf(want.asker.link), gift);
+        if (gift > 0) shares.give(map, nodeOf(asker.link), gift);
         left -= gift;
-        amount = owed - gift;
-        if (amount === 0) {
-          this.#answer(want);
+        needed = owed - gift;
+        if (needed === 0) {
+          this.#answer(want, asker, this.#sumsOf(map));
           continue;
         }
-      } else if (left >= amount) {
-        left -= amount;
+      } else if (left >= needed) {
+        left -= needed;
         if (want.state === 'lacking') want.state = 'ready';
         continue;
       }
+
       if (want.state !== 'held') {
         want.state = 'lacking';
-        if (nowMs >= want.deadlineMs || !this.#pursue(want, amount, claimed + amount - left, nowMs)) {
-          this.#fail(want);
+        const isOverdue = nowMs >= want.deadlineMs;
+        const step = isOverdue ? 'giveUp' : this.#pursue(want, needed, claimed + needed - left, nowMs);
+        if (step === 'giveUp') {
+          this.#giveUp(want);
           continue;
         }
       }
-      claimed += amount;
+      claimed += needed;
     }
   }
 
-  #owedFor({ map, amount: total }: Want, link: Link): number {
+  /** Returns what is missing from the total of a peer's want, but no more than the other holders have together. */
+  #owedTo({ link }: Asker, { map, amount: total }: Want): number {
     if (link.state === 'closed') return 0;
     const ledger = this.#shares.ledgerOf(map);
-    const owed = total - clamped(ledger.givenBy(this.#shares.holder, nodeOf(link)));
-    return Math.max(0, Math.min(owed, clamped(ledger.amount - ledger.shareOf(nodeOf(link)))));
+    const givenSoFar = clamped(ledger.givenBy(this.#shares.holder, nodeOf(link)));
+    return Math.max(0, Math.min(total - givenSoFar, amountOutside(nodeOf(link), ledger)));
   }
 
-  #answer(want: Want, ledger: Ledger | null = this.#shares.ledgerOf(want.map)): void {
-    const { core, holder } = this.#shares;
-    const { link, request } = want.asker as NonNullable<Want['asker']>;
+  #sumsOf(map: Path): Sums {
+    const ledger = this.#shares.ledgerOf(map);
+    return { written: clamped(ledger.writtenBy(this.#shares.holder)), taken: clamped(ledger.taken) };
+  }
+
+  /** Ends a peer's want, whether or not the peer has got all that it asked for. */
+  #answer(want: Want, asker: Asker, sums: Sums): void {
     this.#remove(want);
-    this.#countRelayed(link, -1);
-    const [written, taken] = ledger === null ? [0, 0] : [clamped(ledger.writtenBy(holder)), clamped(ledger.taken)];
-    if (link.state !== 'closed')
-      this.#shares.send(link, { type: 'gave', shard: core.engine.shard, request, written, taken });
+    this.#countRelayed(asker.link, -1);
+    if (asker.link.state !== 'closed') this.#sendGave(asker, sums);
   }
 
-  #fail(want: Want, corruption?: HearsayError): void {
-    if (want.asker !== null) return this.#answer(want, corruption && null);
-    want.state = corruption ?? this.#errorOf(want);
+  /** Ends a want whose share cannot be had. */
+  #giveUp(want: Want): void {
+    if (want.asker === null) this.#fail(want, this.#errorOf(want));
+    else this.#answer(want, want.asker, this.#sumsOf(want.map));
+  }
+
+  /** Ends a want without reading its ledger, which is corrupt. */
+  #failAsCorrupt(want: Want, corruption: HearsayError): void {
+    if (want.asker === null) this.#fail(want, corruption);
+    else this.#answer(want, want.asker, NO_SUMS);
+  }
+
+  #fail(want: Want, error: HearsayError): void {
+    want.state = error;
     this.#remove(want);
   }
 
+  /** Returns `SoldOut` if the whole stock is too small for an own want, and otherwise `ShareUnreachable`. */
   #errorOf({ map, amount, isReserving }: Want): HearsayError {
     const shares = this.#shares;
-    const shortage = shares.ledgerOf(map).shortage(shares.holder, amount, shares.isFenced(map));
+    const isFenced = shares.isFenced(map);
+    const shortage = shares.ledgerOf(map).shortage(shares.holder, amount, isFenced);
     if (shortage.code === 'SoldOut') return shortage;
     const { left, share, holders } = shortage.facts as { left: number; share: number; holders: string[] };
     const { key, fields } = placeOfStock(map);
     const names = holders.map((holder) => shares.entryOf(holder)?.name ?? holder.slice(0, 8)).join(', ');
-    const why = shares.isFenced(map)
+    const why = isFenced
       ? 'this replica must catch up with a member before it uses its share'
       : `the other ${left - share} are held by replicas that cannot be reached${isReserving ? ' or have reserved them' : ''}: ${names}`;
     const text = `Cannot ${isReserving ? 'reserve' : 'take'} ${amount} of ${JSON.stringify([key, ...fields].join('.'))}: this replica has ${share}, and ${why}.`;
     return new HearsayError('ShareUnreachable', text, shortage.facts);
   }
 
-  /** Asks for what is `lacking`, or waits. Returns false if there is no hope. */
-  #pursue(want: Want, amount: number, lacking: number, nowMs: number): boolean {
+  // ---------------------------------------------------------------- asking peers
+
+  /**
+   * Takes the next step for a lacking want, which may be to ask peers. `needed` is what the want itself needs. `lacking`
+   * is what this replica must receive to cover the want and all older ones.
+   */
+  #pursue(want: Want, needed: number, lacking: number, nowMs: number): NextStep {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(want.map);
-    // A replica that has just started or is catching up may not know the latest additions.
-    if (ledger.amount < amount) return this.#isCatchingUp(ledger, nowMs);
-    if (shares.isFenced(want.map)) return shares.memberLinks.length > 0 || this.#isConnecting(nowMs);
-    if (nowMs < want.retryMs) return true;
-    const open = want.asks.filter((ask) => ask.link.state !== 'closed' && !isComplete(ask, ledger));
-    if (open.some(({ sentMs }) => nowMs < sentMs + PATIENCE_MS)) return true;
-    if (want.asks.length === 0) want.volume = ledger.volume;
-    if (this.#askNext(want, ledger, lacking, nowMs) || open.length > 0) return true;
-    // A holder that has kept its share needs it for an older want, or does not know of it yet.
-    const isKept = want.asks.some(({ link }) => link.state !== 'closed' && ledger.shareOf(nodeOf(link)) > 0n);
-    if (!isKept && ledger.volume === want.volume && !this.#isConnecting(nowMs)) return false;
+    // The stock seems too small. But a replica that has just started or is catching up may lack the latest additions.
+    if (ledger.amount < needed) return this.#waitForCatchUp(ledger, nowMs);
+    // A fenced replica could not spend a gift. The fence ends when the replica has caught up with a member.
+    if (shares.isFenced(want.map)) return shares.memberLinks.length > 0 ? 'wait' : this.#waitForLink(nowMs);
+    if (nowMs < want.retryMs) return 'wait';
+
+    const openAsks = want.asks.filter((ask) => ask.link.state !== 'closed' && !isComplete(ask, ledger));
+    if (openAsks.some(({ sentMs }) => nowMs < sentMs + PATIENCE_MS)) return 'wait';
+    if (want.asks.length === 0) want.volumeBefore = ledger.volume;
+    const hasAsked = this.#askNext(want, ledger, lacking, nowMs);
+    if (hasAsked || openAsks.length > 0) return 'wait';
+    return this.#endAttempt(want, ledger, nowMs);
+  }
+
+  /** Call when nobody is left to ask and no ask is open. Schedules another attempt if that could end differently. */
+  #endAttempt(want: Want, ledger: Ledger, nowMs: number): NextStep {
+    // A peer that was asked and has kept its share needs it for an older want, or does not know of the share yet.
+    const isShareKept = want.asks.some(({ link }) => link.state !== 'closed' && ledger.shareOf(nodeOf(link)) > 0n);
+    const hasLedgerChanged = ledger.volume !== want.volumeBefore;
+    const step = isShareKept || hasLedgerChanged ? 'wait' : this.#waitForLink(nowMs);
+    if (step === 'giveUp') return 'giveUp';
     this.#forgetAsks(want);
     want.retryMs = nowMs + RETRY_MS;
+    return 'wait';
+  }
+
+  /** Sends the next asks of the current attempt. Returns false if nobody is left to ask. */
+  #askNext(want: Want, ledger: Ledger, lacking: number, nowMs: number): boolean {
+    const shares = this.#shares;
+    // A leaf asks its members one after another, and leaves it to them to find the holders.
+    if (shares.core.role === 'leaf') return this.#askMember(want, ledger, HOPS_MAX, lacking, nowMs);
+    const holders = ledger.holders.filter(
+      (holder) => holder !== shares.holder && !hasComeFrom(want, holder) && ledger.shareOf(holder) > 0n,
+    );
+    const hasAsked = this.#askLinkedHolders(want, ledger, holders, lacking, nowMs);
+    if (hasAsked) return true;
+    // Another member may be linked to a holder that this member cannot reach. Only the first member of a want tries that.
+    const isFirstMember = want.hops >= HOPS_MAX;
+    if (!isFirstMember || holders.every((holder) => shares.isLinked(holder))) return false;
+    return this.#askMember(want, ledger, HOPS_MAX - 1, lacking, nowMs);
+  }
+
+  /**
+   * Asks `holders` until their shares add up to `lacking`. These asks have no hops, so a holder gives only what it has.
+   * Returns false if it asks nobody.
+   */
+  #askLinkedHolders(want: Want, ledger: Ledger, holders: readonly string[], lacking: number, nowMs: number): boolean {
+    const links = holders.flatMap((holder) => this.#shares.linkTo(holder) ?? []).sort(inAskingOrder(ledger));
+    let uncovered = lacking;
+    for (const link of links) {
+      if (uncovered <= 0) break;
+      if (wasAsked(want, link, 0) || (want.isReserving && isToLeaf(link))) continue;
+      const ask = this.#sendAsk(link, want, 0, uncovered, nowMs);
+      want.asks.push(ask);
+      uncovered -= clamped(ledger.shareOf(nodeOf(link)));
+    }
+    return uncovered < lacking;
+  }
+
+  /** Asks the richest member that has not been asked with these `hops` yet. Returns false if there is none. */
+  #askMember(want: Want, ledger: Ledger, hops: number, lacking: number, nowMs: number): boolean {
+    const [link] = this.#shares.memberLinks
+      .filter((each) => !hasComeFrom(want, nodeOf(each)) && !wasAsked(want, each, hops))
+      .sort(inAskingOrder(ledger));
+    if (link === undefined) return false;
+    const ask = this.#sendAsk(link, want, hops, lacking, nowMs);
+    want.asks.push(ask);
     return true;
   }
 
-  /** Returns false if everybody has been asked. */
-  #askNext(want: Want, ledger: Ledger, lacking: number, nowMs: number): boolean {
-    const shares = this.#shares;
-    const isOther = (node: string): boolean => node !== want.origin && node !== want.asker?.link.info?.node;
-    const isNew = (link: Link, hops: number): boolean =>
-      !want.asks.some((ask) => ask.link === link && ask.hops === hops);
-    const byShare = (a: Link, b: Link): number =>
-      Number(a.info?.role === 'leaf') - Number(b.info?.role === 'leaf') ||
-      Number(ledger.shareOf(nodeOf(b)) - ledger.shareOf(nodeOf(a)));
-    const holders = ledger.holders.filter(
-      (each) => each !== shares.holder && isOther(each) && ledger.shareOf(each) > 0n,
-    );
-    const ask = (link: Link, hops: number, amount: number): void => this.#ask(want, link, hops, amount, nowMs);
-    const isLeaf = shares.core.role === 'leaf';
-    let rest = lacking;
-    for (const link of isLeaf ? [] : holders.flatMap((each) => shares.linkTo(each) ?? []).sort(byShare)) {
-      if (rest <= 0 || !isNew(link, 0) || (want.isReserving && link.info?.role === 'leaf')) continue;
-      ask(link, 0, rest);
-      rest -= clamped(ledger.shareOf(nodeOf(link)));
-    }
-    if (rest < lacking) return true;
-    if (!isLeaf && (want.hops < HOPS_MAX || holders.every((each) => shares.isLinked(each)))) return false;
-    const hops = isLeaf ? HOPS_MAX : HOPS_MAX - 1;
-    const [relay] = shares.memberLinks.filter((link) => isOther(nodeOf(link)) && isNew(link, hops)).sort(byShare);
-    if (relay !== undefined) ask(relay, hops, lacking);
-    return relay !== undefined;
-  }
-
-  #ask(want: Want, link: Link, hops: number, amount: number, sentMs: number): void {
-    const ask = { link, hops, request: this.#send(link, want, hops, amount), sentMs };
-    want.asks.push(ask);
-    this.#asks.set(ask.request, ask);
-  }
-
-  /** Returns the number of the request. */
-  #send(
-    link: Link,
-    want: Pick<Want, 'map' | 'sinceMs' | 'origin' | 'isReserving'>,
-    hops: number,
-    amount: number,
-  ): number {
-    const { core, holder } = this.#shares;
-    const { sinceMs, isReserving } = want;
-    const request = ++this.#lastRequest;
-    const total = clamped(this.#shares.ledgerOf(want.map).givenBy(nodeOf(link), holder) + BigInt(amount));
-    const [path, origin] = [fromByteString(want.map), unhex(want.origin)];
-    const fields = { request, path, total, sinceMs, origin, hops, isReserving };
-    this.#shares.send(link, { type: 'want', shard: core.engine.shard, ...fields });
-    core.count('stock: want sent');
-    return request;
-  }
-
-  #isCatchingUp(ledger: Ledger, nowMs: number): boolean {
+  /** Waits if this replica is behind, and a member may still deliver events. May demand links, like `#waitForLink`. */
+  #waitForCatchUp(ledger: Ledger, nowMs: number): NextStep {
     const { holders, memberLinks, role, space } = this.#shares.core;
-    if (!holders.isBehind()) return false;
-    if ([...memberLinks].some((link) => link.isReady)) return [...memberLinks].some(({ toCome }) => !toCome.isEmpty);
+    if (!holders.isBehind()) return 'giveUp';
+    const links = [...memberLinks];
+    if (links.some((link) => link.isReady)) return links.some(({ toCome }) => !toCome.isEmpty) ? 'wait' : 'giveUp';
+    // A link that is not ready has not compared clocks yet, so its member may have anything.
+    if (links.length > 0) return 'wait';
     const mayBeStale = !ledger.exists || (space !== undefined && role === 'member');
-    return memberLinks.size > 0 || (mayBeStale && this.#isConnecting(nowMs));
+    return mayBeStale ? this.#waitForLink(nowMs) : 'giveUp';
   }
 
-  /** Whether a further link to a member is likely to come. An idle space opens its channels on demand. */
-  #isConnecting(nowMs: number): boolean {
+  /**
+   * Waits if a further link to a member is likely to come. A member's copy of a space closes its links while it is idle,
+   * so this demands them, unless a link is being opened already.
+   */
+  #waitForLink(nowMs: number): NextStep {
     const shares = this.#shares;
     const { memberLinks, role, space } = shares.core;
-    if ([...memberLinks].some((link) => !link.isReady)) return true;
-    if (space === undefined || role === 'leaf') return memberLinks.size === 0 && nowMs < this.#unlinkedMs + CONNECT_MS;
+    if ([...memberLinks].some((link) => !link.isReady)) return 'wait';
+    if (space === undefined || role === 'leaf') {
+      const isDialling = memberLinks.size === 0 && nowMs < this.#unlinkedMs + CONNECT_MS;
+      return isDialling ? 'wait' : 'giveUp';
+    }
     space.demand();
-    return [...space.listed()].some(
-      (node) => node !== shares.holder && !shares.isLinked(node) && space.isTrusted(node),
-    );
+    const isExpected = (node: string): boolean =>
+      node !== shares.holder && !shares.isLinked(node) && space.isTrusted(node);
+    return [...space.listed()].some(isExpected) ? 'wait' : 'giveUp';
   }
 }
 
-/** Whether the peer has answered, and this ledger shows the gifts and takes that the peer's had. */
+/** What a `gave` reports of its sender's ledger: the sum of the sender's own lines, and the sum of all takes. */
+type Sums = Pick<Gave, 'written' | 'taken'>;
+
+/** With these sums, the peer waits for no records. */
+const NO_SUMS: Sums = { written: 0, taken: 0 };
+
+function newWant(fields: NewWant, deadlineMs: number): Want {
+  return { ...fields, state: 'lacking', deadlineMs, asks: [], retryMs: 0, volumeBefore: 0n };
+}
+
+/**
+ * Whether the caller of an own want seems to have gone. The deadline of a `held` want includes `HOLD_MS`. Any other want
+ * stays that long after its deadline, so that the caller can collect the outcome.
+ */
+const isAbandoned = ({ state, deadlineMs }: Want, nowMs: number): boolean =>
+  nowMs >= deadlineMs + (state === 'held' ? 0 : HOLD_MS);
+
+/** Whether the node has started the want, or has passed it to this replica. */
+const hasComeFrom = ({ origin, asker }: Want, node: string): boolean =>
+  node === origin || node === asker?.link.info?.node;
+
+/** Whether the current attempt has asked on this link, with this number of hops. */
+const wasAsked = ({ asks }: Want, link: Link, hops: number): boolean =>
+  asks.some((ask) => ask.link === link && ask.hops === hops);
+
+/** Whether the peer has answered, and this ledger shows the gifts and takes that the peer's ledger had then. */
 const isComplete = ({ link, answer }: Ask, ledger: Ledger): boolean =>
   answer !== undefined && ledger.writtenBy(nodeOf(link)) >= answer.written && ledger.taken >= answer.taken;
+
+/** Returns the part of the stock that is not in this holder's share. */
+const amountOutside = (holder: string, ledger: Ledger): number => clamped(ledger.amount - ledger.shareOf(holder));
+
+const isToLeaf = (link: Link): boolean => link.info?.role === 'leaf';
+
+const byAge = (a: Want, b: Want): number =>
+  a.sinceMs - b.sinceMs || (a.origin < b.origin ? -1 : Number(a.origin > b.origin));
+
+type LinkOrder = (a: Link, b: Link) => number;
+
+function richestFirst(ledger: Ledger): LinkOrder {
+  return (a, b) => Number(ledger.shareOf(nodeOf(b)) - ledger.shareOf(nodeOf(a)));
+}
+
+/** Members come before leaves, which may have reserved their shares. Within each role, the richest comes first. */
+function inAskingOrder(ledger: Ledger): LinkOrder {
+  const byShare = richestFirst(ledger);
+  return (a, b) => Number(isToLeaf(a)) - Number(isToLeaf(b)) || byShare(a, b);
+}

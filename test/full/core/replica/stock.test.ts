@@ -73,7 +73,7 @@ class Shop extends World {
     node.replica.withStocks(now, () => wants.begin(id, [{ map: TEAPOT, amount }], options, now));
     let result: string | undefined;
     return () => {
-      const outcome = result === undefined && wants.outcomeOf(id, this.now());
+      const outcome = result === undefined && wants.holdIfReady(id, this.now());
       if (outcome === false) return result;
       if (outcome === true) use();
       wants.end(id);
