@@ -5,9 +5,17 @@
  *     reviews.ts    evens out, returns and hands over shares in the background
  *     reclaims.ts   takes over the shares of a lost holder
  *
- * ⚑ stock-fence: a replica spends nothing while it may lack lines that it has written itself. That is so after a repair,
- * a restore or a rollback, and for a stock that a leaf or a copy of a space sees for the first time, because it may have evicted or
- * erased it. The fence is stored, and ends when the replica has caught up with a member.
+ * The keeper itself decides when all stocks must be reviewed, and when a stock is *fenced*.
+ *
+ * ⚑ stock-fence: a replica spends nothing while it may lack lines that it has written itself. Suppose that a leaf is
+ * given one item, sells it, and evicts the stock. Later it fetches the stock again. If the gift arrives before the leaf's
+ * own take, the leaf seems to have the item still. So the keeper fences:
+ *
+ * - every stock, when the replica has lost events, as after a repair or a rollback. A restore stores that fence too.
+ * - one stock, when a leaf or a copy of a space sees it for the first time before it has caught up. The replica may have
+ *   evicted or erased that stock.
+ *
+ * Fences are stored. They all end when the replica has caught up with a member, and lacks none of its own events.
  *
  * Known limit: a rolled-back or cloned disk cannot know that before it meets a peer.
  */
@@ -28,8 +36,19 @@ import { Wants } from './wants.ts';
 
 export interface KeeperParts extends SharesParts {
   readonly now: () => Now;
+  /** Gives the replica the actor under which it writes, if it has none yet. */
   readonly ensureActor: () => void;
 }
+
+/**
+ * How far a member that closes has got with giving its shares away.
+ *
+ * - `alone`: no other member is linked and running, so nobody can take the shares.
+ * - `asking`: no member that may take the shares has answered `stopping` with `staying` yet.
+ * - `giving`: such a member has answered, and stocks are waiting for their review, which gives the share away.
+ * - `given`: no review is due. A gift that arrives late leads back to `giving`.
+ */
+export type StopState = 'alone' | 'asking' | 'giving' | 'given';
 
 export class ShareKeeper {
   readonly wants: Wants;
@@ -38,16 +57,19 @@ export class ShareKeeper {
   readonly #core: Core;
   readonly #shares: Shares;
   readonly #reviews: Reviews;
-  /** The members with which this replica has caught up since it started or last forgot anything. */
+  /** The members with which this replica has caught up since it started or last lost events. See `#caughtUpFallCount`. */
   readonly #caughtUp = new Set<string>();
-  #fallCount = 0;
-  /** The lost events may include whole stocks, which are fenced when they come back. */
+  /** `Engine.fallCount` when `#caughtUp` was last added to. If the clock has shrunk since then, that set is void. */
+  #caughtUpFallCount = 0;
+  /** Whether events were lost in this run. They may include whole stocks, which are fenced when they come back. */
   #hasLost = false;
+  /** Counts the changes that have scheduled the review of a stock: of a record, of a reservation, or the end of its wants. */
   #changeCount = 0;
-  /** `#changeCount` when the link to each member closed. */
-  readonly #unlinkedAt = new Map<string, number>();
-  /** Describes the members for which all stocks were last reviewed. */
-  #members = '';
+  /** By member: `#changeCount` when its link closed. `closed` decides whether a member gets an entry. */
+  readonly #changeCountAtClose = new Map<string, number>();
+  /** A fingerprint of the members for which all stocks were last reviewed. See `#reviewIfMembersChanged`. */
+  #reviewedMembers = '';
+  /** Whether the membership table may have changed since `#reviewedMembers` was computed. */
   #isTableChanged = true;
 
   constructor(parts: KeeperParts) {
@@ -61,6 +83,7 @@ export class ShareKeeper {
 
   // ---------------------------------------------------------------- for handles
 
+  /** The id under which this replica holds its shares. */
   get holder(): string {
     return this.#shares.holder;
   }
@@ -70,15 +93,17 @@ export class ShareKeeper {
     return this.#core.engine.actor !== null || this.#core.role === 'member' || this.#core.identity.isKnown;
   }
 
+  /** Settles the id, so that `holder` can be written into the path of a line. */
   takeWriter(): void {
     this.#parts.ensureActor();
   }
 
-  /** See `StockKeeper.receiver`. */
+  /** Returns the member whose share an addition raises. Undefined if this replica is resident, or no member can take it. */
   receiver(): string | undefined {
     return this.#shares.isResident ? undefined : this.#shares.receivers[0];
   }
 
+  /** The result is valid until the next write. Throws `RecordDamaged`. */
   ledgerOf(map: Path): Ledger {
     return this.#shares.ledgerOf(map);
   }
@@ -87,10 +112,12 @@ export class ShareKeeper {
     return this.#shares.isFenced(map);
   }
 
+  /** False for a leaf, a member that is leaving, and a member that does not hold the space. */
   get isResident(): boolean {
     return this.#shares.isResident;
   }
 
+  /** Undefined if no review has found a problem. */
   get status(): StockStatus | undefined {
     return this.#reviews.status;
   }
@@ -99,24 +126,31 @@ export class ShareKeeper {
   reserve(map: Path, amount: number, isStanding = false): void {
     const { index } = this.#shares;
     index.reserve(map, { amount, isStanding });
-    // A stock that is sold out has no line that names this leaf.
-    if (isStanding && amount > 0 && index.add(map) && this.#mayHaveForgotten()) index.fence(map);
+    if (isStanding && amount > 0) {
+      // A leaf lists a stock when a line names the leaf. A stock that is sold out may have no such line, but the reserve
+      // needs its reviews.
+      const isNewlyListed = index.add(map);
+      if (isNewlyListed && this.#mayHaveForgotten()) index.fence(map);
+    }
     this.#schedule(map);
   }
 
   // ---------------------------------------------------------------- returning shares
 
-  /** The stocks in which this replica has a share that it could return, at once or when it has caught up. */
+  /** Returns the stocks in which this replica has a share that it could return, at once or when it has caught up. */
   held(): Path[] {
+    return this.#listed().filter((map) => this.#hasShareToReturn(map));
+  }
+
+  /** A corrupt ledger counts as no share. */
+  #hasShareToReturn(map: Path): boolean {
     const shares = this.#shares;
-    return this.#listed().filter((map) => {
-      try {
-        return (shares.mayWrite(map) || shares.index.isFenced(map)) && shares.ledgerOf(map).isHeldBy(this.holder);
-      } catch (error) {
-        if (isCorruptionError(error)) return false;
-        throw error;
-      }
-    });
+    try {
+      return (shares.mayWrite(map) || shares.index.isFenced(map)) && shares.ledgerOf(map).isHeldBy(this.holder);
+    } catch (error) {
+      if (isCorruptionError(error)) return false;
+      throw error;
+    }
   }
 
   #listed(): Path[] {
@@ -124,7 +158,10 @@ export class ShareKeeper {
     return index.isUsed ? index.page('', Number.MAX_SAFE_INTEGER) : [];
   }
 
-  /** Returns the edits that give this replica's share to a connected member, or no edits if none is connected. */
+  /**
+   * Returns the edits that give this replica's share to the poorest connected member, and applies none of them. There are
+   * no edits if no member can take the share, or if this replica may not write the stock.
+   */
   handOver(map: Path): Edit[] {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
@@ -132,19 +169,27 @@ export class ShareKeeper {
     return receiver === undefined ? [] : ledger.handOver(this.holder, receiver);
   }
 
-  /** Returns the shares of the stocks that a leaf is about to evict. Returns true if the eviction must wait. */
+  /** Gives back the shares of the stocks that a leaf is about to evict. Returns true if the eviction must wait. */
   returnUnless(isKept: (map: Path) => boolean): boolean {
-    const { index } = this.#shares;
-    // A share that is on its way, or that a reserve asks for again, would arrive after the eviction.
-    for (const map of this.#listed()) if (!isKept(map)) index.reserve(map, { amount: 0, isStanding: false });
+    const shares = this.#shares;
+    // A share that arrived after the eviction would never be returned. So no reserve may ask again, and the eviction
+    // waits for the shares that are on their way.
+    for (const map of this.#listed()) if (!isKept(map)) shares.index.reserve(map, { amount: 0, isStanding: false });
     this.wants.forgetFinishedRefills();
     if (!this.wants.awaited.every(isKept)) return true;
-    // A fence may last as long as a member is away, so such a share is left to a reclaim.
-    const returns = this.held().flatMap((map) => (isKept(map) || this.isFenced(map) ? [] : [this.handOver(map)]));
-    for (const edits of returns) this.#shares.write(edits, 'given');
-    // A member of an earlier release never takes a share. Any other one soon does.
-    return returns.some((edits) => edits.length > 0 || this.#shares.memberLinks.length > 0);
+
+    // A fence may last as long as a member is away, so a fenced share is left to a reclaim.
+    const returned = this.held().filter((map) => !isKept(map) && !this.isFenced(map));
+    if (returned.length === 0) return false;
+    const gifts = returned.map((map) => this.handOver(map));
+    for (const edits of gifts) shares.write(edits, 'given');
+    const hasGiven = gifts.some((edits) => edits.length > 0);
+    // If no member could take the shares, the eviction waits only while a linked member knows stocks. Such a member will
+    // soon take them, but a member of an earlier release never does.
+    return hasGiven || shares.memberLinks.length > 0;
   }
+
+  // ---------------------------------------------------------------- closing and leaving
 
   /** Whether a member that closes now could give shares to another one. */
   get canHandOver(): boolean {
@@ -152,7 +197,10 @@ export class ShareKeeper {
     return shares.index.isUsed && shares.isResident && shares.receivers.length > 0;
   }
 
-  /** On a member that closes: asks who stays. Those then get what it has not reserved, including later gifts. */
+  /**
+   * Call on a member that closes. Sends `stopping` to all peers that know stocks. The members that answer with `staying`
+   * get what this member has not reserved, including gifts that arrive later.
+   */
   beginStop(): void {
     const shares = this.#shares;
     shares.isStopping = true;
@@ -168,29 +216,31 @@ export class ShareKeeper {
     );
   }
 
+  /** Handles a member's `stopping`. This replica offers to take the shares if it is resident and is not closing too. */
   peerStops(link: Link): void {
     const shares = this.#shares;
     shares.stoppingLinks.add(link);
     if (shares.isResident && !shares.isStopping) shares.send(link, { type: 'staying', shard: this.#core.engine.shard });
   }
 
+  /** Handles a member's `staying`. The first member that can take the shares starts the hand-over. */
   peerStays(link: Link): void {
     const shares = this.#shares;
     if (!shares.isStopping) return;
-    const isFirst = shares.receivers.length === 0;
+    const hadNoReceiver = shares.receivers.length === 0;
     shares.stayingLinks.add(link);
-    if (isFirst) this.#reviews.scheduleAll();
+    if (hadNoReceiver) this.#reviews.scheduleAll();
   }
 
-  /** How far a member that closes has got. With `alone`, no other member is linked and running. */
-  get stopState(): 'alone' | 'asking' | 'giving' | 'given' {
+  /** It has a meaning only after `beginStop`. */
+  get stopState(): StopState {
     const shares = this.#shares;
     if (shares.runningLinks.length === 0) return 'alone';
     if (shares.receivers.length === 0) return 'asking';
     return this.#reviews.isIdle ? 'given' : 'giving';
   }
 
-  /** Whether a member that is leaving has stocks left to review. */
+  /** Whether a review of all stocks is under way or may be due. A member that is leaving waits for that review. */
   get isHandingOver(): boolean {
     return this.#shares.index.isUsed && (this.#isTableChanged || this.#reviews.isPassing);
   }
@@ -203,27 +253,43 @@ export class ShareKeeper {
 
   // ---------------------------------------------------------------- events
 
+  /** Call for every change to a record that is not a system record. */
   changed(path: Path, before: StoredRecord, after: StoredRecord): void {
     const record = stockRecordAt(path);
     if (record === null) return;
     const { map, line } = record;
     const shares = this.#shares;
-    const { engine, role, space } = this.#core;
+    const { role, space } = this.#core;
     shares.changed(map, path);
-    if (role === 'leaf' && !this.#core.isHeldHere(path)) return shares.index.delete(map);
-    if (role === 'leaf' && line !== null && line.writer !== this.holder && line.other !== this.holder) {
-      // The members may now have what a standing reserve lacks.
+
+    const isEvicted = role === 'leaf' && !this.#core.isHeldHere(path);
+    if (isEvicted) return shares.index.delete(map);
+    // The flag of a generation creates or deletes the stock, and names no holder.
+    if (line === null) return this.#schedule(map);
+    if (role === 'leaf' && line.writer !== this.holder && line.other !== this.holder) {
+      // The line is between other holders. Unless it is a take, the members may now have what a standing reserve lacks.
       if (line.sign !== '-' && shares.index.reservationOf(map).isStanding) this.#schedule(map);
       return;
     }
-    // A leaf drops a record with a withheld write, and fetches it again.
-    if (line !== null && after.entries.length === 0 && before.entries.some(({ kind }) => kind === 'live')) this.lost();
+
+    // Lines only grow, so a line that vanishes is a loss. For example, a leaf drops a record with a withheld write, and
+    // fetches the record again.
+    const hasVanished = after.entries.length === 0 && before.entries.some(({ kind }) => kind === 'live');
+    if (hasVanished) this.lost();
     this.#schedule(map);
     // A leaving member waits only for reviews of all stocks, so a late gift must schedule one of those.
-    if (role === 'member' && space === undefined && line?.other === this.holder && !shares.isResident)
-      this.#reviews.scheduleAll();
-    if (line === null || before.entries.length > 0 || !shares.index.add(map)) return;
-    if (after.entries.some(({ actor }) => actor !== engine.actor) && this.#mayHaveForgotten()) shares.index.fence(map);
+    const isLateGift = role === 'member' && space === undefined && line.other === this.holder && !shares.isResident;
+    if (isLateGift) this.#reviews.scheduleAll();
+    if (before.entries.length === 0) this.#lineAppeared(map, after);
+  }
+
+  /** Lists the stock. If the stock is new here and this run has not written the line, the stock may need a fence. */
+  #lineAppeared(map: Path, { entries }: StoredRecord): void {
+    const { index } = this.#shares;
+    const isNewlyListed = index.add(map);
+    if (!isNewlyListed) return;
+    const isReceived = entries.some(({ actor }) => actor !== this.#core.engine.actor);
+    if (isReceived && this.#mayHaveForgotten()) index.fence(map);
   }
 
   #schedule(map: Path): void {
@@ -231,28 +297,33 @@ export class ShareKeeper {
     this.#reviews.schedule(map, this.#parts.now().monoMs);
   }
 
-  #mayHaveForgotten(): boolean {
-    const { holders, role, space } = this.#core;
-    return (role === 'leaf' || this.#hasLost || (space !== undefined && holders.isBehind())) && !this.#isWhole();
+  /** Call when a link has become ready. A member on the other side may need shares, or can take those that are owed. */
+  ready(link: Link): void {
+    if (link.info?.role !== 'member') return;
+    const isUnchanged = this.#changeCountAtClose.get(nodeOf(link)) === this.#changeCount;
+    if (!isUnchanged) this.#reviews.scheduleAll();
   }
 
-  /** Whether this replica has all of its own events that any member has. */
-  #isWhole(): boolean {
-    const { engine, holders, identity, memberLinks, role, space } = this.#core;
-    if (this.#fallCount !== engine.fallCount) this.#caughtUp.clear();
-    this.#fallCount = engine.fallCount;
-    const others = [...holders.listed()].filter((node) => node !== identity.node);
-    if (role === 'member' && others.length === 0) return space?.isGuest() !== true;
-    if (this.#caughtUp.size === 0) return false;
-    if ([...memberLinks].some(({ peer }) => [...peer.ahead.actors()].some((actor) => identity.isOwn(actor))))
-      return false;
-    // One member may lack what a leaf had sent to another before it evicted it.
-    const runs = identity.nodes().get(identity.node)?.runs ?? [];
-    const hasGap = runs.some(({ actor, ended }) => ended > 0 && gapsIn(engine.clock, actor, 1, ended).length > 0);
-    return !hasGap || others.every((node) => this.#caughtUp.has(node));
+  /**
+   * Call when a link has closed. Links to members close and open again, for example in an idle space. If no review is due
+   * now, and no stock changes until the member is back, `ready` does not review all stocks again.
+   */
+  closed(link: Link): void {
+    if (link.info?.role !== 'member') return;
+    this.wants.unlinked(this.#parts.now().monoMs);
+    const isReviewed = link.isAsked && link.info.keepsStocks && this.#reviews.isIdle;
+    if (isReviewed) this.#changeCountAtClose.set(nodeOf(link), this.#changeCount);
+    else this.#changeCountAtClose.delete(nodeOf(link));
   }
 
-  /** Call when this replica finds that it has lost events. */
+  /** Call when the membership table has changed. The next `tick` finds out whether that matters to stocks. */
+  tableChanged(): void {
+    this.#isTableChanged = true;
+  }
+
+  // ---------------------------------------------------------------- fences
+
+  /** Call when this replica finds that it has lost events. Fences every stock. */
   lost(): void {
     this.#hasLost = true;
     this.#caughtUp.clear();
@@ -263,59 +334,78 @@ export class ShareKeeper {
   /** Call when this replica has everything that the link's peer has. */
   caughtUp(link: Link): void {
     const { engine, role, space } = this.#core;
-    if (link.info?.role !== 'member' || (role === 'member' && space?.isTrusted(nodeOf(link)) === false)) return;
-    if (this.#fallCount !== engine.fallCount) this.#caughtUp.clear();
-    this.#fallCount = engine.fallCount;
+    if (link.info?.role !== 'member') return;
+    if (role === 'member' && space?.isTrusted(nodeOf(link)) === false) return;
+    if (this.#hasClockShrunk) this.#caughtUp.clear();
+    this.#caughtUpFallCount = engine.fallCount;
     this.#caughtUp.add(nodeOf(link));
   }
 
-  ready(link: Link): void {
-    if (link.info?.role === 'member' && this.#unlinkedAt.get(nodeOf(link)) !== this.#changeCount)
-      this.#reviews.scheduleAll();
+  /** Whether the clock has shrunk since `#caughtUp` was last added to. */
+  get #hasClockShrunk(): boolean {
+    return this.#caughtUpFallCount !== this.#core.engine.fallCount;
   }
 
-  closed(link: Link): void {
-    if (link.info?.role !== 'member') return;
-    this.wants.unlinked(this.#parts.now().monoMs);
-    if (link.isAsked && link.info.keepsStocks && this.#reviews.isIdle)
-      this.#unlinkedAt.set(nodeOf(link), this.#changeCount);
-    else this.#unlinkedAt.delete(nodeOf(link));
+  /** Whether a stock that seems new to this replica may have lines that the replica once wrote and no longer has. */
+  #mayHaveForgotten(): boolean {
+    const { holders, role, space } = this.#core;
+    // A leaf evicts stocks, and a copy of a space may have been erased. Any other replica forgets only by losing events.
+    const canForget = role === 'leaf' || this.#hasLost || (space !== undefined && holders.isBehind());
+    return canForget && !this.#hasAllOwnEvents();
   }
 
-  tableChanged(): void {
-    this.#isTableChanged = true;
+  /** Whether this replica has all of its own events that any member has, as far as it can tell. */
+  #hasAllOwnEvents(): boolean {
+    const { engine, holders, identity, memberLinks, role, space } = this.#core;
+    const otherMembers = [...holders.listed()].filter((node) => node !== identity.node);
+    // The only member has nobody to catch up with. A guest copy without listed holders does not count as that member.
+    if (role === 'member' && otherMembers.length === 0) return space?.isGuest() !== true;
+    if (this.#caughtUp.size === 0 || this.#hasClockShrunk) return false;
+    const hasMoreOwnEvents = ({ peer }: Link): boolean =>
+      [...peer.ahead.actors()].some((actor) => identity.isOwn(actor));
+    if ([...memberLinks].some(hasMoreOwnEvents)) return false;
+    // A leaf may have sent a take to member A, evicted the stock, and caught up with member B, which lacks the take. That
+    // leaves a gap in one of the leaf's ended runs. The leaf must then catch up with every member.
+    const runs = identity.nodes().get(identity.node)?.runs ?? [];
+    const hasGap = runs.some(({ actor, ended }) => ended > 0 && gapsIn(engine.clock, actor, 1, ended).length > 0);
+    return !hasGap || otherMembers.every((node) => this.#caughtUp.has(node));
+  }
+
+  #liftFencesIfCaughtUp(): void {
+    // The last events may have come by pushes, without a round that would have called `caughtUp`.
+    for (const link of this.#core.memberLinks) if (link.isReady && link.peer.ahead.isEmpty) this.caughtUp(link);
+    if (!this.#hasAllOwnEvents()) return;
+    this.#shares.index.liftFences();
+    // The reviews of fenced stocks have moved no shares.
+    this.#reviews.scheduleAll();
   }
 
   // ---------------------------------------------------------------- progress
 
+  /** Does the work that callers and peers wait for. Fences come first, so that wants can use the shares behind them. */
   advance(now: Now): void {
-    if (this.#shares.index.hasFences) this.#checkFences();
+    if (this.#shares.index.hasFences) this.#liftFencesIfCaughtUp();
     if (!this.wants.isIdle) this.wants.advance(now);
     if (!this.reclaims.isIdle) this.reclaims.advance(now);
   }
 
-  #checkFences(): void {
-    // The last events may have come by pushes, without a round.
-    for (const link of this.#core.memberLinks) if (link.isReady && link.peer.ahead.isEmpty) this.caughtUp(link);
-    if (!this.#isWhole()) return;
-    this.#shares.index.liftFences();
-    this.#reviews.scheduleAll();
-  }
-
+  /** Does a slice of the background work. */
   tick(now: Now): void {
-    if (this.#isTableChanged && this.#shares.index.isUsed) this.#checkMembers();
+    if (this.#isTableChanged && this.#shares.index.isUsed) this.#reviewIfMembersChanged();
     this.#reviews.tick(now);
   }
 
-  #checkMembers(): void {
+  /** The table also changes for reasons that move no share, such as a new leaf. Those leave the fingerprint as it is. */
+  #reviewIfMembersChanged(): void {
     const shares = this.#shares;
-    const listed = [...this.#core.holders.listed()].sort().map((node) => node + shares.entryOf(node)?.status);
-    const members = [this.holder, shares.isResident, this.#core.identity.isReturning, ...listed].join();
-    if (members !== this.#members) this.#reviews.scheduleAll();
-    this.#members = members;
+    const statuses = [...this.#core.holders.listed()].sort().map((node) => node + shares.entryOf(node)?.status);
+    const fingerprint = [this.holder, shares.isResident, this.#core.identity.isReturning, ...statuses].join();
+    if (fingerprint !== this.#reviewedMembers) this.#reviews.scheduleAll();
+    this.#reviewedMembers = fingerprint;
     this.#isTableChanged = false;
   }
 
+  /** Returns the monotonic time at which `tick` or `advance` is due. */
   nextMs({ monoMs }: Now): number {
     if (this.#isTableChanged && this.#shares.index.isUsed) return monoMs;
     return Math.min(this.#reviews.nextMs(monoMs), this.wants.nextMs(), this.reclaims.nextMs());
