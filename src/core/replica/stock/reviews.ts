@@ -1,13 +1,19 @@
 /**
- * Moves shares in the background. A stock is reviewed shortly after it has changed, and all are reviewed after the
- * members have. So idle stocks cause no work.
+ * Moves shares in the background. A *review* looks at one stock, and gives away what this replica should not hold. A
+ * stock is reviewed shortly after it has changed. A *pass* reviews all listed stocks, for example after the members have
+ * changed. So idle stocks cause no work.
  *
- * - A member that has less than half of an even share is filled up by the richest one, which keeps an even share. So
- *   each gift makes the shares more even, and none comes back.
- * - A leaf returns what it has not reserved, and so does a member that closes. A leaf asks for what its standing reserve
- *   lacks.
- * - A member that leaves, or does not hold the space, returns everything.
- * - The richest member pays an overdraft, or the debt of a take that had already happened, so that the shares add up to the amount again.
+ * What a review does with the share depends on the replica:
+ *
+ * - A resident member evens out the shares. If a member has less than half of an even share, the richest member fills
+ *   it up, and keeps an even share itself. So each gift makes the shares more even, and no gift comes back.
+ * - A leaf returns what it has not reserved, and so does a resident member that closes. A leaf also asks for what its
+ *   standing reserve lacks.
+ * - A *guest*, which is a member that leaves or does not hold the space, returns everything.
+ *
+ * Before that, every member *audits* the stock: it records the problems that `StockStatus` counts. The richest member
+ * also pays each debt, so that the shares add up to the amount again. A debt is an overdraft, or comes from a take that
+ * had already happened.
  */
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
@@ -17,13 +23,13 @@ import type { Now } from '../../protocol/terms.ts';
 import { clamped, type Shares } from './shares.ts';
 import type { Wants } from './wants.ts';
 
-/** The changes of this long share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
+/** Changes within this time share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
 const DELAY_MS = 200;
-/** The pause before a review that had to wait for other members is repeated. */
+/** The pause before a stock whose audit was postponed is scheduled again. */
 const RETRY_MS = 1_000;
-/** Stocks per tick: about 10 ms. */
+/** The most stocks that one tick reviews. That takes about 10 ms. */
 const SLICE_STOCKS = 100;
-/** With more changed stocks than this, all are reviewed. Each count of `StockStatus` stops here too. */
+/** With more changed stocks than this, a pass begins. Postponed audits and each count of `StockStatus` stop here too. */
 const REMEMBERED_MAX = 50_000;
 
 /** The numbers of stocks that need an operator's attention. `inspect().stocks()` has the details. */
@@ -38,22 +44,36 @@ export interface StockStatus {
   readonly short?: number;
 }
 
+/** What the reviews of one tick have in common. */
+interface Slice {
+  /** The members that may be given a share. See `Shares.receivers`. */
+  readonly receivers: readonly string[];
+  readonly now: Now;
+  /** Whether the stocks come from a pass. Otherwise they have changed. */
+  readonly isOfPass: boolean;
+}
+
 export class Reviews {
   readonly #shares: Shares;
   readonly #wants: Wants;
+  /** The stocks that wait for a review of their own, in the order of scheduling. They wait while a pass is under way. */
   readonly #changed = new Set<Path>();
+  /** The monotonic time at which all of `#changed` is due. The first stock that enters the empty set decides it. */
   #changedDueMs = Number.POSITIVE_INFINITY;
+  /** The stocks whose audit waits for events that this member lacks. */
   readonly #postponed = new Set<Path>();
+  /** The monotonic time at which all of `#postponed` is scheduled again. */
   #postponedDueMs = Number.POSITIVE_INFINITY;
-  /** The last stock that the pass over all of them has reviewed. Null if there is no pass. */
-  #position: Path | null = null;
+  /** The last stock that the current pass has taken. Empty at the start of a pass, and null if there is no pass. */
+  #passPosition: Path | null = null;
+  /** The stocks in which the last audit has found each problem of `StockStatus`. */
   readonly #found = {
     overdrawn: new Set<Path>(),
     unpaid: new Set<Path>(),
     stranded: new Set<Path>(),
     short: new Set<Path>(),
   };
-  /** The stocks whose shares could not be returned for lack of a member, or because of a fence. */
+  /** The stocks whose share a guest could not return at the last review, for lack of a member or because of a fence. */
   readonly #owed = new Set<Path>();
 
   constructor(shares: Shares, wants: Wants) {
@@ -61,6 +81,7 @@ export class Reviews {
     this.#wants = wants;
   }
 
+  /** Undefined if no stock has a problem. */
   get status(): StockStatus | undefined {
     const { overdrawn, unpaid, stranded, short } = this.#found;
     if (overdrawn.size + stranded.size + short.size === 0) return undefined;
@@ -72,161 +93,241 @@ export class Reviews {
     };
   }
 
+  /** Whether a pass over all stocks is under way. */
   get isPassing(): boolean {
-    return this.#position !== null;
+    return this.#passPosition !== null;
   }
 
+  /** Whether no review is scheduled. Postponed audits do not count. */
   get isIdle(): boolean {
     return !this.isPassing && this.#changed.size === 0;
   }
 
+  /** Whether this guest still has a share that it could not return. */
   get isOwing(): boolean {
     return this.#owed.size > 0;
   }
 
+  // ---------------------------------------------------------------- scheduling
+
+  /** Schedules the review of one stock. A member that closes has no time for the usual delay. */
   schedule(map: Path, nowMs: number): void {
     if (this.#changed.size === 0) this.#changedDueMs = nowMs + (this.#shares.isStopping ? 0 : DELAY_MS);
     if (this.#changed.size < REMEMBERED_MAX) this.#changed.add(map);
     else this.scheduleAll();
   }
 
+  /** Begins a pass, which replaces the reviews of single stocks. A pass that is under way starts again. */
   scheduleAll(): void {
     if (!this.#shares.index.isUsed) return;
-    this.#position = '';
+    this.#passPosition = '';
     this.#changed.clear();
   }
 
+  /** Returns the monotonic time at which `tick` is due. */
   nextMs(nowMs: number): number {
     if (this.isPassing) return nowMs;
     return Math.min(this.#changed.size > 0 ? this.#changedDueMs : Number.POSITIVE_INFINITY, this.#postponedDueMs);
   }
 
+  /** Reviews up to `SLICE_STOCKS` of the stocks that are due. */
   tick(now: Now): void {
-    if (now.monoMs >= this.#postponedDueMs) {
-      for (const map of this.#postponed) this.schedule(map, now.monoMs);
-      this.#postponed.clear();
-      this.#postponedDueMs = Number.POSITIVE_INFINITY;
-    }
-    const isOfPass = this.isPassing;
-    const maps = this.#takeSlice(now.monoMs);
-    const receivers = maps.length === 0 ? [] : this.#shares.receivers;
+    if (now.monoMs >= this.#postponedDueMs) this.#schedulePostponed(now.monoMs);
+    const position = this.#passPosition;
+    const maps = position === null ? this.#takeChanged(now.monoMs) : this.#takePage(position);
+    if (maps.length === 0) return;
+    const slice = { receivers: this.#shares.receivers, now, isOfPass: position !== null };
     for (const map of maps) {
       try {
-        this.#review(map, receivers, now, isOfPass);
+        this.#review(map, slice);
       } catch (error) {
-        // The repair of the record is a change, which brings the next review.
+        // The repair of the corrupt record is a change, which schedules the next review.
         if (!isCorruptionError(error)) throw error;
       }
     }
   }
 
-  #takeSlice(nowMs: number): Path[] {
-    if (this.#position !== null) {
-      const page = this.#shares.index.page(this.#position, SLICE_STOCKS);
-      this.#position = page.length < SLICE_STOCKS ? null : (page.at(-1) as Path);
-      return page;
-    }
+  /** Moves the pass on by one slice, and returns the stocks of that slice. A short page ends the pass. */
+  #takePage(after: Path): Path[] {
+    const page = this.#shares.index.page(after, SLICE_STOCKS);
+    this.#passPosition = page.length < SLICE_STOCKS ? null : (page.at(-1) as Path);
+    return page;
+  }
+
+  /** Removes one slice from the changed stocks and returns it, if they are due. */
+  #takeChanged(nowMs: number): Path[] {
+    if (nowMs < this.#changedDueMs) return [];
     const maps: Path[] = [];
-    for (const map of nowMs < this.#changedDueMs ? [] : this.#changed) {
+    for (const map of this.#changed) {
       this.#changed.delete(map);
-      if (maps.push(map) === SLICE_STOCKS) break;
+      maps.push(map);
+      if (maps.length === SLICE_STOCKS) break;
     }
     return maps;
   }
 
-  #review(map: Path, receivers: readonly string[], now: Now, isOfPass: boolean): void {
+  #postpone(map: Path, nowMs: number): void {
+    if (this.#postponed.size >= REMEMBERED_MAX) return;
+    this.#postponed.add(map);
+    this.#postponedDueMs = Math.min(this.#postponedDueMs, nowMs + RETRY_MS);
+  }
+
+  #schedulePostponed(nowMs: number): void {
+    for (const map of this.#postponed) this.schedule(map, nowMs);
+    this.#postponed.clear();
+    this.#postponedDueMs = Number.POSITIVE_INFINITY;
+  }
+
+  // ---------------------------------------------------------------- moving shares
+
+  #review(map: Path, { receivers, now, isOfPass }: Slice): void {
     const shares = this.#shares;
     this.#owed.delete(map);
     shares.core.count('stock: reviewed');
-    if (shares.core.role === 'member' && !this.#settle(map) && this.#postponed.size < REMEMBERED_MAX) {
-      this.#postponed.add(map);
-      this.#postponedDueMs = Math.min(this.#postponedDueMs, now.monoMs + RETRY_MS);
-    }
-    const isGuest = shares.core.role === 'member' && !shares.isResident;
+    const isMember = shares.core.role === 'member';
+    if (isMember) this.#audit(map, now.monoMs);
+
+    const isGuest = isMember && !shares.isResident;
+    // A fenced guest cannot return its share yet. It owes the share, so that its copy is not erased with the share in it.
     if (isGuest && shares.index.isFenced(map) && shares.ledgerOf(map).isHeldBy(shares.holder)) this.#owed.add(map);
-    if (!shares.mayWrite(map) || this.#wants.has(map)) return;
+    if (!shares.mayWrite(map)) return;
+    // The wants need the share. When the last want ends, the stock is scheduled again.
+    if (this.#wants.has(map)) return;
     if (shares.isResident && !shares.isStopping) return this.#evenOut(map, receivers);
+
     const ledger = shares.ledgerOf(map);
-    // A closing member has little time, and a take that has happened needs no share. So such stocks go last.
-    if (shares.isStopping && isOfPass && ledger.allowsShortfall && this.#changed.size < REMEMBERED_MAX)
-      return this.schedule(map, now.monoMs);
+    // A member that closes has little time. In a stock that allows a shortfall, the other members can record sales
+    // without this member's share. So such a stock is scheduled on its own, which puts it after the pass.
+    const goesLast = shares.isStopping && isOfPass && ledger.allowsShortfall;
+    if (goesLast && this.#changed.size < REMEMBERED_MAX) return this.schedule(map, now.monoMs);
     const receiver = poorestOf(receivers, ledger);
-    if (!isGuest) {
-      const { amount, isStanding } = shares.index.reservationOf(map);
-      const surplus = shares.spendableOf(map) - amount;
-      if (surplus > 0 && receiver !== undefined) shares.give(map, receiver, surplus);
-      if (surplus < 0 && isStanding) this.#wants.refill(map, -surplus, now);
-    } else if (receiver !== undefined) shares.write(ledger.handOver(shares.holder, receiver), 'given');
+    if (isGuest) this.#returnEverything(map, ledger, receiver);
+    else this.#keepOnlyReserved(map, receiver, now);
+  }
+
+  /** On a guest: gives the whole share to `receiver`, or owes the share if no member can take it. */
+  #returnEverything(map: Path, ledger: Ledger, receiver: string | undefined): void {
+    const shares = this.#shares;
+    if (receiver !== undefined) shares.write(ledger.handOver(shares.holder, receiver), 'given');
     else if (ledger.isHeldBy(shares.holder)) this.#owed.add(map);
   }
 
+  /** On a leaf or a member that closes: returns what exceeds the reservation, or asks for what a standing reserve lacks. */
+  #keepOnlyReserved(map: Path, receiver: string | undefined, now: Now): void {
+    const shares = this.#shares;
+    const reservation = shares.index.reservationOf(map);
+    const surplus = shares.spendableOf(map) - reservation.amount;
+    if (surplus > 0 && receiver !== undefined) shares.give(map, receiver, surplus);
+    if (surplus < 0 && reservation.isStanding) this.#wants.refill(map, -surplus, now);
+  }
+
+  /**
+   * On the richest of the connected members: fills up those that have less than half of an even share. With the shares
+   * 10, 4 and 1, an even share is 5. The first member gives 4 to the third, and nothing to the second.
+   */
   #evenOut(map: Path, receivers: readonly string[]): void {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
     const members = [shares.holder, ...receivers];
     if (receivers.length === 0 || richestOf(members, ledger) !== shares.holder) return;
-    const held = new Map(members.map((member) => [member, clamped(ledger.shareOf(member))]));
-    const even = Math.floor([...held.values()].reduce((sum, share) => sum + share) / members.length);
-    const needy = receivers.filter((member) => 2 * (held.get(member) ?? 0) < even);
-    const kept = needy.length === 0 ? 0 : Math.max(even, shares.index.reservationOf(map).amount);
+    // Each gift changes the ledger, so the shares are read before the first gift.
+    const sharesBefore = new Map(members.map((member) => [member, clamped(ledger.shareOf(member))]));
+    const shareBefore = (member: string): number => sharesBefore.get(member) ?? 0;
+    const total = [...sharesBefore.values()].reduce((sum, share) => sum + share);
+    const evenShare = Math.floor(total / members.length);
+    const needy = receivers.filter((member) => 2 * shareBefore(member) < evenShare);
+    if (needy.length === 0) return;
+    const kept = Math.max(evenShare, shares.index.reservationOf(map).amount);
     for (const member of needy) {
-      const gift = Math.min(even - (held.get(member) ?? 0), shares.spendableOf(map) - kept);
+      const gift = Math.min(evenShare - shareBefore(member), shares.spendableOf(map) - kept);
       if (gift > 0) shares.give(map, member, gift);
     }
   }
 
-  /** Reports overdrafts, shortfalls and stranded shares, and pays debts. Returns false if that has to wait for other members. */
-  #settle(map: Path): boolean {
+  // ---------------------------------------------------------------- audits
+
+  /** Records the problems of the stock and pays its debts, or postpones both if a debt may not be real. */
+  #audit(map: Path, nowMs: number): void {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
     const { holders } = ledger;
     const debtors = holders.filter((holder) => ledger.debtOf(holder) > 0n);
-    // A take may have arrived before the gift that allowed it.
-    if (debtors.length > 0 && !this.#hasAllCauses(map)) return false;
+    // A take may have arrived before the gift that allowed it. The taker then seems to be in debt until the gift arrives.
+    if (debtors.length > 0 && !this.#hasAllCauses(map)) return this.#postpone(map, nowMs);
     const listed = shares.core.holders.listed();
     const isStranded = holders.some((holder) => ledger.shareOf(holder) > 0n && this.#isGone(holder, listed));
-    const isOverdrawn = holders.some((holder) => ledger.overdraftOf(holder).total > 0n);
-    const unpaid = debtors.filter((holder) => ledger.overdraftOf(holder).unpaid > 0n);
+    this.#recordShortfall(map, ledger);
+    this.#recordOverdrafts(map, ledger, holders);
+    setFound(this.#found.stranded, map, isStranded);
+    if (debtors.length > 0) this.#payIfRichest(map, ledger, debtors, listed);
+  }
+
+  /** Logs a shortfall that the last audit had not found. */
+  #recordShortfall(map: Path, ledger: Ledger): void {
+    const { core } = this.#shares;
     const shortfall = Number(ledger.shortfall);
     if (shortfall > 0 && !this.#found.short.has(map))
-      shares.core.log('warn', 'a stock is short: more was taken than there was', { ...placeOfStock(map), shortfall });
-    note(this.#found.short, map, shortfall > 0);
+      core.log('warn', 'a stock is short: more was taken than there was', { ...placeOfStock(map), shortfall });
+    setFound(this.#found.short, map, shortfall > 0);
+  }
+
+  /** Logs unpaid overdrafts, unless the last audit had found the stock overdrawn already. */
+  #recordOverdrafts(map: Path, ledger: Ledger, holders: readonly string[]): void {
+    const { core } = this.#shares;
+    const overdrawn = holders.filter((holder) => ledger.overdraftOf(holder).total > 0n);
+    const unpaid = holders.filter((holder) => ledger.overdraftOf(holder).unpaid > 0n);
     if (unpaid.length > 0 && !this.#found.overdrawn.has(map))
-      shares.core.log('warn', 'a stock is overdrawn: more was taken than a share held', {
+      core.log('warn', 'a stock is overdrawn: more was taken than a share held', {
         ...placeOfStock(map),
         holders: unpaid,
       });
-    note(this.#found.overdrawn, map, isOverdrawn);
-    note(this.#found.unpaid, map, unpaid.length > 0);
-    note(this.#found.stranded, map, isStranded);
-    if (debtors.length === 0 || !shares.isResident || !shares.mayWrite(map)) return true;
-    if (richestOf([...listed], ledger) === shares.holder)
-      for (const debtor of debtors) shares.write(shares.ledgerOf(map).pay(shares.holder, debtor), 'paid');
-    return true;
+    setFound(this.#found.overdrawn, map, overdrawn.length > 0);
+    setFound(this.#found.unpaid, map, unpaid.length > 0);
   }
 
+  /** Only the richest of the `listed` members pays, connected or not. Otherwise every member would pay the same debt. */
+  #payIfRichest(map: Path, ledger: Ledger, debtors: readonly string[], listed: ReadonlySet<string>): void {
+    const shares = this.#shares;
+    if (!shares.isResident || !shares.mayWrite(map)) return;
+    if (richestOf([...listed], ledger) !== shares.holder) return;
+    // Each payment lowers this member's share, so the ledger is read again for each debtor.
+    for (const debtor of debtors) shares.write(shares.ledgerOf(map).pay(shares.holder, debtor), 'paid');
+  }
+
+  /**
+   * Whether nobody can be expected to sell this holder's share: the holder is a member that is no longer `listed`, or a
+   * removed leaf, and it is not connected. A leaf that is merely offline may come back.
+   */
   #isGone(holder: string, listed: ReadonlySet<string>): boolean {
-    const entry = listed.has(holder) ? undefined : this.#shares.entryOf(holder);
-    if (entry === undefined || holder === this.#shares.holder || this.#shares.isLinked(holder)) return false;
+    const shares = this.#shares;
+    if (listed.has(holder)) return false;
+    const entry = shares.entryOf(holder);
+    if (entry === undefined || holder === shares.holder || shares.isLinked(holder)) return false;
     return entry.role === 'member' || entry.status === 'removed';
   }
 
-  /** A record keeps as causal context what its sender had seen and this replica has not. */
+  /**
+   * Whether this replica has every event that the senders of the stock's records had seen. A record keeps those that the
+   * replica lacks as its causal context.
+   */
   #hasAllCauses(map: Path): boolean {
     const { engine } = this.#shares.core;
     const start = stockPrefix(map);
-    for (const [path, row] of engine.records(start, endOfPrefix(start)))
-      if (engine.causalContextOf(row, path)?.minus(engine.clock).isEmpty === false) return false;
+    for (const [path, row] of engine.records(start, endOfPrefix(start))) {
+      const context = engine.causalContextOf(row, path);
+      if (context !== null && !context.minus(engine.clock).isEmpty) return false;
+    }
     return true;
   }
 }
 
-function note(found: Set<Path>, map: Path, isFound: boolean): void {
+/** Adds the stock to `found` if there is room, or removes it. */
+function setFound(found: Set<Path>, map: Path, isFound: boolean): void {
   if (!isFound) found.delete(map);
   else if (found.size < REMEMBERED_MAX) found.add(map);
 }
 
-/** Among equal shares, the lowest id counts as the richest. */
+/** Sorts the richest member first. Among equal shares, the lowest id counts as the richest. */
 const byWealth = (members: readonly string[], ledger: Ledger): string[] =>
   members.toSorted((a, b) => Number(ledger.shareOf(b) - ledger.shareOf(a)) || (a < b ? -1 : 1));
 
