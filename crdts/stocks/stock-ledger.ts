@@ -30,7 +30,6 @@ import {
   GENERATION_MAX,
   isAllowance,
   isHappened,
-  isTransfer,
   type Line,
   linePath,
   openPath,
@@ -46,16 +45,30 @@ export interface LedgerSource {
   scan(start: Path, end: Path): Iterable<readonly [Path, readonly Entry[]]>;
 }
 
+/** One life of a stock, from the addition that creates it to its delete. */
 interface Generation {
+  /** Generations count from 1. */
   readonly number: number;
+  /** Whether the generation's flag is on. Only open generations count for the amount, and can be taken from. */
   isOpen: boolean;
+  /** Whether a holder has written the line that allows takes without a share. */
   allowsShortfall: boolean;
-  /** The sum of `shares`. */
+  /** All additions less all takes, which is also the sum of `balances`. It can be negative. */
   total: bigint;
-  /** By holder, without empty shares. A share is negative if it is overdrawn, or if a write that raises it has not arrived. */
-  readonly shares: Map<string, bigint>;
-  /** By holder: the part of its overdraft that others have paid. */
+  /**
+   * By holder: all that has raised its share, less all that has lowered it. A balance is negative if the holder is in debt,
+   * or if a line that raises its share has not arrived. A balance of zero has no entry.
+   */
+  readonly balances: Map<string, bigint>;
+  /** By holder: how much of its debts others have paid. That is included in `balances`. */
   readonly paid: Map<string, bigint>;
+}
+
+/** A line whose record the ledger has seen. */
+interface KnownLine {
+  readonly line: Line;
+  /** The value of the line's counter, as it is entered in the balances and sums. */
+  amount: bigint;
 }
 
 const least = (a: bigint, b: bigint): bigint => (a < b ? a : b);
@@ -67,33 +80,45 @@ function sumOf(amounts: Iterable<bigint>): bigint {
   return sum;
 }
 
-function raise(amounts: Map<string, bigint>, holder: string, amount: bigint): void {
-  const sum = (amounts.get(holder) ?? 0n) + amount;
-  if (sum === 0n) amounts.delete(holder);
-  else amounts.set(holder, sum);
+/** Adds `amount`, which may be negative, to one entry. An entry that reaches zero is removed. */
+function raise(amounts: Map<string, bigint>, name: string, amount: bigint): void {
+  const sum = (amounts.get(name) ?? 0n) + amount;
+  if (sum === 0n) amounts.delete(name);
+  else amounts.set(name, sum);
 }
 
 const amountIn = ({ total }: Generation): bigint => positive(total);
 
-/** After an overdraft, the other shares add up to more than there is. */
-const shareIn = (generation: Generation, holder: string): bigint =>
-  least(positive(generation.shares.get(holder) ?? 0n), amountIn(generation));
+const balanceIn = ({ balances }: Generation, holder: string): bigint => balances.get(holder) ?? 0n;
 
+const debtIn = (generation: Generation, holder: string): bigint => positive(-balanceIn(generation, holder));
+
+/**
+ * While a debt is unpaid, the other balances add up to more than there is. With the balances 5 and −2, only 3 are left.
+ * So a share is limited to the amount of its generation.
+ */
+const shareIn = (generation: Generation, holder: string): bigint =>
+  least(positive(balanceIn(generation, holder)), amountIn(generation));
+
+/** What can be known about a stock without its shares. See `Ledger.totalsWith`. */
 export type Totals = Pick<Ledger, 'exists' | 'amount' | 'happened' | 'allowsShortfall'>;
 
-/** The state of one stock. Its operations return edits, and change nothing. */
+/** The state of one stock. Only `update` changes it. Operations such as `take` return edits, and change nothing. */
 export class Ledger {
+  /** The path of the map that holds the stock. */
   readonly #map: Path;
+  /** The open and closed generations, by number. */
   readonly #generations = new Map<number, Generation>();
-  readonly #lines = new Map<Path, { readonly line: Line; amount: bigint }>();
-  /** Sums of lines in all generations: of each writer, of each pair's gifts, of all takes, of those that had happened, and of everything. */
-  readonly #sums = new Map<string, bigint>();
-  /** By holder: the lines of others that have raised its share. */
-  readonly #gifts = new Map<string, Set<Path>>();
-  /** Undefined after a change. */
-  #charges: Map<string, bigint> | undefined;
-  /** Oldest first. There are several only if a stock was created again while its delete was undone. */
+  /** The open generations, oldest first. There are several only if a stock was created again while its delete was undone. */
   #open: readonly Generation[] = [];
+  /** The lines of all generations, by the path of their record. */
+  readonly #lines = new Map<Path, KnownLine>();
+  /** Running sums of lines, over all generations. `sumNamesOf` lists the names. */
+  readonly #sums = new Map<string, bigint>();
+  /** By holder: the paths of the lines by which others have raised its share. */
+  readonly #gifts = new Map<string, Set<Path>>();
+  /** The cached result of `#computeCharges`. Undefined after a change. */
+  #charges: Map<string, bigint> | undefined;
 
   /** Reads the stock in the map at `map`. Throws `RecordDamaged`. */
   constructor(source: LedgerSource, map: Path) {
@@ -102,7 +127,12 @@ export class Ledger {
     for (const [path, entries] of source.scan(start, endOfPrefix(start))) this.update(path, entries);
   }
 
-  /** Takes in the current dots of one record. Throws `RecordDamaged`, and then changes nothing. */
+  // ---------------------------------------------------------------- taking in records
+
+  /**
+   * Takes in the current dots of one record, and ignores a record that is not of this stock. Throws `RecordDamaged`, and
+   * then changes no amount.
+   */
   update(path: Path, entries: readonly Entry[]): void {
     this.#charges = undefined;
     let known = this.#lines.get(path);
@@ -110,41 +140,42 @@ export class Ledger {
       const record = stockRecordAt(path);
       if (record?.map !== this.#map) return;
       if (record.line === null) return this.#setOpen(record.generation, isOn(entries, 0));
-      this.#lines.set(path, (known = { line: record.line, amount: 0n }));
-      const { writer, sign, other } = record.line;
-      if (other !== '' && other !== writer && sign !== '<')
-        this.#gifts.set(other, (this.#gifts.get(other) ?? new Set<Path>()).add(path));
+      known = this.#addLine(path, record.line);
     }
     const amount = readStored(path, () => counterValue(entries));
-    const [{ line }, growth] = [known, amount - known.amount];
-    known.amount = amount;
+    // The growth is negative if this replica has dropped the record, or if a member has refused a write to it.
+    const growth = amount - known.amount;
     if (growth === 0n) return;
-    enter(this.#generation(line.generation), line, growth);
-    for (const name of sumsOf(line)) raise(this.#sums, name, growth);
+    known.amount = amount;
+    const generation = this.#ensureGeneration(known.line.generation);
+    enterGrowth(generation, known.line, growth);
+    for (const name of sumNamesOf(known.line)) raise(this.#sums, name, growth);
   }
 
-  /** Returns the totals as they would be with these records. The cost does not grow with the holders. Throws `RecordDamaged`. */
-  totalsWith(records: Iterable<readonly [Path, readonly Entry[]]>): Totals {
-    const copy = new Ledger({ scan: () => [] }, this.#map);
-    for (const [number, each] of this.#generations)
-      copy.#generations.set(number, { ...each, shares: new Map(), paid: new Map() });
-    copy.#open = this.#open.map(({ number }) => copy.#generation(number));
-    copy.#sums.set(HAPPENED, this.happened);
-    for (const [path, entries] of records) {
-      const known = copy.#lines.get(path) ?? this.#lines.get(path);
-      if (known !== undefined) copy.#lines.set(path, { ...known });
-      copy.update(path, entries);
+  /** Registers a line that was not known, with the amount 0. */
+  #addLine(path: Path, line: Line): KnownLine {
+    const known = { line, amount: 0n };
+    this.#lines.set(path, known);
+    const { writer, sign, other } = line;
+    const raisesOther = other !== '' && other !== writer && sign !== '<';
+    if (raisesOther) {
+      const paths = this.#gifts.get(other) ?? new Set<Path>();
+      paths.add(path);
+      this.#gifts.set(other, paths);
     }
-    return copy;
+    return known;
   }
 
-  #generation(number: number): Generation {
-    const generation = this.#generations.get(number) ?? {
+  /** Returns the generation with this number. An unknown generation is first added, closed and empty. */
+  #ensureGeneration(number: number): Generation {
+    const known = this.#generations.get(number);
+    if (known !== undefined) return known;
+    const generation: Generation = {
       number,
       isOpen: false,
       allowsShortfall: false,
       total: 0n,
-      shares: new Map(),
+      balances: new Map(),
       paid: new Map(),
     };
     this.#generations.set(number, generation);
@@ -152,17 +183,34 @@ export class Ledger {
   }
 
   #setOpen(number: number, isOpen: boolean): void {
-    this.#generation(number).isOpen = isOpen;
+    const generation = this.#ensureGeneration(number);
+    generation.isOpen = isOpen;
     this.#open = [...this.#generations.values()].filter((each) => each.isOpen).sort((a, b) => a.number - b.number);
   }
 
-  /** Only its lines tell that a closed generation was used, because tombstones are pruned. */
-  get #lastGeneration(): number {
-    let last = 0;
-    for (const { line, amount } of this.#lines.values()) if (amount !== 0n) last = Math.max(last, line.generation);
-    return last;
+  /**
+   * Returns the totals as they would be with these records, and leaves this ledger as it is. The cost does not grow with
+   * the number of holders. Throws `RecordDamaged`.
+   */
+  totalsWith(records: Iterable<readonly [Path, readonly Entry[]]>): Totals {
+    // The copy has the totals of the generations, but not their balances. So only its `Totals` are right.
+    const copy = new Ledger({ scan: () => [] }, this.#map);
+    for (const [number, generation] of this.#generations)
+      copy.#generations.set(number, { ...generation, balances: new Map(), paid: new Map() });
+    copy.#open = this.#open.map(({ number }) => copy.#ensureGeneration(number));
+    copy.#sums.set(HAPPENED, this.happened);
+    for (const [path, entries] of records) {
+      // `update` enters only the growth of a line, so the copy needs the line's earlier amount.
+      const known = copy.#lines.get(path) ?? this.#lines.get(path);
+      if (known !== undefined) copy.#lines.set(path, { ...known });
+      copy.update(path, entries);
+    }
+    return copy;
   }
 
+  // ---------------------------------------------------------------- the whole stock
+
+  /** Whether a generation is open. */
   get exists(): boolean {
     return this.#open.length > 0;
   }
@@ -170,11 +218,6 @@ export class Ledger {
   /** The paths of the flags of the open generations. */
   get openPaths(): Path[] {
     return this.#open.map(({ number }) => openPath(this.#map, number));
-  }
-
-  /** Returns the paths of the lines by which others have raised this holder's share, in path order. */
-  giftsTo(holder: string): Path[] {
-    return [...(this.#gifts.get(holder) ?? [])].sort();
   }
 
   isOpen(generation: number): boolean {
@@ -186,65 +229,20 @@ export class Ledger {
     return positive(this.#net);
   }
 
-  /** The shortfall of one open generation lowers the amount of the others. An overdraft does not. */
+  /**
+   * The sum of the open generations, which is negative if there is a shortfall. The shortfall of one open generation lowers
+   * the amount of the others. An overdraft does not, so a generation that allows no shortfall counts at least 0.
+   */
   get #net(): bigint {
     return sumOf(this.#open.map((each) => (each.allowsShortfall ? each.total : amountIn(each))));
   }
 
-  /** The generation that an addition opens if the stock does not exist. */
-  get nextGeneration(): number {
-    return this.#lastGeneration + 1;
+  /** How much more was taken than added, where that is allowed. */
+  get shortfall(): bigint {
+    return positive(-this.#net);
   }
 
-  /** What `add` needs to bring the stock up to `amount`. An addition first covers what was taken beyond the stock. */
-  lackingFor(amount: number): bigint {
-    const last = this.#open.at(-1);
-    const overdraft = last?.allowsShortfall === false ? positive(-last.total) : 0n;
-    return BigInt(amount) >= this.amount ? BigInt(amount) - this.#net + overdraft : 0n;
-  }
-
-  /** The holders that have a share or an overdraft in an open generation, sorted. */
-  get holders(): string[] {
-    return [...new Set(this.#open.flatMap(({ shares, paid }) => [...shares.keys(), ...paid.keys()]))].sort();
-  }
-
-  /** What this holder may take or give. */
-  shareOf(holder: string): bigint {
-    this.#charges ??= this.#chargesNow();
-    return least(this.#heldBy(holder) - (this.#charges.get(holder) ?? 0n), this.amount);
-  }
-
-  #heldBy(holder: string): bigint {
-    return sumOf(this.#open.map((generation) => shareIn(generation, holder)));
-  }
-
-  /**
-   * No line pays the shortfall of one open generation from another. It is charged to the holders in the order of their ids
-   * instead, so that the shares add up to the amount.
-   */
-  #chargesNow(): Map<string, bigint> {
-    const charges = new Map<string, bigint>();
-    let rest = this.amount === 0n ? 0n : sumOf(this.#open.map(amountIn)) - this.#net;
-    for (const holder of rest === 0n ? [] : this.holders) {
-      const charge = least(rest, this.#heldBy(holder));
-      raise(charges, holder, charge);
-      rest -= charge;
-    }
-    return charges;
-  }
-
-  /** How far this holder's share is below zero. It is an overdraft only if the replica has all causes of its events. */
-  debtOf(holder: string): bigint {
-    return sumOf(this.#open.map(({ shares }) => positive(-(shares.get(holder) ?? 0n))));
-  }
-
-  /** What this holder has spent twice, and how much of that others have not paid. Debts are normal where a shortfall is allowed. */
-  overdraftOf(holder: string): { readonly total: bigint; readonly unpaid: bigint } {
-    const strict = this.#open.filter(({ allowsShortfall }) => !allowsShortfall);
-    const unpaid = sumOf(strict.map(({ shares }) => positive(-(shares.get(holder) ?? 0n))));
-    return { total: unpaid + sumOf(strict.map(({ paid }) => paid.get(holder) ?? 0n)), unpaid };
-  }
-
+  /** Whether the newest open generation allows a shortfall. Takes that have already happened go to that generation. */
   get allowsShortfall(): boolean {
     return this.#open.at(-1)?.allowsShortfall === true;
   }
@@ -254,28 +252,111 @@ export class Ledger {
     return this.#generations.get(generation)?.allowsShortfall === true;
   }
 
-  /** How much more was taken than added, where that is allowed. */
-  get shortfall(): bigint {
-    return positive(-this.#net);
+  /** The generation that an addition opens if the stock does not exist. */
+  get nextGeneration(): number {
+    // The flag of a closed generation is a tombstone, which is pruned. So only its lines tell that it was used.
+    let last = 0;
+    for (const { line, amount } of this.#lines.values()) if (amount !== 0n) last = Math.max(last, line.generation);
+    return last + 1;
   }
 
-  /** Whether this holder has a share, also in a closed generation. */
+  /**
+   * Returns what `add` needs to bring the stock up to `amount`, or 0 if more is left. An addition first covers what was
+   * taken beyond the stock: with a shortfall of 2, it takes 7 to reach 5.
+   */
+  lackingFor(amount: number): bigint {
+    if (BigInt(amount) < this.amount) return 0n;
+    // The addition goes to the newest open generation. `#net` includes a shortfall there, but not an overdraft.
+    const newest = this.#open.at(-1);
+    const overdraft = newest?.allowsShortfall === false ? positive(-newest.total) : 0n;
+    return BigInt(amount) - this.#net + overdraft;
+  }
+
+  // ---------------------------------------------------------------- holders
+
+  /** The holders that have a share, a debt or a paid debt in an open generation, sorted. */
+  get holders(): string[] {
+    const holders = this.#open.flatMap(({ balances, paid }) => [...balances.keys(), ...paid.keys()]);
+    return [...new Set(holders)].sort();
+  }
+
+  /** Returns what this holder may take or give. */
+  shareOf(holder: string): bigint {
+    this.#charges ??= this.#computeCharges();
+    const charge = this.#charges.get(holder) ?? 0n;
+    return least(this.#shareBeforeCharge(holder) - charge, this.amount);
+  }
+
+  #shareBeforeCharge(holder: string): bigint {
+    return sumOf(this.#open.map((generation) => shareIn(generation, holder)));
+  }
+
+  /**
+   * Returns the *charges*: by holder, how much of its share it may not use because another open generation is short.
+   *
+   * Suppose that generation 1 has a shortfall of 3, and that A and B each hold 2 in generation 2. The amount is then 1. No
+   * line pays from one generation to another, so every replica charges the holders in the order of their ids: A is
+   * charged 2, and B is charged 1. The shares then add up to the amount.
+   */
+  #computeCharges(): Map<string, bigint> {
+    const charges = new Map<string, bigint>();
+    // `shareOf` limits every share to the amount, so an empty stock needs no charges.
+    if (this.amount === 0n) return charges;
+    let uncharged = sumOf(this.#open.map(amountIn)) - this.#net;
+    if (uncharged === 0n) return charges;
+    for (const holder of this.holders) {
+      const charge = least(uncharged, this.#shareBeforeCharge(holder));
+      raise(charges, holder, charge);
+      uncharged -= charge;
+    }
+    return charges;
+  }
+
+  /**
+   * Returns how far this holder's balances in the open generations are below zero. The debt is real only if the replica
+   * has all causes of the holder's events, because a take may arrive before the gift that allowed it.
+   */
+  debtOf(holder: string): bigint {
+    return sumOf(this.#open.map((generation) => debtIn(generation, holder)));
+  }
+
+  /**
+   * Returns what this holder has spent beyond its share, and how much of that others have not paid. Generations that allow
+   * a shortfall are left out, because debts are normal there.
+   */
+  overdraftOf(holder: string): { readonly total: bigint; readonly unpaid: bigint } {
+    const strict = this.#open.filter(({ allowsShortfall }) => !allowsShortfall);
+    const unpaid = sumOf(strict.map((generation) => debtIn(generation, holder)));
+    const paid = sumOf(strict.map((generation) => generation.paid.get(holder) ?? 0n));
+    return { total: unpaid + paid, unpaid };
+  }
+
+  /** Whether this holder has a positive balance in any generation, open or closed. */
   isHeldBy(holder: string): boolean {
-    return [...this.#generations.values()].some(({ shares }) => (shares.get(holder) ?? 0n) > 0n);
+    return [...this.#generations.values()].some((generation) => balanceIn(generation, holder) > 0n);
   }
 
-  /** The holder's share in one generation, open or not. It is negative if it is overdrawn. */
+  /** Returns the holder's balance in one generation, open or closed. It is negative if the holder is in debt. */
   balanceOf(holder: string, generation: number): bigint {
-    return this.#generations.get(generation)?.shares.get(holder) ?? 0n;
+    return this.#generations.get(generation)?.balances.get(holder) ?? 0n;
   }
 
-  /** These five are sums of lines in all generations, so they only grow. */
+  /** Returns the paths of the lines by which others have raised this holder's share, in path order. */
+  giftsTo(holder: string): Path[] {
+    return [...(this.#gifts.get(holder) ?? [])].sort();
+  }
+
+  // ---------------------------------------------------------------- sums of lines
+  // These include closed generations. So they grow as the lines do, and a delete does not lower them.
+
+  /** The sum of all lines. It grows with every addition, take and transfer. */
   get volume(): bigint {
     return this.#sums.get(EVERYTHING) ?? 0n;
   }
 
+  /** The sum of all takes. */
   get taken(): bigint {
-    return this.#sums.get('-') ?? 0n;
+    return this.#sums.get(TAKEN) ?? 0n;
   }
 
   /** The part of `taken` that had already happened. */
@@ -283,26 +364,35 @@ export class Ledger {
     return this.#sums.get(HAPPENED) ?? 0n;
   }
 
+  /** Returns the sum of all lines that this holder has written, of whatever kind. */
   writtenBy(holder: string): bigint {
     return this.#sums.get(holder) ?? 0n;
   }
 
+  /** Returns the sum of the gifts from one holder to another. Additions to the receiver's share do not count. */
   givenBy(giver: string, receiver: string): bigint {
-    return this.#sums.get(`${giver}>${receiver}`) ?? 0n;
+    return this.#sums.get(giftsName(giver, receiver)) ?? 0n;
+  }
+
+  // ---------------------------------------------------------------- operations
+
+  /** The generation that an addition goes to: the newest open one, or else a new one. */
+  get #generationToWrite(): number {
+    return this.#open.at(-1)?.number ?? this.nextGeneration;
   }
 
   /** Adds to the share of `receiver`. An amount of 0 only makes the stock exist. Throws `InvalidAmount`. */
   add(writer: string, amount: number, receiver = writer): Edit[] {
-    const generation = this.#open.at(-1)?.number ?? this.nextGeneration;
+    const generation = this.#generationToWrite;
     if (generation > GENERATION_MAX)
       throw overLimit('InvalidAmount', 'The number of deletes of this stock', GENERATION_MAX, 'use another key');
-    const edits = [turnOn(openPath(this.#map, generation), 0)];
-    if (checkedAmount(amount) === 0) return edits;
-    // One line, because an addition and a gift could arrive apart, and the writer would seem to have a share.
-    return [
-      ...edits,
-      this.#edit({ generation, writer, sign: '+', other: receiver === writer ? '' : receiver }, amount),
-    ];
+    // Every addition turns the flag on, even if it is on. That is how an addition cancels a concurrent delete.
+    const opening = turnOn(openPath(this.#map, generation), 0);
+    if (checkedAmount(amount) === 0) return [opening];
+    // An addition for another holder is one line. As an addition and a gift, the two could arrive apart, and the writer
+    // would seem to have a share.
+    const other = receiver === writer ? '' : receiver;
+    return [opening, this.#edit({ generation, writer, sign: '+', other }, amount)];
   }
 
   /** Takes from the writer's share. Throws `SoldOut`, `ShareTooSmall` or `InvalidAmount`. */
@@ -319,74 +409,76 @@ export class Ledger {
       const text = `The stock ${nameOf(this.#map)} takes only what is left. For a take that has already happened, allow a shortfall first.`;
       throw new HearsayError('NotPermitted', text, placeOfStock(this.#map));
     }
-    return [
-      this.#edit({ generation, writer, sign: '-', other: '' }, amount),
-      this.#edit({ generation, writer, sign: '>', other: writer }, amount),
-    ];
+    const take = this.#edit({ generation, writer, sign: '-', other: '' }, amount);
+    const happenedMark = this.#edit({ generation, writer, sign: '>', other: writer }, amount);
+    return [take, happenedMark];
   }
 
-  /** It creates the stock if needed. Throws `InvalidAmount`. */
+  /** Allows a shortfall in the newest open generation, and creates the stock if needed. Throws `InvalidAmount`. */
   allowShortfall(writer: string): Edit[] {
     if (this.allowsShortfall) return [];
-    const generation = this.#open.at(-1)?.number ?? this.nextGeneration;
-    const allowance = this.#edit({ generation, writer, sign: '<', other: writer }, 1);
+    const allowance = this.#edit({ generation: this.#generationToWrite, writer, sign: '<', other: writer }, 1);
     return this.exists ? [allowance] : [...this.add(writer, 0), allowance];
   }
 
   /** Moves an amount from the writer's share to that of `receiver`. Throws like `take`. */
   give(writer: string, amount: number, receiver: string): Edit[] {
     const edits = this.#spend(writer, amount, '>', receiver);
+    // A gift to oneself is checked, but not written. Its line would be the mark of takes that have already happened.
     return receiver === writer ? [] : edits;
   }
 
   /** Gives away all that the writer holds. That includes closed generations, which may be opened again when it is gone. */
   handOver(writer: string, receiver: string): Edit[] {
-    return this.#transfers(writer, '>', receiver, ({ shares }) => shares.get(writer) ?? 0n, [
-      ...this.#generations.values(),
-    ]);
+    return [...this.#generations.values()].flatMap((generation) => {
+      const line: Line = { generation: generation.number, writer, sign: '>', other: receiver };
+      return this.#transfer(line, balanceIn(generation, writer));
+    });
   }
 
   /** Moves the whole share of `lost` to the writer. Whatever `lost` has spent unseen becomes an overdraft. */
   reclaim(writer: string, lost: string): Edit[] {
-    return this.#transfers(writer, '<', lost, (generation) => shareIn(generation, lost));
-  }
-
-  /** Pays as much of the debtor's overdraft as the writer's share allows, so that the shares add up to the amount again. */
-  pay(writer: string, debtor: string): Edit[] {
-    return this.#transfers(writer, '!', debtor, ({ shares }) =>
-      least(positive(shares.get(writer) ?? 0n), positive(-(shares.get(debtor) ?? 0n))),
-    );
-  }
-
-  #transfers(
-    writer: string,
-    sign: Line['sign'],
-    other: string,
-    amountOf: (each: Generation) => bigint,
-    generations = this.#open,
-  ): Edit[] {
-    return generations.flatMap((each) => {
-      const amount = Number(least(amountOf(each), BigInt(Number.MAX_SAFE_INTEGER)));
-      return amount > 0 && writer !== other ? this.#edit({ generation: each.number, writer, sign, other }, amount) : [];
+    return this.#open.flatMap((generation) => {
+      const line: Line = { generation: generation.number, writer, sign: '<', other: lost };
+      return this.#transfer(line, shareIn(generation, lost));
     });
   }
 
-  #spend(holder: string, amount: number, sign: Line['sign'], other: string): Edit[] {
-    let left = BigInt(checkedAmount(amount));
+  /** Pays as much of the debtor's debt as the writer's balance allows, so that the shares add up to the amount again. */
+  pay(writer: string, debtor: string): Edit[] {
+    return this.#open.flatMap((generation) => {
+      const line: Line = { generation: generation.number, writer, sign: '!', other: debtor };
+      return this.#transfer(line, least(balanceIn(generation, writer), debtIn(generation, debtor)));
+    });
+  }
+
+  /** Raises a line between two holders, by at most a safe integer. There is no edit if nothing would move. */
+  #transfer(line: Line, amount: bigint): Edit[] {
+    if (amount <= 0n || line.writer === line.other) return [];
+    return [this.#edit(line, Number(least(amount, BigInt(Number.MAX_SAFE_INTEGER))))];
+  }
+
+  /** Lowers the writer's share by a take or a gift, in the oldest open generation first. Throws like `take`. */
+  #spend(writer: string, amount: number, sign: '-' | '>', other: string): Edit[] {
+    let unspent = BigInt(checkedAmount(amount));
     const edits: Edit[] = [];
     for (const generation of this.#open) {
-      const part = least(left, shareIn(generation, holder));
-      if (part > 0n)
-        edits.push(this.#edit({ generation: generation.number, writer: holder, sign, other }, Number(part)));
-      left -= part;
+      const part = least(unspent, shareIn(generation, writer));
+      if (part > 0n) edits.push(this.#edit({ generation: generation.number, writer, sign, other }, Number(part)));
+      unspent -= part;
     }
-    if (amount > this.shareOf(holder)) throw this.shortage(holder, amount);
+    // `unspent` would not do as the test, because the parts leave out the writer's charge.
+    if (amount > this.shareOf(writer)) throw this.shortage(writer, amount);
     return edits;
   }
 
-  /** Returns the error for a holder that wants more than its share. With `isFenced`, it may use none of that. */
+  /**
+   * Returns the error for a holder that wants more than its share: `SoldOut` if the whole stock is too small, and otherwise
+   * `ShareTooSmall`. With `isFenced`, the holder may use none of its share.
+   */
   shortage(holder: string, wanted: number, isFenced = false): HearsayError {
-    const [left, share] = [Number(this.amount), isFenced ? 0 : Number(this.shareOf(holder))];
+    const left = Number(this.amount);
+    const share = isFenced ? 0 : Number(this.shareOf(holder));
     const facts = { ...placeOfStock(this.#map), wanted, left, share };
     const start = `Cannot take ${wanted} of ${nameOf(this.#map)}`;
     const state = this.exists ? `has ${left} left` : 'does not exist';
@@ -398,6 +490,7 @@ export class Ledger {
     return new HearsayError('ShareTooSmall', `${start}: ${why}`, { ...facts, holders });
   }
 
+  /** Returns the edit that raises the line by `amount`. */
   #edit(line: Line, amount: number): Edit {
     return addToCounter(linePath(this.#map, line), amount);
   }
@@ -408,25 +501,49 @@ function nameOf(map: Path): string {
   return JSON.stringify([key, ...fields].join('.'));
 }
 
-const [EVERYTHING, HAPPENED] = ['*', '?'];
+/** Names in `Ledger.#sums`. The sum of a writer's lines has the writer's id as its name, which is hexadecimal. */
+const EVERYTHING = '*';
+const TAKEN = '-';
+const HAPPENED = '?';
+const giftsName = (giver: string, receiver: string): string => `${giver}>${receiver}`;
 
 /** Returns the names of the sums that include the line. */
-function sumsOf(line: Line): string[] {
+function sumNamesOf(line: Line): string[] {
   const { writer, sign, other } = line;
   if (isHappened(line)) return [EVERYTHING, writer, HAPPENED];
-  if (sign === '-') return [EVERYTHING, writer, '-'];
-  return sign === '>' ? [EVERYTHING, writer, `${writer}>${other}`] : [EVERYTHING, writer];
+  if (sign === '-') return [EVERYTHING, writer, TAKEN];
+  if (sign === '>') return [EVERYTHING, writer, giftsName(writer, other)];
+  return [EVERYTHING, writer];
 }
 
-function enter(generation: Generation, line: Line, amount: bigint): void {
-  const [{ shares, paid }, { writer, sign, other }] = [generation, line];
-  if (isAllowance(line)) generation.allowsShortfall = amount > 0n;
-  if (!isTransfer({ sign })) generation.total += sign === '+' ? amount : -amount;
-  if (sign === '+') return raise(shares, other || writer, amount);
-  const gain = sign === '<' ? amount : -amount;
-  raise(shares, writer, gain);
-  if (other !== '') raise(shares, other, -gain);
-  if (sign === '!') raise(paid, other, amount);
+/** Applies the growth of one line to its generation. In a line from a holder to itself, the two entries cancel out. */
+function enterGrowth(generation: Generation, line: Line, growth: bigint): void {
+  const { balances, paid } = generation;
+  const { writer, sign, other } = line;
+  if (isAllowance(line)) generation.allowsShortfall = growth > 0n;
+  switch (sign) {
+    case '+': // The writer has added to its own share, or to that of `other`.
+      generation.total += growth;
+      raise(balances, other || writer, growth);
+      break;
+    case '-': // The writer has taken.
+      generation.total -= growth;
+      raise(balances, writer, -growth);
+      break;
+    case '>': // The writer has given to `other`.
+      raise(balances, writer, -growth);
+      raise(balances, other, growth);
+      break;
+    case '<': // The writer has reclaimed from `other`.
+      raise(balances, writer, growth);
+      raise(balances, other, -growth);
+      break;
+    case '!': // The writer has paid a debt of `other`.
+      raise(balances, writer, -growth);
+      raise(balances, other, growth);
+      raise(paid, other, growth);
+      break;
+  }
 }
 
 /** Throws `InvalidAmount` unless the amount is a safe integer and not negative. */
