@@ -20,6 +20,7 @@
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { type Entry, type SentRecord } from '../../../../crdts/records/record.ts';
 import { WideContext } from '../../../../crdts/engine/wide-context.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
@@ -103,9 +104,7 @@ function batchesOf(held: readonly Held[]): Held[][] {
   for (const arrival of held.toSorted((a, b) => (a.event?.time ?? 0) - (b.event?.time ?? 0))) {
     const { event, record } = arrival;
     const name = event === undefined ? record.path : event.actor + event.time;
-    const batch = batches.get(name) ?? [];
-    batch.push(arrival);
-    batches.set(name, batch);
+    addToGroup(batches, name, arrival);
   }
   return [...batches.values()];
 }
@@ -400,12 +399,7 @@ export class HeldRecords {
     // A retry would judge all keys again and get no further. So the keys share the limit of one batch.
     const readsEnd = this.#evaluator.chargedReadCount + READS_MAX;
     const byKey = new Map<string, Path[]>();
-    for (const path of paths) {
-      const key = nameAt(path, 0);
-      const ofKey = byKey.get(key) ?? [];
-      ofKey.push(path);
-      byKey.set(key, ofKey);
-    }
+    for (const path of paths) addToGroup(byKey, nameAt(path, 0), path);
     for (const ofKey of byKey.values()) {
       const verdict = this.#judge.reachVerdict(
         ofKey.map((path) => ({ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead })),
