@@ -26,6 +26,8 @@ export interface DestroyedSpaces {
   unsavedCount(): number;
   /** Gives their shares of stocks to members. Resolves with the number of stocks for which that has failed, or would. */
   returnShares(isDryRun?: boolean): Promise<number>;
+  /** Fetches the shares again that `returnShares` has given away. Never rejects. */
+  fetchSharesBack(): Promise<void>;
   /** Makes them refuse writes and read as empty. */
   abandon(): void;
 }
@@ -120,11 +122,17 @@ export async function destroyStore(
   if (isForced !== true) {
     const stuckInSpaces = (await spaces?.returnShares(true)) ?? 0;
     await upload();
-    checkEnd(stocks.stuckCount + stuckInSpaces);
+    checkEnd((await stocks.countStuck()) + stuckInSpaces);
   }
+  const { shares } = stocks;
   const [, heldInSpaces = 0] = await Promise.all([stocks.returnAll(), spaces?.returnShares()]);
   if (isForced !== true) await upload();
-  checkEnd(stocks.heldCount + heldInSpaces);
+  try {
+    checkEnd(stocks.heldCount + heldInSpaces);
+  } catch (error) {
+    await Promise.all([stocks.fetchBack(shares), spaces?.fetchSharesBack()]);
+    throw error;
+  }
   if (!context.isDestroyed) {
     void shut();
     spaces?.abandon();

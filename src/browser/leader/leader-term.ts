@@ -193,6 +193,7 @@ export async function openTerm(parts: TermParts): Promise<Term> {
     abandon: parts.abandon,
     answerSpaces: async (...values) => (await parts.loadSpaces()).answer(home, ...values),
     returnSpaceShares: (isDryRun) => parts.spaces()?.returnShares(home, isDryRun),
+    fetchSpaceSharesBack: () => parts.spaces()?.fetchSharesBack(home),
     countSpaces: () => parts.spaces()?.countUnsent(home),
   }));
   // This tab applies its own pending orders like those of any other tab. They must be queued in the turn in which it

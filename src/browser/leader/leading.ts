@@ -75,6 +75,7 @@ export interface LeadingParts {
   /** See `SpacesOfTab.answer`. */
   readonly answerSpaces: (method: string, values: readonly unknown[], options: SyncedOptions) => Promise<unknown>;
   readonly returnSpaceShares: (isDryRun?: boolean) => Promise<number> | undefined;
+  readonly fetchSpaceSharesBack: () => Promise<void> | undefined;
   /** See `SpacesOfTab.countUnsent`. Undefined if the store has no named spaces. */
   readonly countSpaces: () => Promise<() => number> | undefined;
 }
@@ -281,15 +282,22 @@ export class Leading {
   /** Abandons the store unless that would lose a write. No write is accepted between the check and the end. */
   readonly destroy = async (): Promise<void> => {
     const { checkAllSent, checkReturned } = await import('../sign-in/seal.ts');
-    const { node, host, countSpaces, returnSpaceShares } = this.#parts;
+    const { node, host, countSpaces, returnSpaceShares, fetchSpaceSharesBack } = this.#parts;
     await this.recover();
     // A device that stays must keep its reservations, so the shares go only when nothing else is in the way.
     const stuckInSpaces = (await returnSpaceShares(true)) ?? 0;
+    const stuckCount = await host.stocks.countStuck();
     checkAllSent(node, (await countSpaces())?.());
-    checkReturned(host.stocks.stuckCount + stuckInSpaces);
+    checkReturned(stuckCount + stuckInSpaces);
+    const { shares } = host.stocks;
     const heldInSpaces = await this.returnShares();
-    checkAllSent(node, (await countSpaces())?.());
-    checkReturned(host.stocks.heldCount + heldInSpaces);
+    try {
+      checkAllSent(node, (await countSpaces())?.());
+      checkReturned(host.stocks.heldCount + heldInSpaces);
+    } catch (error) {
+      await Promise.all([host.stocks.fetchBack(shares), fetchSpaceSharesBack()]);
+      throw error;
+    }
     this.#parts.abandon();
   };
 

@@ -245,6 +245,10 @@ export class PageSpaces implements SpacesOfTab {
     return this.#leaders.get(home)?.leader.device.returnShares(isDryRun);
   }
 
+  fetchSharesBack(home: SpacesHome): Promise<void> | undefined {
+    return this.#leaders.get(home)?.leader.device.fetchSharesBack();
+  }
+
   async countUnsent(home: SpacesHome): Promise<() => number> {
     const device = this.#leaders.get(home)?.leader.device;
     await device?.count();

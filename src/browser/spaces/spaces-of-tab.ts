@@ -40,6 +40,8 @@ export interface SpacesOfTab extends LoadedSpaces {
   countUnsent(home: SpacesHome): Promise<() => number>;
   /** See `DestroyedSpaces.returnShares`. */
   returnShares(home: SpacesHome, isDryRun?: boolean): Promise<number> | undefined;
+  /** See `DestroyedSpaces.fetchSharesBack`. */
+  fetchSharesBack(home: SpacesHome): Promise<void> | undefined;
   /** Adds this tab's writes that the leader has not counted yet. */
   statusWith(status: StoreStatus): StoreStatus;
   /** Resolves when this tab's writes to its spaces are durable, or their storage stalls. */

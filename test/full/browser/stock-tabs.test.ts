@@ -129,3 +129,19 @@ test('a sign-out that fails keeps the reservations of all spaces', async () => {
   await expect(follower.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
   expect([leader.stock('teapot').share, here.stock('teapot').share]).toEqual([2, 2]);
 });
+
+test('a sign-out that fails after it has returned the shares fetches them back', async () => {
+  const [member, leader, follower] = await openTabs();
+  const [there, here] = [await member.space('shop'), await leader.space('shop')];
+  await there.stock('teapot').add(5);
+  await until(() => here.stock('teapot').get() === 5);
+  for (const place of [leader, here]) await place.stock('teapot').reserve(2);
+  const writeLate = (): void => {
+    if (leader.stock('teapot').share > 0) return;
+    leader.off('status', writeLate);
+    void leader.register('bad').set(1);
+  };
+  leader.on('status', writeLate);
+  await expect(follower.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
+  expect([leader.stock('teapot').share, here.stock('teapot').share]).toEqual([2, 2]);
+});

@@ -4,9 +4,10 @@
  *
  * Invariant: `status().isSaved` is true only if the tally of every space is known and empty.
  */
-import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { grantIn } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
+import type { Need } from '../../../core/replica/stock/wants.ts';
 import { storeClosed } from '../../../platform/storage/refusals.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
 import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
@@ -42,6 +43,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   readonly #tallier: Tallier;
   readonly #background = new Background(() => this.#changed());
   readonly #waiters = new Waiters<symbol>();
+  /** The shares that `destroy` or `drop` has given away, by space. They are fetched back if that call fails. */
+  readonly #returned = new Map<string, readonly Need[]>();
   #losses: LossWatch | undefined;
   #isReviewDue = false;
   #isDiscovering = true;
@@ -258,9 +261,20 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     return spaces;
   }
 
-  async drop(name: string, { isForced }: DropOptions = {}): Promise<void> {
+  async drop(name: string, options: DropOptions = {}): Promise<void> {
     checkSpaceName(name);
     this.#home.checkOpen();
+    try {
+      await this.#drop(name, options);
+    } catch (error) {
+      if (hasCode(error, ['WritesUnsent'])) await this.#fetchSharesBackIn(name);
+      throw error;
+    } finally {
+      this.#returned.delete(name);
+    }
+  }
+
+  async #drop(name: string, { isForced }: DropOptions): Promise<void> {
     const slot = this.#slots.get(name);
     const busyCount = (): number => Number(this.#busyInTabs.includes(name));
     if (isForced !== true && slot?.isUncounted === true) await this.#count(slot);
@@ -309,14 +323,34 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   /** Resolves with the number of stocks whose shares stay here. A space that cannot be loaded counts as one. */
   async #returnSharesIn(name: string, isDryRun: boolean): Promise<number> {
+    const stuckCount = await this.#whileConnected(name, async ({ stocks }) => {
+      if (stocks === undefined) return 0;
+      if (isDryRun) return stocks.countStuck();
+      this.#returned.set(name, stocks.shares);
+      await stocks.returnAll();
+      return stocks.heldCount;
+    });
+    return stuckCount ?? 1;
+  }
+
+  async fetchSharesBack(): Promise<void> {
+    for (const name of [...this.#returned.keys()]) await this.#fetchSharesBackIn(name);
+  }
+
+  async #fetchSharesBackIn(name: string): Promise<void> {
+    const shares = this.#returned.get(name);
+    this.#returned.delete(name);
+    if (shares !== undefined) await this.#whileConnected(name, async ({ stocks }) => stocks?.fetchBack(shares));
+  }
+
+  /** Loads a space for `work`, and gives it a moment to connect. Resolves with undefined if it cannot be loaded. */
+  async #whileConnected<Result>(name: string, work: (loaded: Space) => Promise<Result>): Promise<Result | undefined> {
     const retained = await this.retain(name).catch(() => undefined);
-    if (retained === undefined) return 1;
+    if (retained === undefined) return undefined;
     const { loaded, release } = retained;
     try {
       await waitForUpload(() => this.#home.node.hasMember && !loaded.isConnected);
-      if (isDryRun) return loaded.stocks?.stuckCount ?? 0;
-      await loaded.stocks?.returnAll();
-      return loaded.stocks?.heldCount ?? 0;
+      return await work(loaded);
     } finally {
       release();
     }

@@ -2,10 +2,11 @@
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import type { ReserveOptions } from '../../../../crdts/handles/host.ts';
-import type { Path } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
-import { stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
+import { placeOfStock, stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
 import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
+import { clamped } from '../../../core/replica/stock/shares.ts';
 import type { Need } from '../../../core/replica/stock/wants.ts';
 import { check, checkWait } from '../../../platform/system/checks.ts';
 import { Waiters } from '../../../platform/system/waiters.ts';
@@ -147,10 +148,30 @@ export class LocalStocks implements SpaceStocks {
     return this.#node.state === 'open' ? this.keeper.held().length : 0;
   }
 
-  /** The number of stocks whose shares `returnAll` would leave here. */
-  get stuckCount(): number {
+  /** A leaf's current shares, as `fetchBack` takes them. */
+  get shares(): Need[] {
     const { keeper } = this;
-    return this.#node.state === 'open' ? keeper.held().filter((map) => keeper.handOver(map).length === 0).length : 0;
+    const held = this.#node.state === 'open' ? keeper.held() : [];
+    return held.map((map) => ({ map, amount: clamped(keeper.ledgerOf(map).shareOf(keeper.holder)) }));
+  }
+
+  /**
+   * Resolves with the number of stocks whose shares `returnAll` could not bring to a member. A broken connection can look
+   * open for seconds, and a share that is given away then is of use to nobody. So a member must answer a read first.
+   */
+  async countStuck(): Promise<number> {
+    const { keeper } = this;
+    const held = this.#node.state === 'open' ? keeper.held() : [];
+    const returnable = held.filter((map) => keeper.handOver(map).length > 0);
+    const [first] = returnable;
+    if (first === undefined) return held.length;
+    const start = keyPrefix(placeOfStock(first).key);
+    try {
+      await this.#node.quorum.pull({ start, end: endOfPrefix(start) }, { copies: 1, timeoutMs: RETURN_MS });
+      return held.length - returnable.length;
+    } catch {
+      return held.length;
+    }
   }
 
   /**
@@ -161,6 +182,19 @@ export class LocalStocks implements SpaceStocks {
     const node = this.#node;
     const returns = node.state === 'open' ? this.keeper.held().map((map) => this.keeper.handOver(map)) : [];
     return returns.some((edits) => edits.length > 0) ? this.#send(returns).catch(() => {}) : undefined;
+  }
+
+  /**
+   * On a leaf that stays after all: asks the members for the `shares` that it had before `returnAll`, and waits a moment for
+   * them. The leaf keeps them, because `returnAll` leaves its reservations in place. Never rejects.
+   */
+  async fetchBack(shares: readonly Need[]): Promise<void> {
+    const needs = shares.filter(({ amount }) => amount > 0);
+    if (needs.length === 0 || !this.#node.hasMember) return;
+    const id = Math.random().toString(36);
+    // The caller is about to throw the error that has made the leaf stay.
+    await this.fetch(id, needs, { sinceMs: Date.now(), timeoutMs: RETURN_MS, isReserving: true }).catch(() => {});
+    this.done(id);
   }
 
   /**

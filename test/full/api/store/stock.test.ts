@@ -1,9 +1,10 @@
 /** Stocks on running stores: waiting takes, rules, the end of a device, and named spaces that move. */
 import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { refusedActions, refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { type OpenOptions, type ProposedWrite, restore, type Store } from '../../../../src/index.ts';
+import { openProxied } from '../../../support/files.ts';
 import { allSettled, holdersOf, openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -251,6 +252,42 @@ test.each(['destroy', 'drop'])('a device keeps its reservations if a refused wri
   const ended = end === 'drop' ? leaf.device.drop('shop') : leaf.destroy();
   await expect(ended).rejects.toMatchObject({ code: 'WritesUnsent', facts: { count: 1 } });
   expect([leaf.stock('teapot').share, here.stock('teapot').share]).toEqual([2, 2]);
+});
+
+describe.each([
+  ['destroy', undefined],
+  ['destroy', 'shop'],
+  ['drop', 'shop'],
+] as const)('a device whose %s fails has its share in the space %s', (end, space) => {
+  async function setUp() {
+    const { member, proxy } = await openProxied({ validate: ({ key }) => key !== 'bad' });
+    await member.spaces.enable({ copies: 1 });
+    const leaf = await openLeaf(member, { dir: temporaryDir(), join: [proxy.url] });
+    const [there, here] = space ? [await member.space(space), await leaf.space(space)] : [member, leaf];
+    await there.stock('teapot').add(5);
+    await until(() => here.stock('teapot').get() === 5);
+    await here.stock('teapot').reserve(2);
+    await leaf.device.saved();
+    const tryEnd = (): Promise<unknown> => (end === 'drop' ? leaf.device.drop('shop') : leaf.destroy()).catch(codeOf);
+    return { proxy, here, tryEnd };
+  }
+
+  test('if the connection has broken without notice', async () => {
+    const { proxy, here, tryEnd } = await setUp();
+    proxy.freeze();
+    expect([await tryEnd(), here.stock('teapot').share]).toEqual(['WritesUnsent', 2]);
+  });
+
+  test('if a write is refused during the return', async () => {
+    const { here, tryEnd } = await setUp();
+    const writeLate = (): void => {
+      if (here.stock('teapot').share > 0) return;
+      here.off('status', writeLate);
+      void here.register('bad').set(1);
+    };
+    here.on('status', writeLate);
+    expect([await tryEnd(), here.stock('teapot').share]).toEqual(['WritesUnsent', 2]);
+  });
 });
 
 test.each(['destroy', 'drop'])('after a crash, %s does not discard the share in a space', async (end) => {
