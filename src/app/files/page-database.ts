@@ -11,6 +11,7 @@
  * Invariant: blocks exist only while `uploads` or `cached` has an entry with their name.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { removeUnlessStoreExists } from '../../platform/storage/indexeddb/side-database.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 
 const TABLES = ['uploads', 'cached', 'blocks'] as const;
@@ -34,14 +35,14 @@ export const resultOf = <T>(request: IDBRequest): Promise<T> =>
   });
 
 export class PageDatabase {
-  readonly #name: string;
+  readonly #store: string;
   #opened: Promise<IDBDatabase> | undefined;
   #isClosed = false;
   /** The names of the tables, once the database has been opened. */
   #tables: string | undefined;
 
   constructor(store: string) {
-    this.#name = databaseNameOf(store);
+    this.#store = store;
     // The connection of a frozen tab would block `destroy` in another.
     globalThis.addEventListener?.('freeze', this.#disconnect, true);
   }
@@ -68,10 +69,12 @@ export class PageDatabase {
   }
 
   async #open(): Promise<IDBDatabase> {
-    const request = indexedDB.open(this.#name, 1);
+    const request = indexedDB.open(databaseNameOf(this.#store), 1);
+    let isNew = false;
     request.onupgradeneeded = () => {
       // `destroy` has removed the database. Do not bring it back.
       if (this.#isClosed || this.#tables !== undefined) return request.transaction?.abort();
+      isNew = true;
       for (const table of TABLES)
         request.result.createObjectStore(table, table === 'blocks' ? {} : { keyPath: 'name' });
       request.result.createObjectStore(crypto.getRandomValues(new Uint32Array(2)).join('-'));
@@ -84,6 +87,7 @@ export class PageDatabase {
     }
     // Never block a tab that deletes or upgrades the database.
     database.onversionchange = () => this.#disconnect();
+    if (isNew) await removeUnlessStoreExists(database, this.#store);
     return database;
   }
 

@@ -6,6 +6,7 @@ import { Reader } from '../../../crdts/encoding/bytes.ts';
 import { LeafGateway } from '../../runtime/coordination/leaf/gateway.ts';
 import type { ViewStorage } from '../../runtime/coordination/leaf/views.ts';
 import { answered } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
+import { removeUnlessStoreExists } from '../../platform/storage/indexeddb/side-database.ts';
 import { callsThrough, refuseInBatch } from '../../api/store/features/coordinating.ts';
 import type { AgreementCalls, LeafDial } from '../../api/store/features/feature.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
@@ -34,7 +35,7 @@ type Methods = Readonly<Record<string, (...values: unknown[]) => unknown>>;
 
 export function startAgreement({ context, name, dial }: AgreementParts): PageAgreement {
   const store = context.space as Store;
-  const storage = name === false ? null : storageOf(`hearsay agreed: ${name}`, context);
+  const storage = name === false ? null : storageOf(name, context);
   const gateway = new LeafGateway({ store, dial, finish: () => agreement.release(), storage });
   const agreement: AgreementCalls = callsThrough(store, async () => gateway);
   return invoking(agreement);
@@ -54,17 +55,20 @@ function invoking(agreement: AgreementCalls): PageAgreement {
 
 const revisionOf = (value: Uint8Array): number => new Reader(value).varint();
 
-function storageOf(name: string, context: SpaceContext): ViewStorage {
+function storageOf(store: string, context: SpaceContext): ViewStorage {
   /** The database is open only during a transaction, so that it never blocks `destroy` in another tab. */
   async function transact<T>(mode: IDBTransactionMode, work: (table: IDBObjectStore) => Promise<T>): Promise<T> {
-    const request = indexedDB.open(name, 1);
+    const request = indexedDB.open(`hearsay agreed: ${store}`, 1);
+    let isNew = false;
     request.onupgradeneeded = () => {
       // Only a save creates the database, and none brings it back after `destroy`.
-      if (mode === 'readonly' || context.isDestroyed) request.transaction?.abort();
-      else request.result.createObjectStore(TABLE);
+      if (mode === 'readonly' || context.isDestroyed) return request.transaction?.abort();
+      isNew = true;
+      request.result.createObjectStore(TABLE);
     };
     const database = await answered(request);
     try {
+      if (isNew) await removeUnlessStoreExists(database, store);
       return await work(database.transaction(TABLE, mode).objectStore(TABLE));
     } finally {
       database.close();

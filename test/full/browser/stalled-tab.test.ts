@@ -3,6 +3,7 @@ import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import { Mirror } from '../../../src/browser/follower/mirror.ts';
 import { open } from '../../../src/browser/open.ts';
+import { filesOf } from '../../../src/app/files/index.ts';
 import { PageDatabase, resultOf } from '../../../src/app/files/page-database.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { Database } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
@@ -94,6 +95,8 @@ test.each(['leader', 'follower'])('a %s that opens a space during the sign-out l
 });
 
 test("a frozen tab does not reconnect to the next user's file database", async () => {
+  const store = await open({ name: 'stalled files' });
+  later(() => store.close());
   const scope = new Scope();
   enter(scope);
   const stalled = new PageDatabase('stalled files');
@@ -143,6 +146,19 @@ describe.each(['leader', 'follower'])('a %s that finds its database deleted', (r
     scope.release('incoming');
     await Promise.all([destroyed, write, late.close()]);
     expect([late.status(), reports]).toMatchObject([{ state: 'closed', failure: null }, []]);
+  });
+
+  test('and first uses files before it hears of the sign-out leaves no database', async () => {
+    const name = `first file ${role}`;
+    const { scope, late, other } = await setUp(name);
+    scope.incoming = [];
+    await other.destroy({ isForced: true });
+    const running = vi.spyOn(PageDatabase.prototype, 'run');
+    later(() => running.mockRestore());
+    filesOf(late);
+    await Promise.allSettled(running.mock.results.map(({ value }) => value));
+    scope.release('incoming');
+    expect((await indexedDB.databases()).filter((each) => each.name?.includes(name))).toEqual([]);
   });
 
   test('with a commit in flight at the sign-out reports no failure', async () => {

@@ -110,6 +110,10 @@ class Connection {
     this.process = process;
   }
 
+  get name(): string {
+    return this.database.name;
+  }
+
   get objectStoreNames(): string[] {
     return [...this.database.tables.keys()].sort();
   }

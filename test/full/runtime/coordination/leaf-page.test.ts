@@ -64,6 +64,30 @@ test('keys, watches, locks and workers work in the leader tab, a follower, and a
   }
 });
 
+test('a tab that has not heard of a sign-out does not bring the saved view back', async () => {
+  const { member, newTab, savedKeys } = await setUp();
+  const [other, late] = [await newTab(), await newTab()];
+  await member.agreed('name').set('ann');
+  await eventually(async () => expect((await late.agreed('name').get(LOCAL)).value).toBe('ann'));
+  await eventually(async () => expect(await savedKeys()).toHaveLength(1));
+  const real = Reflect.get(BroadcastChannel.prototype, 'postMessage');
+  const posting = vi.spyOn(BroadcastChannel.prototype, 'postMessage');
+  posting.mockImplementation(function (this: BroadcastChannel, message) {
+    if (!['destroy', 'answer'].includes((message as { type?: string } | null)?.type ?? '')) real.call(this, message);
+  });
+  await other.destroy({ isForced: true });
+  const opening = vi.spyOn(indexedDB, 'open');
+  later(() => [posting, opening].forEach((spy) => spy.mockRestore()));
+  await member.agreed('name').set('bob');
+  await eventually(() => expect(opening.mock.calls.join()).toContain('hearsay agreed'));
+  const [database] = opening.mock.calls.find(([name]) => name.startsWith('hearsay agreed')) ?? [''];
+  // This request is answered after the one with which the tab saves the view.
+  const request = indexedDB.open(database);
+  request.onupgradeneeded = () => request.transaction?.abort();
+  (await answered(request).catch(() => {}))?.close();
+  await eventually(async () => expect(await savedKeys()).toBeNull());
+});
+
 test('the view is shared and works offline, and is removed with a lost right and by destroy', async () => {
   const { member, proxy, newTab, savedKeys } = await setUp({ key: generateKey() });
   const tokenFor = (...read: string[]) => member.issueToken({ user: 'u', read });
