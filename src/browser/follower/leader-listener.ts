@@ -68,6 +68,7 @@ export class LeaderListener {
       leader,
       last,
       statusFrame = last,
+      syncChangeCount = 0,
       status,
       memberCount,
       given: options,
@@ -79,7 +80,7 @@ export class LeaderListener {
     if (last > elsewhere.mirror.last || leader !== location.leader) this.#catchUp(elsewhere);
     if (leader !== location.leader) following.repeat();
     location.leader = leader;
-    this.#parts.status.save(status, applied?.get(tab) ?? 0, statusFrame);
+    this.#parts.status.save(status, applied?.get(tab) ?? 0, statusFrame, `${leader} ${syncChangeCount}`);
     // This tab's own message may predate a renewal.
     if (!leader.startsWith(tab)) this.#parts.options.json = options ?? this.#parts.options.json;
     following.memberCount = memberCount;

@@ -15,6 +15,7 @@ import type { SyncedOptions } from '../../api/store/space/calls.ts';
 import type { LeafMemory } from '../../api/store/space/readiness.ts';
 import type { StoreHost } from '../../api/store/space/store-host.ts';
 import type { UndoLineage } from '../../api/store/space/undo-lineage.ts';
+import type { StoreStatus } from '../../api/types/status.ts';
 import { Orders } from '../orders/orders.ts';
 import type { OwnWrites } from './own-writes.ts';
 import { rescued } from '../storage/rescue.ts';
@@ -94,6 +95,9 @@ export class Leading {
   /** Orders were applied since the status was last sent. */
   #isStatusStale = false;
   #awaitsBatchClose = false;
+  /** The store's `sync` when this tab last looked, and how often it has changed. */
+  #sync: StoreStatus['sync'] | undefined;
+  #syncChangeCount = 0;
   readonly #recovering = setInterval(() => void this.tryRecover(), RECOVER_MS);
 
   constructor(parts: LeadingParts) {
@@ -144,6 +148,16 @@ export class Leading {
    */
   readonly #broadcastStatus = (): void => void Promise.resolve().then(() => soon(() => this.#announceLeader()));
 
+  readonly #statusChanged = (status: StoreStatus): void => {
+    this.#noteSync(status);
+    this.#broadcastStatus();
+  };
+
+  #noteSync({ sync }: StoreStatus): void {
+    if (sync !== this.#sync) this.#syncChangeCount++;
+    this.#sync = sync;
+  }
+
   #announceLeader(): void {
     const { host, node, storage } = this.#parts;
     if (!host.context.observed?.isDirty) return this.#sendStatus(storage.last);
@@ -161,14 +175,17 @@ export class Leading {
     const { store, node, connectionOptions, storage } = this.#parts;
     const { memberCount } = node.quorum;
     const applied = new Map(storage.marks.names.map((tab) => [tab, storage.marks.get(tab)]));
+    const status = store.status();
+    this.#noteSync(status);
     this.#isStatusStale = false;
     this.#send({
       type: 'leads',
       version: this.#parts.version,
       last: this.#last,
       statusFrame,
+      syncChangeCount: this.#syncChangeCount,
       memberCount,
-      status: store.status(),
+      status,
       given: connectionOptions(),
       applied,
     });
@@ -202,7 +219,7 @@ export class Leading {
       return void this.dismissOlderTabs();
     // Subscribe to status only while there are followers, because it checks all links in every turn.
     if (tab !== this.#parts.tab || !this.#hasArrived) {
-      if (this.#tabs.size === 0) this.#parts.store.on('status', this.#broadcastStatus);
+      if (this.#tabs.size === 0) this.#parts.store.on('status', this.#statusChanged);
       this.#tabs.add(tab);
     }
     switch (message.type) {
@@ -239,7 +256,7 @@ export class Leading {
 
   #forget(tab: string): void {
     this.#tabs.delete(tab);
-    if (this.#tabs.size === 0) this.#parts.store.off('status', this.#broadcastStatus);
+    if (this.#tabs.size === 0) this.#parts.store.off('status', this.#statusChanged);
   }
 
   /** Called when this tab stops following and starts to read the store directly. */
@@ -357,7 +374,7 @@ export class Leading {
     clearInterval(this.#recovering);
     // The tabs send their pending writes to the next leader.
     this.#parts.storage.stall.giveUp();
-    this.#parts.store.off('status', this.#broadcastStatus);
+    this.#parts.store.off('status', this.#statusChanged);
     if (!this.#isTaken) this.#send({ type: 'free', failure: failure && serializeError(failure) });
     this.#channel.close();
   }

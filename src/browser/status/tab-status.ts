@@ -31,6 +31,8 @@ export class TabStatus {
   #applied = 0;
   /** The first frame for which the reported `sync` holds. Later ones do not count, or steady writes would hide it forever. */
   #syncFrame = 0;
+  /** Identifies the period in which the leader's `sync` has stayed as reported. */
+  #syncPeriod = '';
   /** What reads show. Undefined unless they come from a mirror. */
   #mirrored: { readonly last: number; readonly hasSynced: boolean } | undefined;
 
@@ -43,11 +45,16 @@ export class TabStatus {
     return this.#reported;
   }
 
-  /** Saves a leader's status. `applied` is the number of this tab's last write that it includes, and `frame` has its data. */
-  save(status: StoreStatus, applied = this.#applied, frame = 0): void {
-    const isSame = status.sync === this.#reported?.sync && status.isReady === this.#reported.isReady;
+  /**
+   * Saves a leader's status. `applied` is the number of this tab's last write that it includes, and `frame` has its data.
+   * `syncPeriod` differs from that of the last report if the leader or its `sync` has changed in between.
+   */
+  save(status: StoreStatus, applied = this.#applied, frame = 0, syncPeriod = ''): void {
+    const looksSame = status.sync === this.#reported?.sync && status.isReady === this.#reported.isReady;
+    const isSame = looksSame && syncPeriod === this.#syncPeriod;
     const isStandalone = status.sync === 'in sync' && status.links.length === 0;
     this.#syncFrame = isStandalone ? 0 : Math.min(frame, isSame ? this.#syncFrame : Infinity);
+    this.#syncPeriod = syncPeriod;
     this.#reported = status;
     this.#applied = applied;
   }

@@ -128,6 +128,11 @@ export type FromLeader = {
        * data is in an open batch, and another message then follows. Earlier versions omit it.
        */
       readonly statusFrame?: number;
+      /**
+       * How often `status.sync` has changed in this term. Reports can skip a state, so two that both say `in sync` may have
+       * a catch-up between them. Earlier releases omit it.
+       */
+      readonly syncChangeCount?: number;
       readonly memberCount: number | null;
       readonly status: StoreStatus;
       /** The latest connection options from any tab (connection-options.ts). Earlier versions omit it. */

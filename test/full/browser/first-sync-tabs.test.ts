@@ -42,7 +42,7 @@ async function setUp(space: string | undefined, rowCount = 1) {
     later(() => tab.close());
     return space ? tab.space(space) : (tab as unknown as Space);
   };
-  return { proxy, leader: await newTab(), follower: await newTab() };
+  return { proxy, hub, leader: await newTab(), follower: await newTab() };
 }
 
 /** Delays the calls of a method while `isDue` is true. Returns a function that ends the delay. */
@@ -58,13 +58,15 @@ function hold(method: 'read' | 'append', isDue = (): boolean => true): () => voi
   return release;
 }
 
-/** Makes followers read each frame from the database, as one does that has just opened. */
-function loseFrames(): void {
+function loseMessages(isLost: (message: { type?: string; status?: StoreStatus }) => boolean): void {
   const real = Reflect.get(BroadcastChannel.prototype, 'postMessage');
   vi.spyOn(BroadcastChannel.prototype, 'postMessage').mockImplementation(function (this: BroadcastChannel, message) {
-    if ((message as { type?: string } | null)?.type !== 'frames') real.call(this, message);
+    if (!isLost(message ?? {})) real.call(this, message);
   });
 }
+
+/** Makes followers read each frame from the database, as one does that has just opened. */
+const loseFrames = (): void => loseMessages(({ type }) => type === 'frames');
 
 /** Resolves when a follower has received such a status of the leader. */
 function reported(leader: Space, isAwaited: (status: StoreStatus) => boolean): Promise<void> {
@@ -114,6 +116,27 @@ describe.each([undefined, 'team'])('a follower of the space %s', (space) => {
     release();
     await until(() => status.get().sync === 'in sync' && !status.get().isLoading && status.get().hasSynced !== false);
     expect(collection(follower, tasks).count().get()).toBe(rowCount);
+  });
+
+  test('is catching up if the leader has caught up again between two reports', async () => {
+    const { proxy, hub, leader, follower } = await setUp(space);
+    proxy.mend();
+    await follower.synced();
+    await until(() => follower.status().sync === 'in sync');
+    // The leader merges the changes of one turn into one report, so a follower can miss any state.
+    loseMessages(({ type, status }) => type === 'frames' || (type === 'leads' && status?.sync !== 'in sync'));
+    const release = hold('read');
+    proxy.cut();
+    await until(() => leader.status().links.length === 0);
+    await collection(hub, tasks).insert({ title: 'meanwhile' });
+    const rowCountIn = (tab: Space): number => [...tab.keys()].length;
+    const isOver = reported(leader, ({ sync }) => sync === 'in sync' && rowCountIn(leader) === 2);
+    proxy.mend();
+    await isOver;
+    expect([follower.status().sync, rowCountIn(follower)]).toEqual(['catching up', 1]);
+    release();
+    await until(() => follower.status().sync === 'in sync');
+    expect(rowCountIn(follower)).toBe(2);
   });
 
   test.each([0, 1])('is in sync and has loaded %i rows when synced() resolves', async (rowCount) => {
