@@ -1,7 +1,14 @@
 /** The draft behind `useField`, when a write is not accepted. use-field.test.ts covers typing, in a browser. */
 import { expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
-import { collection, type Definition, defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
+import {
+  type Collection,
+  collection,
+  type Definition,
+  defineCollection,
+  type Fields,
+  rowRules,
+} from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { Draft } from '../../../../src/app/react/draft.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -74,4 +81,17 @@ test('an invalid draft stays after a remote change, also without the focus', asy
   expect(draft.shown.get()).toMatchObject({ value: 'half a thought', issue: 'Not a state.' });
   draft.reset();
   await shows('blocked');
+});
+
+test('an invalid draft stays through a save of the whole row, and ends when this tab changes the field', async () => {
+  const store = await openStore({ storage: 'memory' });
+  const rows = collection(store, defineCollection('tasks', { state: 'open', isDone: false }));
+  await rows.insert({ id: 'a' });
+  const draft = new Draft(store, rows as unknown as Collection<Fields>, 'a', 'state');
+  later(draft.shown.subscribe(() => {}));
+  draft.set('half a thought', 'half a thought', 'Not a state.');
+  await rows.update('a', { ...rows.get('a'), isDone: true });
+  expect(draft.shown.get()).toMatchObject({ value: 'half a thought', issue: 'Not a state.' });
+  await rows.update('a', { state: 'blocked' });
+  expect(draft.shown.get()).toMatchObject({ value: 'blocked', issue: undefined });
 });
