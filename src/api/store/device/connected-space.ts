@@ -5,7 +5,7 @@
  * A space that the user may no longer read, or that was deleted, gets a grant without prefixes. Its replica then evicts
  * all data and withholds the user's unsent writes, as the default space does for a lost prefix.
  */
-import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { type Grant, writableOf } from '../../../core/cluster/grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';
 import type { Storage } from '../../../platform/storage/contract.ts';
@@ -92,6 +92,7 @@ export class ConnectedSpace implements Loaded, SharedCopy {
   readonly name: string;
   readonly space: LocalSpace;
   failure: HearsayError | undefined;
+  closeError: HearsayError | undefined;
   readonly #signIn: SignIn | undefined;
   readonly #leafSpace: LeafSpace;
   readonly #network: Network;
@@ -274,7 +275,9 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     await space.node.flushUnlessStalled().catch(() => {});
     this.#tallier.moved();
     const tally = this.tally();
-    await space.close().catch(() => {});
+    await space.close().catch((error: unknown) => {
+      if (hasCode(error, ['StorageFull', 'StorageFailed'])) this.closeError = inSpace(this.name, error as HearsayError);
+    });
     return this.error === undefined ? tally : undefined;
   }
 

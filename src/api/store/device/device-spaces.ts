@@ -376,9 +376,12 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     for (const loaded of this.loaded()) void loaded.discard();
   }
 
+  /** Closes all spaces, and then throws if one of them has lost its last writes. */
   async #close(): Promise<void> {
+    const closing = [...this.loaded()];
     await Promise.all(Array.from(this.#slots.values(), (slot) => slot.run(() => slot.unload()).catch(() => {})));
     this.#tallier.moved();
     this.#tallier.read();
+    for (const { closeError } of closing) if (closeError !== undefined) throw closeError;
   }
 }

@@ -11,6 +11,8 @@ export interface Loaded {
   readonly isReady: boolean;
   /** Why it has failed, if it has. */
   readonly error?: HearsayError | undefined;
+  /** Set once `close` has failed to store its last writes. A page's tabs report that themselves. */
+  readonly closeError?: HearsayError | undefined;
   /** Why its commits wait, if they do (platform/storage/stall.ts). */
   readonly stall?: HearsayError | undefined;
   /** Undefined while another tab has the space open. */

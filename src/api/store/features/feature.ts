@@ -44,7 +44,10 @@ export interface Feature {
   leave?(options: WaitOptions, next: (options: WaitOptions) => Promise<void>): Promise<void> | undefined;
   /** Called when a member, or a leaf without a disk, begins to close. Undefined if it has no shares of stocks. Must not reject. */
   returnShares?(): Promise<unknown> | undefined;
-  /** Called before the space's node closes, or after a loaded copy has ended. Must not reject. */
+  /**
+   * Called before the space's node closes, or after a loaded copy has ended. Only a feature of the default space may reject,
+   * and only to report lost writes. The store's `close` then rejects, after it has released everything.
+   */
   close?(): Promise<void> | undefined;
 }
 

@@ -425,8 +425,10 @@ export class LocalSpace implements SpaceBackend {
     this.node.stopWriting();
     this.#stop(null);
     const closeSpace = async (): Promise<void> => {
-      await Promise.all(this.#features.map(async (feature) => feature.close?.()));
+      // The storage is released even if a feature fails to close.
+      const results = await Promise.allSettled(this.#features.map(async (feature) => feature.close?.()));
       await this.node.close();
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
     };
     await (this.#owner.close?.(closeSpace) ?? closeSpace());
   }

@@ -181,7 +181,7 @@ test('a leaf that starts on a full disk reads its spaces, and makes room by drop
   }
   await first.device.saved(PATIENT);
   await stall(disk, await first.space('kept'));
-  await first.close();
+  await expect(first.close()).rejects.toMatchObject({ code: 'StorageFull', facts: { space: 'kept' } });
 
   disk.fill();
   const leaf = await openStore(options);
@@ -194,6 +194,14 @@ test('a leaf that starts on a full disk reads its spaces, and makes room by drop
   await kept.register('x').set(1);
   await leaf.device.saved(PATIENT);
   expect(await leaf.device.list()).toMatchObject([{ name: 'kept', unsent: 0, failure: null }]);
+});
+
+test('a leaf closes without an error on a full disk if its spaces lose no write', async (context) => {
+  const disk = smallDisk(context);
+  const leaf = await openStore({ dir: disk.dir, role: 'leaf' });
+  await (await leaf.space('kept')).register('a').set(LARGE);
+  disk.fill();
+  await expect(leaf.close()).resolves.toBeUndefined();
 });
 
 test('a client moves on from a full node, but not with the retry of a write that it has', async (context) => {
