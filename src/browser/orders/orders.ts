@@ -1,9 +1,16 @@
 /**
  * Applies the tabs' orders in the leader. Each tab numbers its orders, and the store has a *progress mark* for each tab:
- * the number of its last applied order.
+ * the number of its last order that a leader has applied or rejected.
+ *
+ * An order comes from its tab (`carryOut`), or from the copy that a closed tab has left (`recover`, rescue.ts). Then:
+ *
+ *     the mark covers its number ──▶ repeated   nothing is written, and the earlier result stands
+ *     the store accepts it ────────▶ written    its dots are recorded as its result
+ *     the order is at fault ───────▶ rejected   its error is recorded as its result
+ *     the store cannot write now ──▶ the call throws, and nothing is recorded
  *
  * Invariant: an order, its progress mark and its result (order-results.ts) become durable together. So an order that
- * arrives again, from its tab or from a copy (rescue.ts), is not applied twice, and gets the same answer from any leader.
+ * arrives again, from its tab or from a copy, is not applied twice, and gets the same answer from any leader.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
@@ -11,7 +18,7 @@ import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isPresent, removalOf, removalsUnder } from '../../../crdts/handles/handles.ts';
 import { type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
-import { NO_BYTES } from '../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES } from '../../../crdts/records/record.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import { FINAL, putWithheld } from '../../core/replica/outcomes/withholding.ts';
 import type { Marks } from '../../platform/storage/indexeddb/rolling-log.ts';
@@ -21,7 +28,7 @@ import type { Observed } from '../../api/store/space/context.ts';
 import { batchNumberOf, editIndexOf, isProvisional, provisionalDot } from '../../api/store/space/provisional.ts';
 import type { Demand, StoreHost } from '../../api/store/space/store-host.ts';
 import { renamed } from '../../api/store/space/undo-lineage.ts';
-import { editOf, withDependencies, withReplaced } from './intent.ts';
+import { editOf, type Intent, withDependencies, withReplaced } from './intent.ts';
 import {
   type Addition,
   clockOfRuns,
@@ -32,7 +39,7 @@ import {
   resultKeysExcept,
   toRuns,
 } from './order-results.ts';
-import { ShownValues } from './shown.ts';
+import { type Made, ShownValues } from './shown.ts';
 import { type Done, type Earlier, errorOf, type Order, serializeError } from '../tabs/tabs.ts';
 import { chainOf } from '../../../crdts/types/counter.ts';
 import { BATCH_OPERATIONS_MAX } from '../../runtime/node/limits.ts';
@@ -49,8 +56,9 @@ const RESULTS_MAX = 100_000;
 /** The same for a tab of an earlier release, which does not say which results it still needs. */
 const EARLIER_RESULTS_MAX = 1_000;
 
-/** The order is not at fault, and may succeed later or in another leader. */
+/** Returns true if the order is not at fault, and may succeed later or in another leader. */
 const isTemporary = (code: string): boolean => /^(Storage|Overloaded)/.test(code);
+/** The errors of an order that is well formed, but that the device may not write any more. */
 const FORBIDDEN: ReadonlySet<string> = new Set([
   'NotPermitted',
   'OutsideInterests',
@@ -60,21 +68,39 @@ const FORBIDDEN: ReadonlySet<string> = new Set([
   'WriteRefused',
 ]);
 
-interface Applied {
+/** An order that the store has just accepted. */
+interface Written {
   readonly result: OrderResult;
-  /** Missing if the order was rejected, or applied before. */
-  readonly writes?: readonly Write[];
-  readonly isNoted?: boolean;
+  /** The writes may not be durable yet. Only the removal of a prefix can have more than one. */
+  readonly writes: readonly Write[];
+}
+
+/** What has become of an order in `#apply`. The file's header explains the three types. */
+type Outcome =
+  /** `isNoted` is true if the order has an undo note, and the store has taken that note too. */
+  | ({ readonly type: 'written'; readonly isNoted: boolean } & Written)
+  /** The result of a rejected order has an `error`. That of a repeated order has one if it was rejected or skipped. */
+  | { readonly type: 'rejected' | 'repeated'; readonly result: OrderResult };
+
+/** What the edits of one order have made so far. It grows while the store decides them, one after the other. */
+interface Progress extends Made {
+  readonly additions: Addition[];
+  /** The dot of each edit, by its index in the order. An edit has none until it has changed its record. */
+  readonly dotsByEdit: Dot[];
 }
 
 export class Orders {
+  /** Orders are written through the host, which checks them like the leader's own writes. */
   readonly #host: StoreHost;
   readonly #node: Node;
+  /** The progress marks, by tab. They are stored with each frame. A name that starts with a space belongs to no tab. */
   readonly #marks: Marks;
   readonly #engine: Engine;
-  readonly #results = new Map<string, OrderResults>();
+  /** The stored results of each tab. They are loaded when the tab's first order reaches this leader. */
+  readonly #resultsByTab = new Map<string, OrderResults>();
+  /** What the resets of all tabs have cancelled of each counter. */
   readonly #cancelled: Cancelled;
-  /** A tab may have lost its mark and still have results. */
+  /** True if a tab may have lost its mark and still have stored results. An earlier leader may have left such results. */
   #isSweepDue = true;
 
   constructor(host: StoreHost, node: Node, marks: Marks) {
@@ -85,16 +111,21 @@ export class Orders {
     this.#cancelled = new Cancelled(this.#engine.store);
   }
 
-  /** Applies the order at once, unless that has happened. Settles like its write. */
+  // ---------------------------------------------------------------- orders of open tabs
+
+  /** Applies the order at once, unless a leader has done so before. Settles like the order's write. */
   async carryOut(tab: string, order: Order): Promise<Done> {
     const { number, w, timeoutMs } = order;
-    const { result, writes, isNoted = false } = this.#apply(tab, order);
+    const outcome = this.#apply(tab, order);
+    const { result } = outcome;
     if (result.error !== undefined) throw errorOf(result.error);
-    if (writes !== undefined) {
-      const acknowledged = (await Promise.all(writes)).at(-1)?.acknowledged ?? [];
+    if (outcome.type === 'written') {
+      const { writes, isNoted } = outcome;
+      const receipts = await Promise.all(writes);
+      const acknowledged = receipts.at(-1)?.acknowledged ?? [];
       return { number, dots: writes.flatMap(({ dots }) => dots), acknowledged, isNoted, earlier: earlierOf(writes) };
     }
-    // The earlier application may not be durable yet.
+    // The order is a repeat. If this leader applied it the first time too, that commit may not be durable yet.
     await this.#node.flush();
     if (result.runs === undefined) return { number, isRepeated: true };
     const dots = dotsOfRuns(result.runs);
@@ -104,22 +135,25 @@ export class Orders {
     return { number, dots, acknowledged, earlier };
   }
 
-  /** Waits for an order that this or an earlier leader has applied. */
+  /** Waits until members have an order that this or an earlier leader has applied, and the `earlier` events that it relies on. */
   async replicate(dots: readonly Dot[] | Clock, options: ReplicatedOptions, earlier?: Earlier): Promise<Replication> {
     const { quorum } = this.#node;
     if (earlier === undefined) return quorum.replicate(dots, options);
     const { copies: w = 'quorum', timeoutMs } = options;
-    // The write may throw, so it comes before the promise that would be left unhandled.
-    const [, replication] = await Promise.all([
-      earlier.prefixes.length > 0 && this.#host.write([], { w, timeoutMs, reliesOn: earlier.prefixes }),
-      quorum.replicateWith(dots, clockOfRuns(earlier.runs), options),
-    ]);
+    // The order may rely on large removals whose events were not known yet. An empty write that relies on their prefixes
+    // waits for those. The write may throw, so it comes before the promise that would be left unhandled.
+    const reliesOn = earlier.prefixes;
+    const removals = reliesOn.length > 0 ? this.#host.write([], { w, timeoutMs, reliesOn }) : undefined;
+    const replicating = quorum.replicateWith(dots, clockOfRuns(earlier.runs), options);
+    const [, replication] = await Promise.all([removals, replicating]);
     return replication;
   }
 
+  // ---------------------------------------------------------------- orders of closed tabs
+
   /**
-   * Applies an order that a closed tab has left. Nobody can be told that it is forbidden by now, so it is withheld then.
-   * Throws if it must be tried again.
+   * Applies an order that a closed tab has left. If the order is forbidden by now, no caller is left to get the error. So
+   * the order is listed among the withheld writes, where the app finds it. Throws if the order must be tried again.
    */
   recover(tab: string, order: Order): void {
     const { result } = this.#apply(tab, order);
@@ -128,175 +162,231 @@ export class Orders {
     if (!FORBIDDEN.has(error.code)) return console.warn('A write from a closed tab was rejected:', errorOf(error));
     this.#node.keepAll(() => {
       this.#withhold(tab, order);
-      this.#resultsOf(tab).put({ ...result, isWithheld: true });
+      // The copy may be found again, and must not list the order a second time.
+      this.#loadResults(tab).put({ ...result, isWithheld: true });
     });
   }
 
+  /** Stores what each edit would have written as a withheld write. The edits never got dots, so they keep provisional ones. */
   #withhold(tab: string, { number, what, shown }: Order): void {
     const removals = (prefix: Path): Edit[] => shown?.paths?.map(removalOf) ?? removalsUnder(this.#host, prefix);
     const edits = 'removeUnder' in what ? removals(what.removeUnder) : what.map(editOf);
     for (const [index, { path, decide, origin }] of edits.entries()) {
       const dot = provisionalDot(tab, number, index);
+      // A removal decides nothing for an empty record, so it is listed as a tombstone.
       const { kind = 'ghost', body = NO_BYTES, expires = 0 } = decide([], dot) ?? {};
-      if (!path.startsWith(SYSTEM) && origin !== 'default')
-        putWithheld(this.#engine.store, path, { ...dot, time: 0, kind, body, expires }, FINAL);
+      const isUsersWork = !path.startsWith(SYSTEM) && origin !== 'default';
+      if (isUsersWork) putWithheld(this.#engine.store, path, { ...dot, time: 0, kind, body, expires }, FINAL);
     }
   }
 
-  #apply(tab: string, order: Order): Applied {
-    const { number, oldest, note } = order;
-    const results = this.#resultsOf(tab);
-    const earlier = results.of(number);
-    if (earlier !== undefined) return { result: earlier };
-    const record = (result: OrderResult): void => {
-      results.closeGap();
-      results.put(result);
-      this.#cancelled.save();
-      this.mark(tab, number);
-      results.prune(oldest ?? 0, oldest === undefined ? EARLIER_RESULTS_MAX : RESULTS_MAX);
-      if (this.#isSweepDue) this.#sweep();
-    };
+  // ---------------------------------------------------------------- applying an order once
+
+  /** Throws, and records nothing, if the store cannot write now. */
+  #apply(tab: string, order: Order): Outcome {
+    const { number, note } = order;
+    const results = this.#loadResults(tab);
+    const earlierResult = results.of(number);
+    if (earlierResult !== undefined) return { type: 'repeated', result: earlierResult };
+    // The write must not be committed before its result and the mark have joined it.
     this.#node.keepCommitOpen();
-    let applied: Applied;
+    let written: Written;
     try {
-      applied = this.#write(order, results);
+      written = this.#write(order, results);
     } catch (error) {
       const result = { number, error: serializeError(error) };
       if (isTemporary(result.error.code)) throw error;
-      this.#node.keepAll(() => record(result));
-      return { result };
+      // The rejected order has written nothing, so `keepAll` must begin a commit for its result.
+      this.#node.keepAll(() => this.#record(tab, order, results, result));
+      return { type: 'rejected', result };
     }
-    record({ ...applied.result, earlier: earlierOf(applied.writes ?? []) });
-    return note === undefined ? applied : { ...applied, isNoted: this.#note(note, results) };
+    this.#record(tab, order, results, { ...written.result, earlier: earlierOf(written.writes) });
+    if (note === undefined) return { type: 'written', ...written, isNoted: false };
+    const isNoted = this.#storeUndoNote(note, results);
+    return { type: 'written', ...written, isNoted };
   }
 
-  #write(order: Order, results: OrderResults): Applied {
-    const { number, what, shown, since = 0, w, timeoutMs, operationId, reliesOn } = order;
-    const demand = { w, timeoutMs, operationId, reliesOn };
-    const overwrites = this.#host.context.observed?.history?.overwrites;
-    const made = { dots: new Clock(), additions: [] as Addition[], cancelled: this.#cancelled, overwrites };
-    const values = shown && new ShownValues(shown, since, results, this.#engine, made);
-    if ('removeUnder' in what) return this.#remove(order, what.removeUnder, values, demand);
-    const shortage = shortageOf(what, this.#host.stocks.keeper);
-    if (shortage !== undefined && operationId === undefined) throw shortage.why;
-    const dots: Dot[] = [];
-    const finalOf = (dot: Dot): Dot | undefined => {
-      if (!isProvisional(dot)) return undefined;
-      return batchNumberOf(dot) === number ? dots[editIndexOf(dot)] : results.finalOf(dot);
-    };
-    const edits = what.map((intent, index): Edit => {
-      const edit = editOf(
-        withDependencies(withReplaced(intent, finalOf), (dot) => this.#dependency(dot, order, results)),
-      );
-      const confined = values?.confine(edit) ?? edit;
-      const decide: Edit['decide'] = (entries, dot) => {
-        // It may replace an earlier edit of this order, which has had no dot until now.
-        const decision = ('replaces' in intent ? editOf(withReplaced(intent, finalOf)) : confined).decide(entries, dot);
-        if (decision === null || dots[index] !== undefined) return decision;
-        dots[index] = dot;
-        made.dots.add(dot.actor, dot.n);
-        if ('amount' in intent) {
-          const { plus, minus } = chainOf({ actor: dot.actor, body: decision.body });
-          made.additions.push([intent.path, dot, intent.amount, intent.amount < 0 ? minus : plus]);
-        }
-        return decision;
-      };
-      return { ...edit, decide };
+  /** Adds the order's result and the tab's new mark to the open commit, and deletes the results that no tab needs. */
+  #record(tab: string, { number, oldest }: Order, results: OrderResults, result: OrderResult): void {
+    results.closeGap();
+    results.put(result);
+    this.#cancelled.save();
+    this.mark(tab, number);
+    results.prune(oldest ?? 0, oldest === undefined ? EARLIER_RESULTS_MAX : RESULTS_MAX);
+    if (this.#isSweepDue) this.#sweep();
+  }
+
+  /**
+   * Stores the note of an undo before the undo's write can be uploaded. The tab has named its unanswered writes by their
+   * numbers, and the stored note needs their dots. Returns false, and stores nothing, if the dots of one are unknown.
+   */
+  #storeUndoNote(note: NonNullable<Order['note']>, results: OrderResults): boolean {
+    let areDotsKnown = true;
+    const withDots = renamed(note, (write) => {
+      const runs = typeof write === 'number' ? results.of(write)?.runs : write;
+      if (runs === undefined) areDotsKnown = false;
+      return runs ?? [];
     });
+    if (!areDotsKnown) return false;
+    // Storing the note fails only if the store fails, and the undo's write then reports that.
+    this.#host.context.notes.noteUndos([withDots]).catch(() => {});
+    return true;
+  }
+
+  // ---------------------------------------------------------------- writing an order
+
+  /** Writes the order so that it replaces only what its tab had shown (shown.ts). Throws like a write of the leader. */
+  #write(order: Order, results: OrderResults): Written {
+    const { number, what, shown, since = 0, w, timeoutMs, operationId, reliesOn } = order;
+    const demand: Demand = { w, timeoutMs, operationId, reliesOn };
+    const made: Progress = {
+      dots: new Clock(),
+      dotsByEdit: [],
+      additions: [],
+      cancelled: this.#cancelled,
+      overwrites: this.#host.context.observed?.history?.overwrites,
+    };
+    // An order without `shown`, as from an earlier release, replaces all that its records hold.
+    const values = shown && new ShownValues(shown, since, results, this.#engine, made);
+    if ('removeUnder' in what) return this.#removeUnder(order, what.removeUnder, values, demand);
+    const shortage = shortageOf(what, this.#host.stocks.keeper);
+    // An order with an operation id may be the retry of the take that used up the share. So the store gets the shortage
+    // in place of the edits, and throws it only if the id is new.
+    if (shortage !== undefined && operationId === undefined) throw shortage.why;
+    const edits = what.map((intent, index) => this.#editFor(intent, index, order, results, values, made));
     const write = this.#host.write(shortage === undefined ? edits : [shortage], demand);
-    const events = what.map((_, index) => dots[index]?.n ?? 0);
+    const events = what.map((_, index) => made.dotsByEdit[index]?.n ?? 0);
     const time = this.#timeOf(edits, made.dots);
     return { writes: [write], result: { number, runs: toRuns(write.dots), time, events, additions: made.additions } };
   }
 
-  #timeOf(edits: readonly Edit[], dots: Clock): number | undefined {
-    let latest: number | undefined;
-    for (const { path, isOwnOnly } of edits)
-      for (const { actor, n, time } of isOwnOnly ? [] : this.#engine.read(path).entries)
-        if (dots.has(actor, n)) latest = Math.max(latest ?? 0, time);
-    return latest;
-  }
-
-  #remove({ number, shown }: Order, prefix: Path, values: ShownValues | undefined, demand: Demand): Applied {
-    const host = this.#host;
-    const removals = removalsUnder(host, prefix);
-    const size = demand.operationId === undefined ? SLICE_RECORDS : Number.POSITIVE_INFINITY;
-    const isShown = ({ path }: Edit): boolean =>
-      this.#engine.read(path).entries.every((entry) => values?.has(path, entry) !== false);
-    // The store removes so many records over several commits, so this one cannot hold their dots.
-    if (removals.length > Math.max(size, BATCH_OPERATIONS_MAX) && removals.every(isShown))
-      return { writes: [host.removeUnder(prefix, demand)], result: { number } };
-    // Where "off" wins, a removal would also beat an element that the tab has never shown.
-    const isKnown = ({ path }: Edit): boolean =>
-      !typeOf(path).endsWith('wins') ||
-      isPresent(
-        path,
-        this.#engine.read(path).entries.filter((entry) => values?.has(path, entry) !== false),
-        0,
-      );
-    const edits = removals.filter(isKnown).map((edit) => values?.confine(edit) ?? edit);
-    // The records may have been evicted after a lost right. This edit is then rejected.
-    const path = shown?.paths?.[0];
-    if (edits.length === 0 && path !== undefined) edits.push({ path, decide: () => null });
-    const writes: Write[] = [];
-    do writes.push(host.write(edits.splice(0, size), demand));
-    while (edits.length > 0);
-    return { writes, result: { number, runs: toRuns(writes.flatMap(({ dots }) => dots)) } };
+  /**
+   * Returns the edit for the order's intent at `index`, with real dots for the provisional ones that the intent names. When
+   * the store decides the edit, the edit adds its own dot to `made`.
+   */
+  #editFor(
+    intent: Intent,
+    index: number,
+    order: Order,
+    results: OrderResults,
+    values: ShownValues | undefined,
+    made: Progress,
+  ): Edit {
+    const finalOf = (dot: Dot): Dot | undefined => {
+      if (!isProvisional(dot)) return undefined;
+      return batchNumberOf(dot) === order.number ? made.dotsByEdit[editIndexOf(dot)] : results.finalOf(dot);
+    };
+    const eventsFor = (dot: Dot): readonly Dot[] => this.#eventsOfDependency(dot, order, results);
+    const edit = editOf(withDependencies(withReplaced(intent, finalOf), eventsFor));
+    const confined = values?.confine(edit) ?? edit;
+    const decide: Edit['decide'] = (entries, dot) => {
+      // A chunk of a document may replace an earlier edit of this order, which had no dot yet when `edit` was built.
+      const current = 'replaces' in intent ? editOf(withReplaced(intent, finalOf)) : confined;
+      const decision = current.decide(entries, dot);
+      // Only the first decision that changes the record is noted.
+      if (decision === null || made.dotsByEdit[index] !== undefined) return decision;
+      made.dotsByEdit[index] = dot;
+      made.dots.add(dot.actor, dot.n);
+      if ('amount' in intent) {
+        const { plus, minus } = chainOf({ actor: dot.actor, body: decision.body });
+        made.additions.push([intent.path, dot, intent.amount, intent.amount < 0 ? minus : plus]);
+      }
+      return decision;
+    };
+    return { ...edit, decide };
   }
 
   /** Returns the events that a dot in `dependsOn` stands for. Throws `WriteRefused` if their order was rejected. */
-  #dependency(dot: Dot, { number, oldest = 0 }: Order, results: OrderResults): readonly Dot[] {
-    // A former leader may have given out the dot in a commit that failed.
+  #eventsOfDependency(dot: Dot, { number, oldest = 0 }: Order, results: OrderResults): readonly Dot[] {
+    // A former leader may have given out a real dot in a commit that failed. Nothing can depend on that event.
     if (!isProvisional(dot)) return this.#engine.clock.has(dot.actor, dot.n) ? [dot] : [];
-    const earlier = batchNumberOf(dot);
-    if (earlier < oldest || earlier >= number) return [];
-    const result = results.of(earlier);
+    const earlierNumber = batchNumberOf(dot);
+    // Only the orders from `oldest` up to the one before this order are sure to have a result.
+    if (earlierNumber < oldest || earlierNumber >= number) return [];
+    const result = results.of(earlierNumber);
     if (result === undefined || result.error !== undefined)
       throw new HearsayError('WriteRefused', 'The write depends on an earlier one that was rejected.');
     const final = results.finalOf(dot);
+    // If the edit has got no dot, the first event of each run stands for the earlier order.
     const own = final === undefined ? (result.runs ?? []).map(([actor, n]) => ({ actor, n })) : [final];
-    // If the order has skipped what another tab had done already, it is refused with that tab's write.
+    // The earlier order may have skipped what another tab had done already. This order then depends on that tab's write too.
     const hasSkipped = final === undefined || result.events?.includes(0) === true;
     return hasSkipped ? [...own, ...dotsOfRuns(result.earlier?.runs ?? [])] : own;
   }
 
-  /** Stores the note before its write can be uploaded. Returns false if it names an order whose dots are unknown. */
-  #note(note: NonNullable<Order['note']>, results: OrderResults): boolean {
-    let isKnown = true;
-    const named = renamed(note, (write) => {
-      const runs = typeof write === 'number' ? results.of(write)?.runs : write;
-      isKnown &&= runs !== undefined;
-      return runs ?? [];
-    });
-    // It fails only if the store does, and then so does the write.
-    if (isKnown) this.#host.context.notes.noteUndos([named]).catch(() => {});
-    return isKnown;
+  /** Returns the latest timestamp among the entries that these edits have written under `dots`. Additions do not count. */
+  #timeOf(edits: readonly Edit[], dots: Clock): number | undefined {
+    let latest: number | undefined;
+    for (const { path, isOwnOnly } of edits) {
+      if (isOwnOnly) continue;
+      for (const { actor, n, time } of this.#engine.read(path).entries)
+        if (dots.has(actor, n)) latest = Math.max(latest ?? 0, time);
+    }
+    return latest;
   }
 
-  #resultsOf(tab: string): OrderResults {
-    const results =
-      this.#results.get(tab) ?? new OrderResults(this.#engine.store, tab, () => this.#marks.get(tab) ?? 0);
-    this.#results.set(tab, results);
+  /** Writes an order that removes a prefix. Values that have arrived there since the tab made the order stay. */
+  #removeUnder({ number, shown }: Order, prefix: Path, values: ShownValues | undefined, demand: Demand): Written {
+    const host = this.#host;
+    const removals = removalsUnder(host, prefix);
+    // An operation id covers one batch, so an order that has one is not split.
+    const batchSize = demand.operationId === undefined ? SLICE_RECORDS : Number.POSITIVE_INFINITY;
+    const entriesAt = (path: Path): readonly Entry[] => this.#engine.read(path).entries;
+    const wasShown = (path: Path, entry: Entry): boolean => values === undefined || values.has(path, entry);
+    const wasShownWhole = ({ path }: Edit): boolean => entriesAt(path).every((entry) => wasShown(path, entry));
+    // The store removes so many records over several commits, so the result in this commit cannot hold their dots.
+    if (removals.length > Math.max(batchSize, BATCH_OPERATIONS_MAX) && removals.every(wasShownWhole))
+      return { writes: [host.removeUnder(prefix, demand)], result: { number } };
+    // Where "off" wins, a removal would also beat an element that the tab has never shown. So that removal is left out.
+    const mayRemove = ({ path }: Edit): boolean => {
+      if (!typeOf(path).endsWith('wins')) return true;
+      const shownEntries = entriesAt(path).filter((entry) => wasShown(path, entry));
+      return isPresent(path, shownEntries, 0);
+    };
+    const edits = removals.filter(mayRemove).map((edit) => values?.confine(edit) ?? edit);
+    // The records may have been evicted after a lost right, and an empty write would succeed. An edit that changes nothing
+    // makes the store check the right to one of those records.
+    const firstShownPath = shown?.paths?.[0];
+    if (edits.length === 0 && firstShownPath !== undefined) edits.push({ path: firstShownPath, decide: () => null });
+    const writes: Write[] = [];
+    // Even an order without edits makes one write, which waits for the order's quorum.
+    do {
+      const batch = edits.splice(0, batchSize);
+      const write = host.write(batch, demand);
+      writes.push(write);
+    } while (edits.length > 0);
+    return { writes, result: { number, runs: toRuns(writes.flatMap(({ dots }) => dots)) } };
+  }
+
+  // ---------------------------------------------------------------- marks and results
+
+  /** Returns a tab's results, which it reads from the store on first use. */
+  #loadResults(tab: string): OrderResults {
+    const loaded = this.#resultsByTab.get(tab);
+    if (loaded !== undefined) return loaded;
+    const results = new OrderResults(this.#engine.store, tab, () => this.#marks.get(tab) ?? 0);
+    this.#resultsByTab.set(tab, results);
     return results;
   }
 
-  /** Records the number of a tab's last applied order. */
+  /** Sets a tab's progress mark. Beyond `TABS_MAX` tabs, it forgets those that have not written for the longest time. */
   mark(tab: string, number: number): void {
     const marks = this.#marks;
-    // Move the mark to the end, so that the least recently active tabs come first.
+    // Removing the mark first moves it to the end, so that the least recently active tabs come first.
     marks.set(tab, undefined);
     marks.set(tab, number);
     const tabs = marks.names.filter((name) => !name.startsWith(' '));
-    for (const oldest of tabs.slice(0, -TABS_MAX)) this.forget(oldest);
+    for (const idleTab of tabs.slice(0, -TABS_MAX)) this.forget(idleTab);
   }
 
-  /** Removes a tab's mark. Its results go with the next order. */
+  /** Removes a tab's mark. The tab's stored results are deleted when the next order of any tab is recorded. */
   forget(tab: string): void {
     if (this.#marks.get(tab) !== undefined) this.#marks.set(tab, undefined);
-    this.#results.delete(tab);
+    this.#resultsByTab.delete(tab);
     this.#isSweepDue = true;
   }
 
+  /** Deletes the stored results of all tabs that have no mark. */
   #sweep(): void {
     const { store } = this.#engine;
     this.#isSweepDue = false;
