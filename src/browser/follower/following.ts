@@ -52,21 +52,33 @@ import {
 } from '../tabs/tabs.ts';
 import { positions } from '../../api/store/space/positions.ts';
 
+/** The overlay holds any number of writes, so the limits of one batch do not apply to it. */
 const WITHOUT_LIMITS = { operations: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
 
-interface Pending {
+/** The `Write` that the app holds for an order. It is created before the order's outcome is known. */
+interface OpenWrite {
   readonly write: Write;
-  readonly order: Order;
-  readonly edits: readonly Edit[];
-  readonly bytes: number;
-  /** The dots that the write had while this tab was the leader. */
-  readonly formerDots: readonly Dot[];
-  readonly done: (done: Done) => void;
-  /** Called if the leader has stored the order's note. */
-  noted?: () => void;
+  /** Wakes those who await `write`. Call it after `write.settle`. */
+  readonly wake: () => void;
 }
 
-interface Asked {
+/** A write of this tab that the leader has not answered. */
+interface Pending {
+  readonly write: Write;
+  /** What is sent to the leader, and sent again to each later leader. */
+  readonly order: Order;
+  /** What reads show of the write until the mirror has it. Empty if an earlier pending write has the same operation id. */
+  readonly edits: readonly Edit[];
+  /** The dots that the write had while this tab was the leader. Empty for a write that it made as a follower. */
+  readonly formerDots: readonly Dot[];
+  /** Gives the leader's answer to `write`. Called once, after the write has left `#pending`. */
+  readonly onAnswer: (answer: Done) => void;
+  /** Called if the leader has stored the order's undo note. */
+  onNoteStored?: () => void;
+}
+
+/** A call of a method in the leader that the leader has not answered. */
+interface PendingCall {
   readonly method: string;
   readonly values: readonly unknown[];
   readonly resolve: (value: unknown) => void;
@@ -78,6 +90,7 @@ export interface Source {
   entries(path: Path): readonly Entry[];
   scan(start: Path, end: Path, reverse: boolean): Iterable<readonly [Path, readonly Entry[]]>;
   readonly lists?: Lists | undefined;
+  /** The progress marks of all tabs. Set for the mirror. */
   readonly marks?: Pick<Marks, 'get'>;
   /** Set for the mirror. */
   readonly engine?: Engine;
@@ -87,32 +100,57 @@ export interface Source {
 export const NOTHING: Source = { entries: () => [], scan: () => [] };
 
 export class Following implements WritingHost, Successor {
+  /** This tab's random name. The leader keeps the tab's progress mark under it. */
   readonly #tab: string;
-  #source: Source = NOTHING;
+  /** Posts a message to whichever tab leads. The message is lost if no tab does. */
   readonly #send: (message: ToLeader) => void;
+  /** The options of a write that specifies none. */
   readonly #demand: Demand;
   readonly #context: SpaceContext;
-  /** The unanswered writes, by number, in order. */
-  #pending = new Map<number, Pending>();
-  readonly #numbers = new WeakMap<Write, number>();
-  readonly #asked = new Map<number, Asked>();
-  #outbox: Order[] = [];
-  /** While true, nothing is sent, because writes that this tab made as leader may have to go first. */
-  #isHeld = false;
-  #lastNumber = 0;
-  #lastId = 0;
-  #pendingBytes = 0;
-  /** The pending writes layered over the mirror. Built on first read. */
-  #overlay: Draft | null = null;
-  /** Those in the mirror. Loaded on first use. */
-  #loadedResults: OrderResults | undefined;
-  /** Set while reads still show the former dots of adopted writes. */
-  #rename: ((order: Order) => Order) | undefined;
-  readonly #drafting: Drafting;
-  #batch: Write | null = null;
-  #end: HearsayError | undefined;
-  /** As last reported by the leader. */
+  /** The number of members, as last reported by the leader. Null while it is unknown. */
   memberCount: number | null = null;
+
+  /** The data under the pending writes. */
+  #source: Source = NOTHING;
+  /** The source with the pending writes applied on top. Null when it is outdated, until the next read rebuilds it. */
+  #overlay: Draft | null = null;
+  /** The results of this tab's orders in the mirror. Undefined after each change of the source, until they are needed. */
+  #loadedResults: OrderResults | undefined;
+
+  /** Holds the edits of the running `batch()`, so that reads inside the batch show them. */
+  readonly #drafting: Drafting;
+  /** The `Write` of the running `batch()`, which all writes inside the batch return. Null outside a batch. */
+  #batch: Write | null = null;
+
+  /** The unanswered writes by the numbers of their orders, oldest first. */
+  #pending = new Map<number, Pending>();
+  /** The size of the paths and values in `#pending`. Above `PENDING_BYTES_MAX`, new writes throw `Overloaded`. */
+  #pendingBytes = 0;
+  /** The number of each write's order. An undo note names writes, and the leader knows only their numbers. */
+  readonly #orderNumbers = new WeakMap<Write, number>();
+  /** The number of this tab's latest write, as a follower or as the leader. */
+  #lastNumber = 0;
+  /** The pending orders that have not been sent yet. Those of one event loop turn travel in one message. */
+  #outbox: Order[] = [];
+  /** The callers of `flush`, who wait until `isBusy` is false. */
+  readonly #flushWaiters: (() => void)[] = [];
+
+  /** The unanswered calls, by id. */
+  readonly #calls = new Map<number, PendingCall>();
+  #lastCallId = 0;
+
+  /**
+   * True from `hold` to `release`, while this tab changes from leader to follower. No order is sent meanwhile, because the
+   * writes that the tab made as leader may have to go first.
+   */
+  #isHeld = false;
+  /**
+   * Set from `adopt` until the source changes. Reads still show the dots that the adopted writes had in this tab, so a new
+   * order may name those. This adds the provisional dots by which the next leader knows the same edits (kept-orders.ts).
+   */
+  #addProvisionalDots: ((order: Order) => Order) | undefined;
+  /** Set for good by `end`. All later writes and calls fail with it. */
+  #endError: HearsayError | undefined;
 
   /** `demand` is the default for writes that specify none. */
   constructor(tab: string, demand: Demand, context: SpaceContext, send: (message: ToLeader) => void) {
@@ -128,10 +166,12 @@ export class Following implements WritingHost, Successor {
     });
   }
 
+  /** Returns the first provisional dot of the next write. */
   #nextDot(): Dot {
     return provisionalDot(this.#tab, this.#lastNumber + 1);
   }
 
+  /** The source, as the base of an overlay. */
   get #base(): DraftBase {
     const source = this.#source;
     return {
@@ -144,39 +184,55 @@ export class Following implements WritingHost, Successor {
 
   // ---------------------------------------------------------------- reading
 
-  /** The mirror with the pending writes applied on top. */
+  /** What reads show outside a batch: the source with the pending writes applied on top. */
   get #seen(): Draft {
-    if (this.#overlay !== null) return this.#overlay;
-    const overlay = new Draft(this.#base, WITHOUT_LIMITS);
-    const mark = this.#mark;
-    for (const pending of this.#pending.values()) {
-      const isInSource =
-        this.#source.engine === undefined ? pending.formerDots.length > 0 : pending.order.number <= mark;
-      if (!isInSource) overlay.add(this.#asInLeader(pending), provisionalDot(this.#tab, pending.order.number));
-    }
-    return (this.#overlay = overlay);
+    this.#overlay ??= this.#buildOverlay();
+    return this.#overlay;
   }
 
-  /** Returns the edits as the leader will apply them, because the mirror may have changed since they were made. */
-  #asInLeader({ order: { what, shown, since = 0 }, edits }: Pending): readonly Edit[] {
+  #buildOverlay(): Draft {
+    const overlay = new Draft(this.#base, WITHOUT_LIMITS);
+    for (const pending of this.#pending.values()) {
+      if (this.#isInSource(pending)) continue;
+      overlay.add(this.#editsAsInLeader(pending), provisionalDot(this.#tab, pending.order.number));
+    }
+    return overlay;
+  }
+
+  /** Returns true if the source already reflects the write. The overlay would then apply an addition a second time. */
+  #isInSource({ order, formerDots }: Pending): boolean {
+    const isMirror = this.#source.engine !== undefined;
+    // The store that this tab had as leader shows the writes that got dots there, even those that never became durable.
+    return isMirror ? order.number <= this.#mark : formerDots.length > 0;
+  }
+
+  /**
+   * Returns a write's edits as the leader will apply them. Another tab's value may have reached the mirror since the write was
+   * made. The leader will keep that value (shown.ts), so the overlay must keep it too.
+   */
+  #editsAsInLeader({ order, edits }: Pending): readonly Edit[] {
+    const { what, shown, since = 0 } = order;
     const results = this.#results;
     if (shown === undefined || results === undefined) return edits;
     const values = new ShownValues(shown, since, results, this.#source.engine as Engine);
     const finalOf = (dot: Dot): Dot | undefined => (isProvisional(dot) ? results.finalOf(dot) : undefined);
     return edits.map((edit, index) => {
+      // A chunk of a document names the chunks that it replaces. The mirror may have those under their final dots by now.
       const intent = edit.replaces === undefined || 'removeUnder' in what ? undefined : what[index];
       return intent === undefined ? values.confine(edit) : editOf(withReplaced(intent, finalOf));
     });
   }
 
-  /** The number of this tab's last order that the mirror includes. */
+  /** The number of this tab's last order that the mirror includes. It is 0 without a mirror. */
   get #mark(): number {
     return this.#source.marks?.get(this.#tab) ?? 0;
   }
 
+  /** The results of this tab's orders that the mirror includes. Undefined without a mirror. */
   get #results(): OrderResults | undefined {
     const { engine } = this.#source;
-    return (this.#loadedResults ??= engine && new OrderResults(engine.store, this.#tab, () => this.#mark));
+    this.#loadedResults ??= engine && new OrderResults(engine.store, this.#tab, () => this.#mark);
+    return this.#loadedResults;
   }
 
   /** Returns an order's dots if the mirror has them. */
@@ -184,7 +240,8 @@ export class Following implements WritingHost, Successor {
     if (number > this.#mark) return undefined;
     const runs = this.#results?.of(number)?.runs;
     if (runs !== undefined) return dotsOfRuns(runs);
-    // This tab's last commit as leader may have succeeded after all.
+    // A leader stores no results for its own writes. If this tab's last commit as leader has succeeded after all, the mirror
+    // has the write under its former dots.
     const [first] = formerDots;
     return first && this.#source.engine?.clock.has(first.actor, first.n) ? formerDots : undefined;
   }
@@ -192,23 +249,29 @@ export class Following implements WritingHost, Successor {
   /** Called when the source's contents have changed, or to replace the source. */
   changed(source = this.#source): void {
     this.#source = source;
-    this.#loadedResults = this.#rename = undefined;
-    this.#uncover();
-    // Reads leave out an order from now on if the mirror has its result. The answer may take until the next leader.
+    this.#loadedResults = undefined;
+    this.#addProvisionalDots = undefined;
+    this.#discardOverlay();
+    // The overlay leaves out an order as soon as the mirror has the order's result. Live values must learn that now, because
+    // the answer may take until the next leader.
     for (const pending of this.#pending.values()) {
       const { number } = pending.order;
       if (number > this.#mark) break;
-      this.#withdraw(pending, this.#results?.of(number)?.error !== undefined);
+      const isRejected = this.#results?.of(number)?.error !== undefined;
+      this.#reportIfWithdrawn(pending, isRejected);
     }
   }
 
-  /** Tells live values of an order that may have changed nothing. An operation id may turn out to be a repeat. */
-  #withdraw({ order, edits }: Pending, isRejected: boolean): void {
+  /**
+   * Call when a write leaves the overlay. If the leader has rejected it, or has found that its operation id is a repeat, no
+   * record of the mirror changes. Live values would then go on showing the write, so they are told to read its records again.
+   */
+  #reportIfWithdrawn({ order, edits }: Pending, isRejected: boolean): void {
     if (isRejected || order.operationId) this.#context.observer?.withdrawn?.(edits);
   }
 
-  /** Discards the overlay, so that the next read rebuilds it. */
-  #uncover(): void {
+  /** Makes the next read rebuild the overlay. */
+  #discardOverlay(): void {
     this.#overlay?.end();
     this.#overlay = null;
   }
@@ -221,8 +284,10 @@ export class Following implements WritingHost, Successor {
     return (this.#drafting.draft ?? this.#seen).scan(start, end, reverse);
   }
 
+  /** A follower does not track whether its records have changed, so no read is reused. */
   readonly revision = undefined;
 
+  /** Returns the unanswered write that reads show under this provisional dot. */
   pendingWriteOf(dot: Dot): Write | undefined {
     return isProvisional(dot) ? this.#pending.get(batchNumberOf(dot))?.write : undefined;
   }
@@ -231,6 +296,7 @@ export class Following implements WritingHost, Successor {
     return this.#context.skipped;
   }
 
+  /** The edits that reads show although the source lacks them. */
   get unapplied(): readonly Edit[] {
     return this.#seen.edits;
   }
@@ -249,85 +315,108 @@ export class Following implements WritingHost, Successor {
   // ---------------------------------------------------------------- writing
 
   write(edits: readonly Edit[], demand: Demand = this.#demand): Write {
-    if (this.#batch === null) return this.#order(edits, edits.map(intentOf), demand);
+    if (this.#batch === null) return this.#placeOrder(edits, edits.map(intentOf), demand);
     this.#drafting.add(edits);
     return this.#batch;
   }
 
   removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
     const edits = this.#context.skipped.removalsUnder(this, prefix);
+    // The order of a large removal names only the prefix. Inside a batch, every removal must list its records.
     const isListed = this.#batch !== null || edits.length <= LISTED_REMOVALS_MAX;
-    return isListed ? this.write(edits, demand) : this.#order(edits, { removeUnder: prefix }, demand);
+    return isListed ? this.write(edits, demand) : this.#placeOrder(edits, { removeUnder: prefix }, demand);
   }
 
   batch(compose: () => unknown, demand: Demand = this.#demand): Write {
     if (this.#batch !== null) {
+      // A nested batch is part of the outer one.
       this.#drafting.compose(compose);
       return this.#batch;
     }
-    let settle = (): void => {};
-    const write = new Write(this.#replicate, new Promise((resolve) => (settle = resolve)));
-    this.#batch = write;
+    // The writes inside `compose` return the batch's `Write`, so that must exist before the batch has an order.
+    const opened = this.#openWrite();
+    this.#batch = opened.write;
     try {
       const edits = this.#drafting.compose(compose);
       this.#batch = null;
-      return this.#order(edits, edits.map(intentOf), demand, write, settle);
+      return this.#placeOrder(edits, edits.map(intentOf), demand, opened);
     } catch (error) {
       this.#context.skipped.clear();
-      fail(write, error as HearsayError);
-      settle();
+      // The app may be awaiting a write from inside the batch.
+      fail(opened.write, error as HearsayError);
+      opened.wake();
       throw error;
     } finally {
       this.#batch = null;
     }
   }
 
-  #order(edits: readonly Edit[], what: Order['what'], demand: Demand, existing?: Write, settled?: () => void): Write {
-    if (this.#end !== undefined) throw this.#end;
+  #openWrite(): OpenWrite {
+    let wake = (): void => {};
+    const settled = new Promise<void>((resolve) => {
+      wake = resolve;
+    });
+    return { write: new Write(this.#replicate, settled), wake };
+  }
+
+  /**
+   * Makes a write pending, shows it to reads, and queues its order for the leader. `what` is the form of `edits` that can be
+   * sent. A batch passes the `Write` that it has `opened`. If this throws, the write has no effect.
+   */
+  #placeOrder(edits: readonly Edit[], what: Order['what'], demand: Demand, opened?: OpenWrite): Write {
+    if (this.#endError !== undefined) throw this.#endError;
     const { w, timeoutMs, operationId, reliesOn, signal } = this.#context.skipped.takeInto(demand);
     signal?.throwIfAborted();
+    // This throws if `w` is invalid, or asks for more members than there are.
     if (w !== undefined) requiredCount(w, this.memberCount, 'w');
     if (this.#pendingBytes > PENDING_BYTES_MAX) {
       const text = `${this.#pendingBytes} bytes of writes are not durable yet. Await some before writing more.`;
       throw new HearsayError('Overloaded', text, { pendingBytes: this.#pendingBytes, limit: PENDING_BYTES_MAX });
     }
-    const seen = this.#isRepeated(demand) ? [] : edits;
+    // The leader applies an operation only once, so reads must not show it twice.
+    const visibleEdits = this.#hasPendingOperation(demand.operationId) ? [] : edits;
+    // Until the mirror has loaded, reads come from the store that this tab had as leader.
     const engine = this.#source.engine ?? this.#context.observed?.engine;
     const shown = engine && ('removeUnder' in what ? shownUnder(engine, what.removeUnder) : shownAt(engine, edits));
     const number = this.nextNumber();
     const oldest = this.#pending.keys().next().value ?? number;
+    // `shown` includes the orders that were answered, and those that the mirror has before their answer.
     const since = Math.max(oldest, this.#mark + 1);
-    const made: Order = { number, what, w, timeoutMs, operationId, reliesOn, oldest, shown, since };
-    const order = this.#rename?.(made) ?? made;
-    const write = this.#take(order, seen, signal, undefined, existing, settled);
-    this.#overlay?.add(seen, provisionalDot(this.#tab, number));
+    const plain: Order = { number, what, w, timeoutMs, operationId, reliesOn, oldest, shown, since };
+    const order = this.#addProvisionalDots?.(plain) ?? plain;
+    const write = this.#addPending(order, visibleEdits, signal, undefined, opened);
+    this.#overlay?.add(visibleEdits, provisionalDot(this.#tab, number));
     if (this.#outbox.length === 0) soon(() => this.sendOutbox());
     this.#outbox.push(order);
     return write;
   }
 
-  /** Returns true if a pending write has the same operation id. Such an operation is applied only once. */
-  #isRepeated({ operationId }: Demand): boolean {
+  #hasPendingOperation(operationId: string | undefined): boolean {
     if (operationId === undefined) return false;
     for (const { order } of this.#pending.values()) if (order.operationId === operationId) return true;
     return false;
   }
 
-  /** Numbers this tab's writes, whichever tab applies them. The numbers strictly increase. */
-  readonly nextNumber = (): number => ++this.#lastNumber;
+  /** Takes the number for a new write of this tab, whichever tab applies it. The numbers strictly increase. */
+  readonly nextNumber = (): number => {
+    this.#lastNumber++;
+    return this.#lastNumber;
+  };
 
-  #take(
+  /**
+   * Adds an order to `#pending`, and returns the `Write` that settles with the leader's answer. `former` is the `Write` that
+   * the app got for the same order while this tab was the leader.
+   */
+  #addPending(
     order: Order,
     edits: readonly Edit[],
     signal: AbortSignal | undefined,
     former: Write | undefined,
-    existing?: Write,
-    settled?: () => void,
+    { write, wake }: OpenWrite = this.#openWrite(),
   ): Write {
     const { number, what, w } = order;
-    const [formerDots, formerEarlier] = [former?.dots ?? [], former && earlierOf([former])];
-    let settle = settled ?? ((): void => {});
-    const write = existing ?? new Write(this.#replicate, new Promise((resolve) => (settle = resolve)));
+    const formerDots = former?.dots ?? [];
+    const formerEarlier = former && earlierOf([former]);
     const names = new OrderNames(this.#tab, number, edits.length, {
       dots: () => this.#dotsOf(number, formerDots),
       time: () => this.#results?.of(number)?.time,
@@ -335,41 +424,50 @@ export class Following implements WritingHost, Successor {
     write.names = names;
     const bytes = sizeOf(what);
     this.#pendingBytes += bytes;
-    let isOver = false;
-    const over = (notify: () => void): void => {
-      if (isOver) return;
-      isOver = true;
-      notify();
-      settle();
+
+    // The app's wait ends with the leader's answer or with an abort, whichever comes first.
+    let wait: 'waiting' | 'aborted' | 'answered' = 'waiting';
+    // An abort ends only the app's wait. The order stays pending, and the leader still applies it.
+    const onAbort = (): void => {
+      if (wait !== 'waiting') return;
+      wait = 'aborted';
+      write.settle(DURABLE, []);
+      write.waitingFor(Promise.reject(signal?.reason));
+      wake();
     };
-    const done = (answer: Done): void => {
+    const onAnswer = (answer: Done): void => {
       this.#pendingBytes -= bytes;
-      signal?.removeEventListener('abort', leave);
+      signal?.removeEventListener('abort', onAbort);
       names.settle('dots' in answer ? answer.dots : undefined);
-      over(() => {
-        if ('isRepeated' in answer) {
-          this.#settleDurable(write, this.#dotsOf(number, formerDots), { ...order, signal }, formerEarlier);
-          return;
-        }
+      if (wait !== 'waiting') return;
+      wait = 'answered';
+      if ('isRepeated' in answer) {
+        // The leader does not know the order's dots, but the mirror may.
+        this.#settleDurable(write, this.#dotsOf(number, formerDots), { ...order, signal }, formerEarlier);
+      } else {
         if ('dots' in answer) write.replicatingBy(this.#replicateWith(answer.earlier));
         settleBy(write, answer, w !== undefined);
-      });
+      }
+      wake();
     };
-    // On abort, stop waiting for replication. The write itself continues.
-    const leave = (): void => over(() => void write.settle(DURABLE, []).waitingFor(Promise.reject(signal?.reason)));
-    if (w !== undefined) signal?.addEventListener('abort', leave);
-    this.#pending.set(number, { write, order, edits, bytes, formerDots, done });
-    this.#numbers.set(write, number);
+    // Only the wait for a quorum can be aborted.
+    if (w !== undefined) signal?.addEventListener('abort', onAbort);
+    this.#pending.set(number, { write, order, edits, formerDots, onAnswer });
+    this.#orderNumbers.set(write, number);
     return write;
   }
 
-  /** Adds the note to the order of its write, which is still in the outbox. Does nothing for a write as leader. */
+  /**
+   * Adds the note of an undo to the order of the undo's write, which is still in the outbox. `stored` is called if the leader
+   * stores the note. Does nothing if the write is not pending here, as for a write that this tab makes as leader.
+   */
   attachUndoNote(note: UndoLineage<Write>, stored: () => void): void {
-    const pendingOf = (write: Write): Pending | undefined => this.#pending.get(this.#numbers.get(write) ?? 0);
+    const pendingOf = (write: Write): Pending | undefined => this.#pending.get(this.#orderNumbers.get(write) ?? 0);
     const pending = pendingOf(note.runs);
     if (pending === undefined) return;
+    // A pending write may have no dots yet, so the note names it by the number of its order.
     pending.order.note = renamed(note, (write) => pendingOf(write)?.order.number ?? runsOf(write));
-    pending.noted = stored;
+    pending.onNoteStored = stored;
   }
 
   /** Sends the writes of this event loop turn without waiting for the turn to end. */
@@ -385,6 +483,7 @@ export class Following implements WritingHost, Successor {
     return Array.from(this.#pending.values(), ({ order }) => order);
   }
 
+  /** True while a write is unanswered, or while writes from this tab's time as leader may still be adopted. */
   get isBusy(): boolean {
     return this.#pending.size > 0 || this.#isHeld;
   }
@@ -394,8 +493,6 @@ export class Following implements WritingHost, Successor {
     while (this.isBusy) await new Promise<void>((resolve) => this.#flushWaiters.push(resolve));
   }
 
-  readonly #flushWaiters: (() => void)[] = [];
-
   // ---------------------------------------------------------------- writes made while this tab was the leader
 
   /** Holds back new writes until `release`. Writes adopted in the meantime are sent before them. */
@@ -403,45 +500,50 @@ export class Following implements WritingHost, Successor {
     this.#isHeld = true;
   }
 
+  /**
+   * Makes the `kept` writes pending, which this tab made as leader and could not make durable. They go before the writes
+   * that it has made since `hold`. Returns the `Write` that settles in place of each.
+   */
   adopt(kept: readonly Kept[]): ReadonlyMap<Kept, Write> {
+    // A map keeps the order of insertion, so the later writes are taken out and added again.
     const later = this.#pending;
     this.#pending = new Map();
-    this.#uncover();
-    const writes = new Map<Kept, Write>();
+    this.#discardOverlay();
+    const replacements = new Map<Kept, Write>();
     const laterOrders = Array.from(later.values(), ({ order }) => order);
     for (const [index, order] of withKept(this.#tab, kept, laterOrders).entries()) {
-      const one = kept[index];
-      if (one === undefined) {
+      const keptWrite = kept[index];
+      if (keptWrite === undefined) {
+        // This is a later write. `withKept` has adapted its order to the kept writes before it.
         this.#pending.set(order.number, { ...(later.get(order.number) as Pending), order });
         continue;
       }
-      const { what, demand, shown, write: former } = one;
+      const { what, demand, shown, write: former } = keptWrite;
       const edits = 'removeUnder' in what ? (shown?.paths ?? []).map(removalOf) : what;
-      const write = this.#take(order, edits, demand.signal, former);
+      const write = this.#addPending(order, edits, demand.signal, former);
+      // The app still holds the former `Write`, which must tell under which dots reads show it from now on.
       if (former !== undefined) former.names = write.names;
-      writes.set(one, write);
+      replacements.set(keptWrite, write);
     }
-    this.#rename = renaming(this.#tab, kept);
-    this.#uncover();
-    return writes;
+    this.#addProvisionalDots = renaming(this.#tab, kept);
+    this.#discardOverlay();
+    return replacements;
   }
 
+  /** Ends `hold`, and sends all that is unanswered. */
   release(): void {
     this.#isHeld = false;
     this.repeat();
-    this.#wakeFlushed();
+    this.#wakeFlushWaitersIfIdle();
   }
 
+  /** Returns a replacement for a write that this tab has made durable as leader. Its quorum is awaited at the next leader. */
   standIn({ what, demand, write }: Kept): Write {
     const dots = write?.dots ?? [];
     // A large removal has no dots until it is complete.
-    const isKnown = dots.length > 0 || !('removeUnder' in what);
-    return this.#settleDurable(
-      new Write(this.#replicate),
-      isKnown ? dots : undefined,
-      demand,
-      write && earlierOf([write]),
-    );
+    const areDotsKnown = dots.length > 0 || !('removeUnder' in what);
+    const earlier = write && earlierOf([write]);
+    return this.#settleDurable(new Write(this.#replicate), areDotsKnown ? dots : undefined, demand, earlier);
   }
 
   /** Settles a write that an earlier leader has made durable. If its dots are unknown, no quorum can confirm it. */
@@ -454,77 +556,88 @@ export class Following implements WritingHost, Successor {
     const replicate: Replicate =
       dots === undefined ? () => Promise.reject(unknownCopies()) : this.#replicateWith(earlier);
     write.settle(DURABLE, dots ?? [], replicate);
-    return w === undefined ? write : write.waitingFor(replicate(dots ?? [], { copies: w, timeoutMs, signal }));
+    if (w !== undefined) write.waitingFor(replicate(dots ?? [], { copies: w, timeoutMs, signal }));
+    return write;
   }
 
-  /** `earlier` are the events that the write relies on. */
+  /** Returns a function that asks the leader to await a write's quorum. `earlier` are the events that the write relies on. */
   #replicateWith(earlier: Earlier | undefined): Replicate {
     return (dots, { signal, ...options }) =>
       until(signal, this.ask('replicate', dots, options, earlier) as ReturnType<Replicate>);
   }
 
+  /** Awaits the quorum of a write that relies on no earlier events. */
   readonly #replicate = this.#replicateWith(undefined);
 
   // ---------------------------------------------------------------- the leader
 
-  /** Calls a method on the leader and resolves to its result. */
+  /** Calls a method on the leader and resolves to its result. Each new leader gets the call again until one answers. */
   ask(method: string, ...values: readonly unknown[]): Promise<unknown> {
-    if (this.#end !== undefined) return Promise.reject(this.#end);
-    const id = ++this.#lastId;
+    if (this.#endError !== undefined) return Promise.reject(this.#endError);
+    this.#lastCallId++;
+    const id = this.#lastCallId;
     try {
-      this.#send({ tab: this.#tab, type: questionTypeOf(method), question: { id, method, values } });
+      this.#sendCall(id, method, values);
     } catch (error) {
       const text = `Cannot copy the arguments of ${method}() to the leader tab: ${(error as Error).message}`;
       return Promise.reject(new HearsayError('InvalidOption', text, {}, error));
     }
-    return new Promise((resolve, reject) => this.#asked.set(id, { method, values, resolve, reject }));
+    return new Promise((resolve, reject) => this.#calls.set(id, { method, values, resolve, reject }));
   }
 
+  #sendCall(id: number, method: string, values: readonly unknown[]): void {
+    this.#send({ tab: this.#tab, type: questionTypeOf(method), question: { id, method, values } });
+  }
+
+  /** Handles the leader's answers to this tab's orders and calls. Ignores all other messages. */
   received(message: FromLeader): void {
     if (message.type === 'done' && message.tab === this.#tab) {
-      for (const done of message.done) this.#done(done);
+      for (const answer of message.done) this.#finishOrder(answer);
     }
     if (message.type === 'answer' && message.tab === this.#tab) {
-      const asked = this.#asked.get(message.id);
-      this.#asked.delete(message.id);
-      if (message.error === undefined) asked?.resolve(message.value);
-      else asked?.reject(errorOf(message.error));
+      const call = this.#calls.get(message.id);
+      this.#calls.delete(message.id);
+      if (message.error === undefined) call?.resolve(message.value);
+      else call?.reject(errorOf(message.error));
     }
   }
 
-  #done(done: Done): void {
-    const pending = this.#pending.get(done.number);
+  #finishOrder(answer: Done): void {
+    const pending = this.#pending.get(answer.number);
+    // An order that was sent twice can be answered twice.
     if (pending === undefined) return;
-    this.#pending.delete(done.number);
-    this.#uncover();
-    if ('dots' in done && done.isNoted === true) pending.noted?.();
-    pending.done(done);
-    this.#withdraw(pending, 'error' in done);
-    this.#wakeFlushed();
+    this.#pending.delete(answer.number);
+    this.#discardOverlay();
+    if ('dots' in answer && answer.isNoted === true) pending.onNoteStored?.();
+    pending.onAnswer(answer);
+    this.#reportIfWithdrawn(pending, 'error' in answer);
+    this.#wakeFlushWaitersIfIdle();
   }
 
-  #wakeFlushed(): void {
-    if (!this.isBusy) for (const resolve of this.#flushWaiters.splice(0)) resolve();
+  #wakeFlushWaitersIfIdle(): void {
+    if (this.isBusy) return;
+    const waiters = this.#flushWaiters.splice(0);
+    for (const wake of waiters) wake();
   }
 
-  /** Resends everything unanswered, after the leader has changed. */
+  /** Resends everything unanswered, after the leader has changed. During a `hold`, it leaves that to `release`. */
   repeat(): void {
     if (this.#isHeld) return;
+    // The orders in the outbox are pending too, so they go with the others.
     this.#outbox = [];
     const { orders } = this;
     if (orders.length > 0) this.#send({ tab: this.#tab, type: 'orders', orders });
-    for (const [id, { method, values }] of this.#asked)
-      this.#send({ tab: this.#tab, type: questionTypeOf(method), question: { id, method, values } });
+    for (const [id, { method, values }] of this.#calls) this.#sendCall(id, method, values);
   }
 
   /** Fails all pending writes and calls, because no answer will arrive. */
   end(error: HearsayError): void {
-    this.#end = error;
+    this.#endError = error;
     this.#isHeld = false;
-    for (const number of this.#pending.keys()) this.#done({ number, error });
-    for (const { reject } of this.#asked.values()) reject(error);
-    this.#asked.clear();
-    this.#wakeFlushed();
+    for (const number of this.#pending.keys()) this.#finishOrder({ number, error });
+    for (const { reject } of this.#calls.values()) reject(error);
+    this.#calls.clear();
+    this.#wakeFlushWaitersIfIdle();
   }
 }
 
@@ -537,13 +650,15 @@ export async function until<Answer>(signal: AbortSignal | undefined, answer: Pro
   check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
   if (signal === undefined) return answer;
   signal.throwIfAborted();
-  let leave = (): void => {};
-  const left = new Promise<never>((_, reject) =>
-    signal.addEventListener('abort', (leave = () => reject(signal.reason))),
-  );
-  return Promise.race([answer, left]).finally(() => signal.removeEventListener('abort', leave));
+  let onAbort = (): void => {};
+  const aborted = new Promise<never>((_, reject) => {
+    onAbort = () => reject(signal.reason);
+    signal.addEventListener('abort', onAbort);
+  });
+  return Promise.race([answer, aborted]).finally(() => signal.removeEventListener('abort', onAbort));
 }
 
+/** Returns the size of an order's paths and values. */
 function sizeOf(what: Order['what']): number {
   if ('removeUnder' in what) return what.removeUnder.length;
   return what.reduce(
@@ -552,22 +667,27 @@ function sizeOf(what: Order['what']): number {
   );
 }
 
-function settleBy(write: Write, done: Exclude<Done, { isRepeated: true }>, isReplicated: boolean): void {
-  if ('error' in done) {
-    const error = errorOf(done.error);
-    const refused = fail(write, error);
-    // The write was visible in this tab until now. Warn if the caller did not await it.
-    return soon(() => refused.unawaitedCount > 0 && console.warn('A write was rejected:', error));
+/** Settles a write by the leader's answer. With `hasQuorum`, the leader has awaited a quorum, and the receipt names its members. */
+function settleBy(write: Write, answer: Exclude<Done, { isRepeated: true }>, hasQuorum: boolean): void {
+  if ('error' in answer) {
+    const error = errorOf(answer.error);
+    const commit = fail(write, error);
+    // The write was visible in this tab until now. If the app has not awaited it, only this warning says why it has vanished.
+    soon(() => {
+      if (commit.unawaitedCount > 0) console.warn('A write was rejected:', error);
+    });
+    return;
   }
-  write.settle(DURABLE, done.dots);
-  if (isReplicated) write.waitingFor(Promise.resolve({ acknowledged: done.acknowledged, missing: [] }));
+  write.settle(DURABLE, answer.dots);
+  if (hasQuorum) write.waitingFor(Promise.resolve({ acknowledged: answer.acknowledged, missing: [] }));
 }
 
+/** Makes `write` reject with `error`. Returns the failed commit, which counts whether the write is awaited. */
 function fail(write: Write, error: HearsayError): Commit {
-  const never = new Commit();
-  never.fail(error);
-  write.settle(never, []);
-  return never;
+  const commit = new Commit();
+  commit.fail(error);
+  write.settle(commit, []);
+  return commit;
 }
 
 const unknownCopies = (): HearsayError =>
