@@ -51,7 +51,9 @@ interface Generation {
   readonly number: number;
   /** Whether the generation's flag is on. Only open generations count for the amount, and can be taken from. */
   isOpen: boolean;
-  /** Whether a holder has written the line that allows takes without a share. */
+  /** The sum of the lines that allow takes without a share. Several holders may have written one. */
+  allowances: bigint;
+  /** Whether `allowances` is positive. */
   allowsShortfall: boolean;
   /** All additions less all takes, which is also the sum of `balances`. It can be negative. */
   total: bigint;
@@ -173,6 +175,7 @@ export class Ledger {
     const generation: Generation = {
       number,
       isOpen: false,
+      allowances: 0n,
       allowsShortfall: false,
       total: 0n,
       balances: new Map(),
@@ -520,7 +523,10 @@ function sumNamesOf(line: Line): string[] {
 function enterGrowth(generation: Generation, line: Line, growth: bigint): void {
   const { balances, paid } = generation;
   const { writer, sign, other } = line;
-  if (isAllowance(line)) generation.allowsShortfall = growth > 0n;
+  if (isAllowance(line)) {
+    generation.allowances += growth;
+    generation.allowsShortfall = generation.allowances > 0n;
+  }
   switch (sign) {
     case '+': // The writer has added to its own share, or to that of `other`.
       generation.total += growth;

@@ -1,5 +1,7 @@
 /** A stock on in-memory replicas: shares, deletes, and how it reads among other data. */
 import { describe, expect, test } from 'vitest';
+import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
+import { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import { Replica } from '../../../crdts/replica.ts';
 import { actorOf, codeOf } from '../../support/arbitraries.ts';
 
@@ -87,4 +89,17 @@ test.each([1, 2, 3, 4])('a shortfall of %i in one open generation lowers the sha
   }
   sync();
   expect([atB.get(), atB.shortfall]).toEqual([0, Math.max(sold - 3, 0)]);
+});
+
+test("a cached ledger allows a shortfall as long as any holder's allowance stands", () => {
+  const ledger = new Ledger({ scan: () => [] }, typed(keyPrefix('teapot'), 'map'));
+  const dot = { actor: actorOf(1), n: 1 };
+  // Neither holder has seen the other's allowance.
+  const [ofMember, ofDevice] = [ledger.allowShortfall('a'), ledger.allowShortfall('b')];
+  for (const { path, decide } of [...ofMember, ...ofDevice])
+    ledger.update(path, [{ ...dot, time: 1, ...decide([], dot)! }]);
+  ledger.update(ofDevice.at(-1)!.path, []);
+  expect(ledger.allowsShortfall).toBe(true);
+  ledger.update(ofMember.at(-1)!.path, []);
+  expect(ledger.allowsShortfall).toBe(false);
 });
