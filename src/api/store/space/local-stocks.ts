@@ -93,6 +93,8 @@ export class LocalStocks implements SpaceStocks {
     signal?.throwIfAborted();
     for (const { map } of needs) this.#parts.checkWritable(map);
     if (isRepeated()) return true;
+    // The keeper times a caller out by its wants, so it would keep one without any for ever.
+    if (needs.length === 0) return false;
     this.#node.checkRoom();
     this.writer();
     this.#node.change((replica, at) =>
