@@ -7,7 +7,8 @@
  *     any other      the source's dots, and what was written. The same dots are not copied again, so a later write or
  *                    delete in the target stays. Newer dots replace the target's value only if that is still the copy
  *
- * A counter's receipt stays. The others expire, after which any difference is a conflict.
+ * A counter's receipt stays. Any other stays while the source has the record, because an interrupted move may be resumed at any
+ * time. It expires `RECEIPT_MS` after the record has left the source, and any difference is then a conflict.
  *
  * A copy keeps its rank (crdts/causality/timestamp.ts). A default gives way to any value on the other side, without a conflict.
  */
@@ -128,7 +129,7 @@ function valuePlan(
   // A receipt may have arrived before the copy, from a holder that is now down.
   if (receipt?.[0] === dots) return { edits: [], isCopied: isUntouched, needsAllHolders: !isUntouched };
 
-  const expires = Math.min(nowMs + RECEIPT_MS, expiryOf(versions) || Number.POSITIVE_INFINITY);
+  const expires = expiryOf(versions);
   const copy = (added: readonly Entry[], keepsCurrent: boolean): Plan => {
     // The winner is written last, and so wins again.
     const edits = added.toReversed().map((entry, i) => versionEdit(targetPath, entry, keepsCurrent || i > 0));
@@ -163,6 +164,18 @@ function valuePlan(
   const isReplaceable = receipt !== undefined && isUntouched && first.time >= receipt[2];
   if (isSameFile || isReplaceable || options.prefer === 'source') return copy(versions, false);
   return options.prefer === 'target' ? { edits: [], isCopied: false, needsAllHolders: false } : null;
+}
+
+/** Returns the edits that let the receipt expire. Call it once a quorum of the source has the record's delete. */
+export function expireReceipt({ path, targetPath, entries }: SourceRecord, read: Read, nowMs: number): Edit[] {
+  if (typeOf(path) === 'counter') return [];
+  const receiptPath = receiptPathOf(path, targetPath);
+  const stored = read(receiptPath);
+  const receipt = registerValue(stored, nowMs) as Receipt | undefined;
+  // A receipt of other dots may belong to another holder's move, which has yet to delete them.
+  if (receipt?.[0] !== dotsOf(entries)) return [];
+  const [expires, latestMs] = [expiryOf(stored), nowMs + RECEIPT_MS];
+  return expires === 0 || expires > latestMs ? [setRegister(receiptPath, [...receipt], latestMs)] : [];
 }
 
 const isDefault = (entry: Entry | undefined): boolean => entry !== undefined && rankOf(entry.time) === DEFAULT;

@@ -4,6 +4,7 @@
  *
  *     read the source at a quorum ─▶ copy the files ─▶ write the copies and their receipts (move-plan.ts) in one batch
  *                                 ─▶ wait for a quorum of the target ─▶ delete the records that are still as they were read
+ *                                 ─▶ wait for a quorum of the source ─▶ let their receipts expire
  *
  * Invariants: a delete removes only dots that were copied, or that the caller chose to drop. A write that this member has
  * not seen is concurrent with the delete, and survives for a later move.
@@ -38,7 +39,7 @@ import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import { isFileItem } from '../../core/replica/data/exported-item.ts';
 import { DeadlineMoves } from './move-deadlines.ts';
-import { type ConflictOptions, dotsOf, type Plan, planOf, type SourceRecord } from './move-plan.ts';
+import { type ConflictOptions, dotsOf, expireReceipt, type Plan, planOf, type SourceRecord } from './move-plan.ts';
 import { type StockHosts, StockMove, withAllShares } from './move-stocks.ts';
 
 /** One of the two spaces. file-transfer.ts has the contracts of the methods. */
@@ -117,6 +118,8 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   const moved = await step.deleteUnchanged(copied);
   deadlines.end();
   await source.replicated(quorum);
+  const expiries = moved.flatMap((record) => expireReceipt(record, (path) => target.records.entries(path), Date.now()));
+  if (expiries.length > 0) await target.node.write(expiries);
   return {
     moved: moved.length + stockCount,
     files: moved.filter(({ file }) => file !== undefined).length,

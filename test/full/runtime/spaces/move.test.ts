@@ -1,7 +1,8 @@
 /** Moving a prefix of the default space into a named space: everything arrives, once, whatever interrupts it. */
 import { describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
-import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
+import { expiryOf } from '../../../../crdts/records/record.ts';
 import { Client, type MoveOptions } from '../../../../src/api/client/index.ts';
 import { transferOf } from '../../../../src/api/http/data/transfer.ts';
 import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
@@ -9,12 +10,14 @@ import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
+import { MOVE_NOTES } from '../../../../src/core/replica/data/expiry.ts';
 import type { ExportedItem, Store } from '../../../../src/index.ts';
+import { RECEIPT_MS } from '../../../../src/runtime/backup/move-plan.ts';
 import { collect } from '../../../support/collect.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, digested, digestOf, digestOfBlob } from '../../../support/files.ts';
 import { holdersOf, openCluster } from '../../../support/spaces.ts';
-import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
+import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -99,6 +102,28 @@ test('a move that fails before any one of its writes can be repeated', async () 
     expect([...store.keys('t/')]).toEqual([]);
     if (isDone) return expect(failAt).toBeGreaterThan(7);
   }
+});
+
+test('a move that is resumed after 30 days brings back nothing, and its receipts then expire', async () => {
+  const store = await openOne();
+  await store.register('t/title').set('Kitchen');
+  await store.set('t/tags').add('red');
+  await store.register('t/kept').set(1);
+  const space = await spaceOf(store);
+  const scan = (prefix: string) => [...transferOf(space).records.scan(prefix, endOfPrefix(prefix))];
+  vi.spyOn(transferOf(space), 'replicated').mockRejectedValueOnce(new Error('killed'));
+  await expect(move(store)).rejects.toThrow();
+  for (const key of ['title', 'tags']) await space.delete(key);
+  // A tombstone would make the record a conflict.
+  await until(() => scan(keyPrefix('title')).length + scan(keyPrefix('tags')).length === 0);
+
+  const now = Date.now.bind(Date);
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + RECEIPT_MS + HOUR.ttlMs);
+  later(() => clock.mockRestore());
+  expect(await move(store)).toMatchObject({ moved: 3, leftCount: 0 });
+  expect([...space.keys(), ...store.keys()]).toEqual(['kept']);
+  const daysLeft = scan(`${MOVE_NOTES}r`).map(([, entries]) => Math.round((expiryOf(entries) - Date.now()) / 864e5));
+  expect(daysLeft).toEqual([30, 30, 30]);
 });
 
 test('writes to both sides between the copy and the delete are all kept', async () => {
