@@ -16,20 +16,27 @@ export interface MoveOptions extends NodeOptions {
   readonly keepPrefix?: boolean;
   readonly prefer?: 'source' | 'target';
   readonly addCounters?: boolean;
+  readonly skipRules?: boolean;
   /** ms */
   readonly timeout?: number;
 }
 
 export async function move(options: MoveOptions): Promise<void> {
-  const { json, prefix, to, keepPrefix, prefer, addCounters, timeout } = options;
+  const { json, prefix, to, keepPrefix, prefer, addCounters, skipRules, timeout } = options;
   // It usually comes from an unset shell variable.
   if (prefix === '') throw usageFailure('--prefix is empty.', 'Pass the prefix of the keys to move, such as team:7/.');
   const client = connect(options);
   using progress = new Progress('move', 'records');
   const settings = { prefix, to, keepsPrefix: keepPrefix, prefer, addsCounters: addCounters, timeoutMs: timeout };
-  const result = await client.spaces
-    .move({ ...settings, onProgress: ({ moved }) => progress.show(moved) })
-    .catch((error: unknown) => Promise.reject(interrupted(error)));
+  const attempt = (stopsAtRules: true | undefined): Promise<MoveResult> =>
+    client.spaces.move({ ...settings, stopsAtRules, onProgress: ({ moved }) => progress.show(moved) });
+  const result = await attempt(skipRules ? undefined : true)
+    .catch((error: unknown) => {
+      if (!failureOf(error).message.includes("unknown field 'stopsAtRules'")) throw error;
+      note('The member is of an earlier release. If it has write rules, they do not judge the moved records.');
+      return attempt(undefined);
+    })
+    .catch((error: unknown) => Promise.reject(withHint(error)));
   progress.end();
   if (result.leftCount > 0 || result.isStillWritten) process.exitCode = EXIT.failed;
   if (json) return await printJson({ prefix, to, ...result });
@@ -39,8 +46,12 @@ export async function move(options: MoveOptions): Promise<void> {
 /** The errors after which the same command may succeed. */
 const PASSING = ['QuorumNotReached', 'OutcomeUnknown', 'SpaceUnavailable', 'Overloaded', 'Closing', 'Unreachable'];
 
-function interrupted(error: unknown): unknown {
+function withHint(error: unknown): unknown {
   const { code, message, exitCode } = failureOf(error);
+  if (code === 'WriteRefused') {
+    const hint = 'Check that the data under the prefix may be in the space. Then add --skip-rules.';
+    return new Failure(exitCode, code, message, { hint, cause: error });
+  }
   if (!PASSING.includes(code)) return error;
   const hint =
     'Nothing is lost. Run the command again when the members are up (see: hearsay status). Counters and stocks need all holders of the space.';

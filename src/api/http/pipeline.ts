@@ -125,6 +125,7 @@ export class Pipeline {
       appServers: parts.appServers,
       userTokens,
       oidc: parts.oidc,
+      hasRules: parts.hasRules,
       spaces,
       isClosing: () => this.#isClosing,
     };

@@ -152,6 +152,8 @@ export interface Context {
   readonly oidc: Pick<OidcExchange, 'exchange' | 'status'> | undefined;
   /** The app's server functions. */
   readonly functions?: ServerFunctions | undefined;
+  /** Whether the store has write rules. */
+  readonly hasRules: boolean;
   /** Returns undefined on a leaf. */
   readonly spaces: () => ApiSpaces | undefined;
   /** Returns true if the node is closing and serves only public routes. */

@@ -58,6 +58,8 @@ export interface MoveOptions extends ConflictOptions, WaitOptions {
   readonly hosts: StockHosts;
   /** By default, the keys in the target lack the prefix. */
   readonly keepsPrefix?: boolean | undefined;
+  /** The target has write rules, and the caller wants no records to bypass them. A step without records still succeeds. */
+  readonly isRefused: boolean;
   /** The `next` of the previous step. */
   readonly after?: string | undefined;
 }
@@ -90,7 +92,10 @@ const STEP_FILE_BYTES = 8 * 2 ** 20;
 
 const EVERYTHING = { start: SYSTEM, end: '\xff' };
 
-/** Throws `QuorumNotReached`, `ShareUnreachable`, `InvalidCursor`, `Overloaded`, and the errors of a read or write. It is safe to repeat. */
+/**
+ * Throws `QuorumNotReached`, `ShareUnreachable`, `InvalidCursor`, `Overloaded`, `WriteRefused`, and the errors of a read or
+ * write. It is safe to repeat.
+ */
 export async function moveStep(source: Side, target: Side, options: MoveOptions): Promise<MoveStep> {
   const { prefix, after, timeoutMs, signal } = options;
   const quorum = { copies: 'quorum', timeoutMs, signal } as const;
@@ -102,7 +107,12 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   if (!range.start.startsWith(start)) throw new HearsayError('InvalidCursor', 'The cursor is not of this prefix.');
   await source.node.quorum.pull(range, quorum);
   const { records, next } = readStep(engineOf(source), range.start, options);
-  if (records.length === 0) return { moved: 0, files: 0, left: [], next };
+  const [first] = records;
+  if (first === undefined) return { moved: 0, files: 0, left: [], next };
+  if (options.isRefused) {
+    const reason = 'The members have write rules, but neither rules nor quotas judge the records of a move.';
+    throw new HearsayError('WriteRefused', reason, { key: parsePath(first.path).key, reason });
+  }
   await target.node.quorum.pull(EVERYTHING, quorum);
 
   const deadlines = new DeadlineMoves(options.hosts, (edits) => target.node.write(edits));

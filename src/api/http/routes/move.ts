@@ -30,6 +30,11 @@ export const MOVE_ROUTE: Route = {
     'keepsPrefix?': { ...BOOLEAN, description: 'By default, the prefix is removed from the keys.' },
     'prefer?': { ...oneOf('source', 'target'), description: 'Which of two different values stays. Default: both.' },
     'addsCounters?': { ...BOOLEAN, description: 'Add a counter or stock to one that the space has of its own.' },
+    'stopsAtRules?': {
+      ...BOOLEAN,
+      description:
+        'Fail with `WriteRefused` if there are records to move and the holder has write rules, which would not judge them.',
+    },
     'after?': { ...TEXT, description: 'The `next` value of the previous step.' },
   }),
   answer: json(object({ moved: COUNT, files: COUNT, left: list(LEFT), next: orNull(TEXT) })),
@@ -47,6 +52,7 @@ export const MOVE_ROUTE: Route = {
     'ShareUnreachable',
     'StorageFull',
     'StorageReadOnly',
+    'WriteRefused',
   ],
   handle: move,
 };
@@ -55,6 +61,13 @@ async function move({ store, space, context, body, query, signal }: Call): Promi
   const target = Place.hostOf(store.with({}).key('')) as BatchingHost;
   const source = Place.hostOf(context.store.key(''));
   const hosts = { source, target, space: space as string, keeper: source.stocks as StockHosts['keeper'] };
-  const options = { ...(body as { prefix: string }), hosts, timeoutMs: query.number('timeoutMs'), signal: signal() };
+  const isRefused = body['stopsAtRules'] === true && context.hasRules;
+  const options = {
+    ...(body as { prefix: string }),
+    hosts,
+    isRefused,
+    timeoutMs: query.number('timeoutMs'),
+    signal: signal(),
+  };
   return { json: await transferOf(context.store).moveTo(transferOf(store), options) };
 }

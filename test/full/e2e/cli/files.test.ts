@@ -4,11 +4,13 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
+import { MOVE_ROUTE } from '../../../../src/api/http/routes/move.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import type { Store } from '../../../../src/index.ts';
 import { type RunOptions, run } from '../../../support/cli-process.ts';
 import { contentsOf, digestOf, digestOfBlob } from '../../../support/files.ts';
-import { openCluster } from '../../../support/spaces.ts';
+import { holdersOf, openCluster } from '../../../support/spaces.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -85,4 +87,33 @@ test('spaces move names what stays, and says what happens to later writes', asyn
   expect(first.err).toMatch(/"t\/b" \(register\): the space has another value.*--prefer.*Later writes/s);
   expect((await hearsay('spaces move --prefix t/ --to t --prefer target')).code).toBe(0);
   expect([[...store.keys()], space.register('a').get(), space.register('b').get()]).toEqual([[], 1, 2]);
+});
+
+test('spaces move stops at write rules if it has records to move, unless it may skip them', async () => {
+  const stores = await openCluster(2, { copies: 1, validate: () => false });
+  const [store] = holdersOf(stores, 't').others as [Store];
+  const line = 'spaces move --prefix t/ --to t';
+  const hearsay = (...lines: string[]) =>
+    run(['shell', '--keep-going', '--url', String(store.address)], { input: lines.join('\n') });
+  await store.with({ w: 'all' }).register('t/a').set(1);
+  const refused = await hearsay(line);
+  expect([refused.code, [...store.keys()]]).toEqual([1, ['t/a']]);
+  expect(refused.err).toMatch(/write rules.*--skip-rules/s);
+  const allowed = await hearsay(`${line} --skip-rules`, line);
+  expect([allowed.code, allowed.out]).toEqual([0, expect.stringMatching(/Moved 1 record.*Nothing was moved/s)]);
+
+  // A program needs no option.
+  await store.with({ w: 'all' }).register('t/b').set(1);
+  expect(await new Client(String(store.address)).spaces.move({ prefix: 't/', to: 't' })).toMatchObject({ moved: 1 });
+});
+
+test('spaces move works on a member that cannot stop at write rules, and says so', async () => {
+  const { store, hearsay } = await setUp();
+  const fields = MOVE_ROUTE.body?.properties as Record<string, unknown>;
+  const { stopsAtRules } = fields;
+  delete fields['stopsAtRules'];
+  later(() => void Object.assign(fields, { stopsAtRules }));
+  await store.register('t/a').set(1);
+  const { code, err } = await hearsay('spaces move --prefix t/ --to t');
+  expect([code, err, [...store.keys()]]).toEqual([0, expect.stringContaining('earlier release'), []]);
 });
