@@ -209,6 +209,7 @@ records, except counters.`,
     .option('--stocktake', 'also set the stocks that exist to the amounts in the file')
     .option('--allow-shortfall', 'let the stocks in the file accept sales that have already happened')
     .option('--without-quorum', 'create and recount stocks although too few members are connected')
+    .option('--restart-stocks', 'create deleted stocks again although devices have shares of them')
     .option('--counter <column>', 'load this column as counters; repeatable', collect)
     .option('--ignore <column>', 'collection: leave out this column; repeatable', collect)
     .addOption(

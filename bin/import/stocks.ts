@@ -1,5 +1,5 @@
 /** Adds the options for stocks to the requests of one import, and reports what has happened to the stocks. */
-import { EXIT, failureOf } from '../output/failure.ts';
+import { EXIT, Failure, failureOf } from '../output/failure.ts';
 import { note } from '../output/output.ts';
 import { counted } from '../formats/spaces-text.ts';
 
@@ -7,6 +7,7 @@ export interface StockOptions {
   readonly stocktake?: boolean;
   readonly allowShortfall?: boolean;
   readonly withoutQuorum?: boolean;
+  readonly restartStocks?: boolean;
 }
 
 interface StockCounts {
@@ -20,10 +21,12 @@ export class StockImport {
   readonly #counts = { keptStocks: 0, skippedStocks: 0, recountedStocks: 0, loosenedStocks: 0 };
   readonly #isStocktake: true | undefined;
   readonly #allowsShortfall: true | undefined;
+  readonly #restartsStocks: true | undefined;
   /** Undefined is the default, which nodes of earlier releases have too. */
   #newStocks: 'skip' | 'alone' | undefined;
 
-  constructor({ stocktake, allowShortfall, withoutQuorum }: StockOptions) {
+  constructor({ stocktake, allowShortfall, withoutQuorum, restartStocks }: StockOptions) {
+    this.#restartsStocks = restartStocks === true || undefined;
     this.#allowsShortfall = allowShortfall === true || undefined;
     this.#isStocktake = stocktake === true || undefined;
     this.#newStocks = withoutQuorum === true ? 'alone' : undefined;
@@ -32,7 +35,12 @@ export class StockImport {
   /** `post` sends one request with these further fields. Once a quorum has failed, all but the amounts of stocks is imported. */
   async send<Answer extends object>(post: (fields: object) => Promise<Answer>): Promise<Answer> {
     const attempt = (): Promise<Answer> =>
-      post({ newStocks: this.#newStocks, isStocktake: this.#isStocktake, allowsShortfall: this.#allowsShortfall });
+      post({
+        newStocks: this.#newStocks,
+        isStocktake: this.#isStocktake,
+        allowsShortfall: this.#allowsShortfall,
+        restartsStocks: this.#restartsStocks,
+      }).catch((error: unknown) => Promise.reject(withRestartHint(error)));
     const answer = await attempt().catch(async (error: unknown) => {
       // An error with `facts.holder` comes from waiting for the turn (stock-turns.ts), so the members are connected.
       const isTurn = (error as { facts?: { holder?: unknown } }).facts?.holder !== undefined;
@@ -68,6 +76,15 @@ export class StockImport {
         'Import the file again when they are back. If no other member can have imported it, add --without-quorum.',
       );
   }
+}
+
+/** The usual hint of `ShareUnreachable` is to reclaim the share, which a deleted stock does not allow. */
+function withRestartHint(error: unknown): unknown {
+  const { code, message, exitCode } = failureOf(error);
+  if (code !== 'ShareUnreachable' || (error as { facts?: { isDeleted?: unknown } }).facts?.isDeleted !== true)
+    return error;
+  const hint = 'If the file accounts for all sales of the devices, add --restart-stocks.';
+  return new Failure(exitCode, code, message, { hint, cause: error });
 }
 
 export function noteKeptStocks(count: number): void {

@@ -94,7 +94,8 @@ export type ErrorCode =
   | 'ShareTooSmall'
   /**
    * The stock has enough, but the replicas that hold it did not answer. Nothing was taken. `facts.holders` has their ids.
-   * Remedy: Retry when they are back, or reclaim the share of a replica that is lost.
+   * With `facts.isDeleted`, an import would [restart a deleted stock](docs/lan/STOCK.md#deleting) of which devices have shares.
+   * Remedy: Retry when they are back, or reclaim the share of a replica that is lost. For an import, pass `restartsStocks`.
    */
   | 'ShareUnreachable'
   /** The time to live (TTL) is invalid. Remedy: Pass a positive number of milliseconds. */

@@ -283,6 +283,12 @@ export class Ledger {
     return [...new Set(holders)].sort();
   }
 
+  /** If the stock is deleted: the holders that have a share of its last generation, sorted. Otherwise none. */
+  get formerHolders(): string[] {
+    const last = this.exists ? undefined : this.#generations.get(this.nextGeneration - 1);
+    return last === undefined ? [] : [...last.balances.keys()].filter((holder) => shareIn(last, holder) > 0n).sort();
+  }
+
   /** Returns what this holder may take or give. */
   shareOf(holder: string): bigint {
     this.#charges ??= this.#computeCharges();

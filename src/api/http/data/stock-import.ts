@@ -3,11 +3,17 @@
  *
  * Two members that both create a stock add its amount twice. So the connected members take turns. A quorum is read before
  * the import and written after it, for the members that are not connected.
+ *
+ * A deleted stock starts again only on request while a device has a share of it. The device may be offline and go on selling
+ * from the old stock, which does not lower the new one.
  */
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { Place } from '../../../../crdts/handles/handles.ts';
 import type { Host } from '../../../../crdts/handles/host.ts';
 import { type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { StockHandle } from '../../../../crdts/stocks/stock.ts';
+import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
+import { isCarrier } from '../../../../crdts/stocks/stock-path.ts';
 import { prefixOf } from '../../../core/inspect/names.ts';
 import type { ExportedItem } from '../../../core/replica/data/exported-item.ts';
 import type { BatchingHost } from '../../types/api-store.ts';
@@ -30,6 +36,11 @@ export const STOCK_IMPORT_BODY = {
     description: 'Let all these stocks allow a shortfall, also those that exist. `loosenedStocks` counts those.',
   },
   'isStocktake?': { ...BOOLEAN, description: 'Recount the stocks that exist, after the batch.' },
+  'restartsStocks?': {
+    ...BOOLEAN,
+    description:
+      'Create a deleted stock again although a device has a share of it. By default, that fails with `ShareUnreachable`.',
+  },
 };
 
 export const STOCK_IMPORT_ANSWER = { 'skippedStocks?': COUNT, 'loosenedStocks?': COUNT, 'recountedStocks?': COUNT };
@@ -39,8 +50,8 @@ const mapOf = ({ key, fields = [] }: ExportedItem): Path => typed(prefixOf(key, 
 export const hasStockAt = (host: Host<unknown>, item: ExportedItem): boolean => hasStock(host, mapOf(item));
 
 /**
- * Runs `write`, which imports `items` without the `skipped` ones. Throws `QuorumNotReached`, and in a stocktake the errors
- * of a take.
+ * Runs `write`, which imports `items` without the `skipped` ones. Throws `QuorumNotReached`, `ShareUnreachable`, and in a
+ * stocktake the errors of a take.
  */
 export async function importingStocks(
   call: Call,
@@ -58,6 +69,7 @@ export async function importingStocks(
   const work = async (): Promise<object> => {
     const host = batchingHostOf(store);
     const skipped = new Set(newStocks === 'skip' ? absent() : []);
+    if (newStocks !== 'skip' && body['restartsStocks'] !== true) refuseRestarts(call, host, stocks);
     const isStrict = (stock: StockHandle<unknown>): boolean => stock.exists && !stock.allowsShortfall;
     const loosening = body['allowsShortfall'] === true ? stocks : [];
     const loosenedStocks = loosening.filter((item) => isStrict(new StockHandle(host, mapOf(item)))).length;
@@ -84,6 +96,24 @@ export async function importingStocks(
       stocks.map(mapOf),
     );
   return result;
+}
+
+/** Throws `ShareUnreachable` if a device has a share of one of these stocks, and that stock is deleted. */
+function refuseRestarts({ context }: Call, host: Host<unknown>, items: readonly ExportedItem[]): void {
+  let replicas: ReadonlySet<string> | undefined;
+  const isDevice = (holder: string): boolean => {
+    if (replicas === undefined) {
+      const { node, members } = context.store.status();
+      replicas = new Set([node, ...members.map((member) => member.node)]);
+    }
+    return !replicas.has(holder) && !isCarrier(holder);
+  };
+  for (const item of items) {
+    const holders = new Ledger(host, mapOf(item)).formerHolders.filter(isDevice);
+    if (holders.length === 0) continue;
+    const text = `The stock in ${JSON.stringify(item.key)} was deleted while devices had shares of it. What they sell offline would not lower the imported amount. Let them sync and correct the amount, then allow the import to restart the stock.`;
+    throw new HearsayError('ShareUnreachable', text, { key: item.key, holders, isDeleted: true });
+  }
 }
 
 async function allowShortfalls(host: BatchingHost, items: readonly ExportedItem[]): Promise<void> {

@@ -1,4 +1,6 @@
 /** `hearsay stock`, and stocks in the other commands. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { defineCollection, schemaRule, stock } from '../../../../src/app/collections/index.ts';
 import type { Store } from '../../../../src/index.ts';
@@ -6,7 +8,7 @@ import { run } from '../../../support/cli-process.ts';
 import { collect } from '../../../support/collect.ts';
 import { openMember } from '../../../support/spaces.ts';
 import { sellUnseen, shopWithLostMember } from '../../../support/stock-cluster.ts';
-import { afterEachTidy, until } from '../../../support/stores.ts';
+import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -202,4 +204,34 @@ test('the commands record a sale that has happened, and name a shortfall', async
   expect((await hearsay('stock shares cup --field left')).err).toMatch(/Short by 2\. The latest takes:\n.* 3 by /);
   await until(() => till.status().stock?.short === 1);
   expect((await hearsay('status')).out).toContain('1 stock has a shortfall');
+});
+
+test('an import does not start a deleted stock again while a device has a share, unless it is told to', async () => {
+  const validate = schemaRule(defineCollection('products', { left: stock() }));
+  const store = await openMember({ validate });
+  const device = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
+  await store.stock('pot').add(5);
+  await store.map('products/a').field('left').stock().add(5);
+  await device.synced();
+  await device.stock('pot').reserve(2);
+  await device.map('products/a').field('left').stock().reserve(2);
+  const cwd = temporaryDir();
+  const hearsay = (...lines: string[]) =>
+    run(['shell', '--keep-going', '--url', String(store.address)], { cwd, input: lines.join('\n') });
+  writeFileSync(join(cwd, 'rows.csv'), 'id,left\na,5\n');
+  await hearsay('export pot --out pot.jsonl', 'del pot', 'del products/a');
+  const imports = [
+    'import pot.jsonl',
+    'import rows.csv --collection products',
+    'import rows.csv --prefix products/ --key id --stock left --stocktake',
+  ];
+  const refused = await hearsay(...imports);
+  expect(refused.err.match(/add --restart-stocks/g)?.length, refused.err).toBe(3);
+  expect([refused.code, [...store.keys()]]).toEqual([1, []]);
+
+  const allowed = await hearsay(...imports.slice(0, 2).map((line) => `${line} --restart-stocks`));
+  expect([allowed.code, store.stock('pot').get()], allowed.err).toEqual([0, 5]);
+  // Only the member has a share of the new stocks.
+  const again = await hearsay('del pot', 'del products/a', ...imports);
+  expect([again.code, [...store.keys()]], again.err).toEqual([0, ['pot', 'products/a']]);
 });
