@@ -347,17 +347,24 @@ export async function listTokens({ json, ...options }: NodeOptions): Promise<voi
     for (const item of items) await printJson(item);
     return;
   }
-  const rows = items.map(({ id, name, mode, prefixes, expiresMs, isRevoked, isEnded }) => [
-    id,
-    oneLine(name),
-    mode,
-    prefixes.map((prefix) => oneLine(prefix === '' ? '(all keys)' : prefix)).join(' '),
-    expiresMs === null ? 'never' : new Date(expiresMs).toISOString(),
-    isRevoked ? 'revoked' : expiresMs !== null && expiresMs <= Date.now() ? 'expired' : isEnded ? 'ended' : 'valid',
+  const rows = items.map((token) => [
+    token.id,
+    oneLine(token.name),
+    token.mode,
+    token.prefixes.map((prefix) => oneLine(prefix === '' ? '(all keys)' : prefix)).join(' '),
+    token.expiresMs === null ? 'never' : new Date(token.expiresMs).toISOString(),
+    stateOfToken(token),
   ]);
   const head = ['ID', 'NAME', 'MODE', 'PREFIXES', 'EXPIRES', 'STATE'];
   for (const line of isTerminal ? table(head, rows) : rows.map((row) => row.join('\t'))) await print(line);
   if (items.length === 0) note('No tokens.');
+}
+
+function stateOfToken({ isRevoked, expiresMs, isEnded, lacksKey }: ListedToken): string {
+  if (isRevoked) return 'revoked';
+  if (expiresMs !== null && expiresMs <= Date.now()) return 'expired';
+  if (isEnded) return 'ended';
+  return lacksKey ? 'refused' : 'valid';
 }
 
 export async function revokeToken(argument: string, { json, ...options }: NodeOptions): Promise<void> {

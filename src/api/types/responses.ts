@@ -209,7 +209,10 @@ export interface Rights {
 }
 
 export interface ListedToken
-  extends Pick<StoreToken, 'id' | 'name' | 'prefixes' | 'expiresMs' | 'createdMs' | 'isRevoked' | 'isEnded'> {
+  extends Pick<
+    StoreToken,
+    'id' | 'name' | 'prefixes' | 'expiresMs' | 'createdMs' | 'isRevoked' | 'isEnded' | 'lacksKey'
+  > {
   readonly mode: TokenMode;
 }
 

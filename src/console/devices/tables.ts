@@ -119,9 +119,19 @@ export function Tokens({ version, onRevoke }: TableProps): VNode {
     )
     .toSorted((a, b) => b.createdMs - a.createdMs);
   const end = (page + 1) * PAGE_ROWS;
-  const rowOf = ({ id, name, mode, prefixes, createdMs, expiresMs, isRevoked, isEnded }: ListedToken): VNode => {
+  const rowOf = ({
+    id,
+    name,
+    mode,
+    prefixes,
+    createdMs,
+    expiresMs,
+    isRevoked,
+    isEnded,
+    lacksKey,
+  }: ListedToken): VNode => {
     const isExpired = expiresMs !== null && expiresMs <= Date.now();
-    const state = isRevoked ? 'Revoked' : isExpired ? 'Expired' : isEnded ? 'Ended' : 'Active';
+    const state = isRevoked ? 'Revoked' : isExpired ? 'Expired' : isEnded ? 'Ended' : lacksKey ? 'Refused' : 'Active';
     return html`<tr key=${id}>
       <th scope="row">
         <bdi>${name}</bdi> ${id === rights.token?.id && html`<span class="badge info">This console</span>`}
@@ -130,8 +140,8 @@ export function Tokens({ version, onRevoke }: TableProps): VNode {
       <td data-label="Access">${accessOf(mode, prefixes)}</td>
       <td data-label="Created" title=${formatTime(createdMs)}>${formatAgo(createdMs)}</td>
       <td data-label="Expires">${expiresMs === null ? 'Never' : formatTime(expiresMs)}</td>
-      <td data-label="State"><span class="badge ${{ Active: 'good', Revoked: 'bad', Expired: '', Ended: '' }[state]}">${state}</span></td>
-      <td>${state === 'Active' && revokeButton({ id, name }, onRevoke)}</td>
+      <td data-label="State"><span class="badge ${{ Active: 'good', Revoked: 'bad', Expired: '', Ended: '', Refused: '' }[state]}">${state}</span></td>
+      <td>${(state === 'Active' || state === 'Refused') && revokeButton({ id, name }, onRevoke)}</td>
     </tr>`;
   };
   return html`<${Listing}

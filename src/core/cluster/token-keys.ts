@@ -6,6 +6,7 @@
  *     Tx<key id>     exists if the key has ended
  *
  * Invariant: in doubt, a token has not ended. Concurrent notes add up, and a token without a note never counts as ended.
+ * A member that was restored with a later key, or has joined during a rotation, cannot tell. It reports that it lacks the key.
  * The records lie among those of the token list (tokens.ts), where earlier releases skip them as malformed.
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
@@ -35,6 +36,12 @@ const hasKeyEnded = (engine: Engine, key: string): boolean =>
 export function hasTokenEnded(engine: Engine, id: string, held: readonly string[]): boolean {
   const { keys } = keysOfToken(engine, id);
   return keys.length > 0 && keys.every((key) => !held.includes(key) && hasKeyEnded(engine, key));
+}
+
+/** Whether the token has a note, and that names none of the keys that this member accepts. It needs no record of their end. */
+export function lacksKeyOf(engine: Engine, id: string, held: readonly string[]): boolean {
+  const { keys } = keysOfToken(engine, id);
+  return held.length > 0 && keys.length > 0 && !keys.some((key) => held.includes(key));
 }
 
 /** Adds keys to a token's note. `isSeen`: its holder has proved the first. Returns no edit if the note says so already. */

@@ -17,7 +17,7 @@ import type { StoredRecord } from '../../../crdts/records/record.ts';
 import { decodeValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import type { Grant } from './grants.ts';
 import { REVOCATION_MS, REVOKED } from './revocations.ts';
-import { addTokenKeys, hasTokenEnded, TOKEN_KEYS } from './token-keys.ts';
+import { addTokenKeys, hasTokenEnded, lacksKeyOf, TOKEN_KEYS } from './token-keys.ts';
 
 export { REVOKED };
 export const CREATED_TOKENS: Path = `${SYSTEM}T`;
@@ -38,6 +38,8 @@ export interface ListedToken extends TokenEntry {
   readonly isRevoked: boolean;
   /** Present if the token's cluster key was retired or replaced, and the token was not exchanged before. */
   readonly isEnded?: boolean;
+  /** Present if this member refuses the token because it lacks its cluster key, which is not known to have ended. */
+  readonly lacksKey?: boolean;
 }
 
 export class Tokens {
@@ -88,7 +90,13 @@ export class Tokens {
       const token = row === null ? null : readToken(id, row);
       if (token === null) continue;
       const isEnded = hasTokenEnded(this.#engine, id, held);
-      tokens.push({ ...token, isRevoked: this.isRevoked(id), ...(isEnded && { isEnded }) });
+      const lacksKey = !isEnded && lacksKeyOf(this.#engine, id, held);
+      tokens.push({
+        ...token,
+        isRevoked: this.isRevoked(id),
+        ...(isEnded && { isEnded }),
+        ...(lacksKey && { lacksKey }),
+      });
     }
     return tokens.toSorted((a, b) => a.createdMs - b.createdMs);
   }

@@ -172,9 +172,9 @@ export class Keyring {
     return claims;
   }
 
-  /** Reports that a token's holder has proved this key. It costs nothing on a member whose key has never changed. */
+  /** Reports that a token's holder has proved this key. */
   proved(claims: TokenClaims, key: string): void {
-    if (key === this.ring.current && this.sinceMs > 0) this.onToken(claims, key, true);
+    if (key === this.ring.current) this.onToken(claims, key, true);
   }
 
   /** Whether `verify` has returned these claims, and their key has been dropped since. */

@@ -5,7 +5,7 @@
  * then: members sync only under a shared key, so it cannot be of a later one.
  */
 import type { Edit } from '../../../crdts/engine/engine.ts';
-import { addTokenKeys, endKeys, keysOfToken } from '../../core/cluster/token-keys.ts';
+import { addTokenKeys, endKeys, keysOfToken, lacksKeyOf } from '../../core/cluster/token-keys.ts';
 import type { Logger } from '../node/logger.ts';
 import type { Node } from '../node/node.ts';
 import type { Keyring } from './keyring.ts';
@@ -32,8 +32,16 @@ export function keepTokenNotes(keyring: Keyring, node: Node, logger: Logger): vo
     return [...first, ...endKeys(engine, ended)];
   };
   keyring.onChange(() => write(editsOfChange));
-  keyring.onToken = ({ id, user }, key, isSeen) => {
-    if (user === undefined) write(() => addTokenKeys(engine, id, [key], isSeen));
+  /** The requests with one token share their claims (token-cache.ts), so they do not each read its note. */
+  const checked = new WeakSet<object>();
+  keyring.onToken = (claims, key, isSeen) => {
+    const { id, user } = claims;
+    if (user !== undefined) return;
+    if (keyring.sinceMs > 0 || !isSeen) return write(() => addTokenKeys(engine, id, [key], isSeen));
+    if (checked.has(claims)) return;
+    checked.add(claims);
+    // The key has never changed on this member. But it may come from a backup that is older than the token's exchange.
+    write(() => (lacksKeyOf(engine, id, keyring.ids) ? addTokenKeys(engine, id, [key], true) : []));
   };
   // Loading may have replaced the key, or a crash may have lost the last notes.
   write(editsOfChange);

@@ -265,6 +265,10 @@ export const CLUSTER_ROUTES: readonly Route[] = [
             createdMs: NUMBER,
             isRevoked: BOOLEAN,
             'isEnded?': { ...BOOLEAN, description: 'Its cluster key was retired or replaced.' },
+            'lacksKey?': {
+              ...BOOLEAN,
+              description: 'This member refuses it for lack of its key, which is not known to have ended.',
+            },
           }),
         ),
       }),

@@ -2,10 +2,12 @@
 import 'fake-indexeddb/auto';
 import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import type { ListedToken } from '../../../../src/api/client/index.ts';
 import type { Finding } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { documentOf } from '../../../../src/api/http/openapi.ts';
 import { ROUTES } from '../../../../src/api/http/routes.ts';
@@ -20,11 +22,13 @@ import {
   keyInUse,
   type KeyStatus,
   type OpenOptions,
+  restore,
   saveKey,
   type Store,
 } from '../../../../src/index.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import { TokenUses } from '../../../../src/runtime/keys/token-uses.ts';
+import { run } from '../../../support/cli-process.ts';
 import { Contract, type Document } from '../../../support/contract.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
@@ -361,6 +365,34 @@ test.each(['running', 'stopped'])('replacing the key of a %s member ends only th
   expect(endedOn(ann)).toEqual(['earlier', 'noted']);
   await rotate(ann);
   expect(await lockedOut(ann)).toEqual(['unseen later']);
+});
+
+test('a member that is restored with a later key lists the tokens of the earlier one as refused', async () => {
+  const ann = await startMember('ann');
+  const lost = await ann.store.createToken({ name: 'lost', mode: 'read' });
+  const script = await ann.store.createToken({ name: 'script', mode: 'read' });
+  const [file, dir] = [join(temporaryDir(), 'backup'), temporaryDir()];
+  await writeFile(file, ann.store.backup());
+  await rotate(ann);
+  const exchanged = (await call<{ token: string }>(ann, 'token-exchange', {}, script)).token;
+  await retire(ann, true);
+  await ann.store.close();
+
+  await restore({ dir, files: [file] });
+  const bob = await startMember('bob', { dir, key: keyInUse(ann.dir, first) });
+  const refused = async (): Promise<string[]> =>
+    (await call<{ items: ListedToken[] }>(bob, 'tokens')).items.flatMap(({ name, lacksKey }) =>
+      lacksKey ? [name] : [],
+    );
+  await bob.store.createToken({ name: 'new', mode: 'read' });
+  expect(await call(bob, 'status', undefined, lost)).toMatchObject({ code: 'TokenRefused' });
+  expect((await refused()).toSorted()).toEqual(['lost', 'script']);
+  // The backup is older than the exchange, so only the token's use can tell of that.
+  expect(await call(bob, 'status', undefined, exchanged)).toMatchObject({ name: 'bob' });
+  expect(await refused()).toEqual(['lost']);
+  const { out } = await run(['token', 'list', '--url', urlOf(bob)]);
+  expect(out).toMatch(/\tlost\t.*\trefused\n/);
+  expect(out.match(/\tvalid\n/g)).toHaveLength(2);
 });
 
 test('all tabs of a page use the exchanged token, also after a reload with the old one', async () => {
