@@ -51,8 +51,27 @@ export interface Environment {
   close(): void;
 }
 
+/** As pinned in package.json. Another version has another binary, so it needs no sharing. */
+export const LMDB_VERSION = '3.5.9';
+
+/**
+ * Imports lmdb, unless another copy of hearsay in this thread has done so. All releases must use the same symbol.
+ *
+ * Two copies of lmdb may have one binary under two paths, as hard links do. The system loads it once, but Node initialises it
+ * twice. The second time replaces the buffer into which it reads values, so the first copy would read stale bytes from then on.
+ */
+function importOnce(): Promise<Lmdb> {
+  const shared = globalThis as { [name: symbol]: Promise<Lmdb> | undefined };
+  const name = Symbol.for(`hearsay.lmdb.${LMDB_VERSION}`);
+  return (shared[name] ??= (import('lmdb') as Promise<unknown> as Promise<Lmdb>).catch((error: unknown) => {
+    // Another copy's lmdb may be intact.
+    shared[name] = undefined;
+    throw error;
+  }));
+}
+
 export const thisMachine: LmdbPlatform = {
-  load: () => import('lmdb') as Promise<unknown> as Promise<Lmdb>,
+  load: importOnce,
   bootId: readBootId,
   os: process.platform,
   // Checking a file of this size takes about 0.25 s.
