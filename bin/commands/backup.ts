@@ -7,12 +7,12 @@ import { backupInfo, backupSince } from '../../src/index.ts';
 import type { Client } from '../../src/api/client/index.ts';
 import { tableText } from '../formats/agreement-text.ts';
 import { jsonText } from '../output/controls.ts';
-import { EXIT, Failure, usageFailure } from '../output/failure.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
 import { bytesText, exactCountText } from '../formats/format.ts';
 import { note, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import { notReplaced, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
-import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
+import { hasKeys, noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
 
 export interface BackupOptions extends NodeOptions {
   readonly dir?: string;
@@ -36,7 +36,9 @@ export async function backup(
   await using source = await sourceOf(options);
   await noteLeafSpaces(source, options);
   const isEmpty = await warnOfEmptySpace(source, options);
-  if (isEmpty && !allowEmpty && file !== '-') await checkSameSpace(target, options.space);
+  const isGuarded = !allowEmpty && file !== '-' && (await sizeOf(target)) > 0;
+  if (isGuarded && isEmpty) await checkSameSpace(target, options.space);
+  if (isGuarded && !options.space && !(await hasData(source.client))) await checkSameNode(target, source.client);
   if (!cluster && !options.space && !json) await reportMissingSlots(source.client);
   const chunks = await source.data.backup({ ...body, cluster });
   let bytes = 0;
@@ -65,9 +67,25 @@ export async function backup(
 
 /** An earlier backup of this space proves that its name is not mistyped. */
 async function checkSameSpace(target: string, space: string | undefined): Promise<void> {
-  if ((await sizeOf(target)) === 0) return;
   const earlier = await backupInfo(target).catch(() => undefined);
   if (earlier?.spaces?.name !== space) throw notReplaced(target, 'There is nothing to back up');
+}
+
+/** Whether the node has a key, or is a member that knows a named space. True in doubt, as when a record is corrupt. */
+async function hasData(client: Client): Promise<boolean> {
+  try {
+    if (await hasKeys(client)) return true;
+    return (await client.status()).role === 'member' && (await client.spaces.list({ limit: 1 })).names.length > 0;
+  } catch (error) {
+    return failureOf(error).code !== 'SpacesOff';
+  }
+}
+
+/** An earlier backup of this node proves that it is neither the wrong node, nor one that has lost its directory. */
+async function checkSameNode(target: string, client: Client): Promise<void> {
+  const earlier = await backupInfo(target).catch(() => undefined);
+  if (earlier?.of.node === (await client.status()).node && earlier.spaces?.name === undefined) return;
+  throw notReplaced(target, 'The node has no keys', 'Check --url or --dir.');
 }
 
 async function reportMissingSlots(client: Client): Promise<void> {

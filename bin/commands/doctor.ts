@@ -20,7 +20,7 @@ import { diagnose, type Finding, type NodeFacts } from '../../src/api/diagnosis/
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../access/client.ts';
 import { keyFileOf } from '../access/credentials.ts';
-import { EXIT, type Failure, failureOf } from '../output/failure.ts';
+import { EXIT, Failure, failureOf, isTlsFailure } from '../output/failure.ts';
 import { oneLine, paint, print, printJson } from '../output/output.ts';
 import { isLoopbackHost } from '../system/platform.ts';
 import { keyStatusOf, summaryOf } from './key.ts';
@@ -105,6 +105,10 @@ async function statusOf(options: NodeOptions): Promise<{ status: Status | null; 
     return { status: await connect(options).status({ signal: timeout }), refusal: null };
   } catch (error) {
     const failure = failureOf(error);
+    if (isTlsFailure(error)) {
+      const text = `A server responds at ${options.url}, but TLS fails: ${((error as Error).cause as Error).message}`;
+      return { status: null, refusal: new Failure(failure.exitCode, failure.code, text, { hint: failure.hint ?? '' }) };
+    }
     const isAbsent = timeout.aborted || failure.code === 'Unreachable';
     return { status: null, refusal: isAbsent ? null : failure };
   }

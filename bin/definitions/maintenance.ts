@@ -52,7 +52,7 @@ nothing and gives the reason in notRepaired. In that case, run "hearsay diff
   withSpace(readOnlyCommand(program, 'backup', "Write a snapshot of the node's data to a file."))
     .argument('<file>', 'the file to write; - is standard output')
     .option('--since <file>', 'write only the changes since this backup')
-    .option('--allow-empty', 'with --space: replace the file even if the space has no keys')
+    .option('--allow-empty', 'replace the file even if the node or space has no keys')
     .addOption(
       new Option('--cluster', "include all spaces of the cluster, not only this node's").conflicts(['since', 'dir']),
     )

@@ -154,6 +154,15 @@ const UNTRUSTED_CODES: ReadonlySet<unknown> = new Set([
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ]);
 
+/** OpenSSL's reasons to reject a certificate, Node's own checks, and a handshake with a server that does not speak TLS. */
+const TLS_CODE = /CERT|^ERR_(TLS|SSL)_|^UNABLE_TO_|^INVALID_(CA|PURPOSE)$|^EPROTO$/;
+
+/** Whether a server has answered a request that is `Unreachable`, but no TLS connection came about. */
+export function isTlsFailure(error: unknown): boolean {
+  const code = (error as { cause?: { code?: unknown } }).cause?.code;
+  return typeof code === 'string' && TLS_CODE.test(code);
+}
+
 function unreachableHint({ cause, facts }: Error & { readonly facts?: Readonly<Record<string, unknown>> }): string {
   if (facts?.['hasBegun'] === true) return "Try again. If it fails again, check the node's log.";
   const url = facts?.['url'];
@@ -165,6 +174,7 @@ function unreachableHint({ cause, facts }: Error & { readonly facts?: Readonly<R
     return "Check this machine's clock. If it is right, renew the server's certificate.";
   if (code === 'EPROTO' && typeof url === 'string')
     return `If the node was started without --tls-cert, use --url ${url.replace('https:', 'http:')}`;
+  if (isTlsFailure({ cause })) return "Check the server's certificate, and that it was started with --tls-cert.";
   const isPerhapsTls = code === 'ECONNRESET';
   if (isPerhapsTls && typeof url === 'string' && url.startsWith('http:')) {
     return `If the node was started with --tls-cert, use --url ${url.replace('http:', 'https:')}`;

@@ -55,9 +55,9 @@ export async function targetOf(file: string, toPrint: string): Promise<string> {
 export const sizeOf = async (file: string): Promise<number> => (await stat(file).catch(() => null))?.size ?? 0;
 
 /** For an empty result, which more often comes from a mistyped name than from deleted data. */
-export const notReplaced = (file: string, reason: string): Failure =>
+export const notReplaced = (file: string, reason: string, advice = 'Check for a mistyped name.'): Failure =>
   new Failure(EXIT.failed, 'OutputFailed', `${reason}, so ${file} was not replaced.`, {
-    hint: 'Check for a mistyped name. To replace the file anyway, add --allow-empty.',
+    hint: `${advice} To replace the file anyway, add --allow-empty.`,
   });
 
 function systemFailure(file: string, error: unknown): unknown {

@@ -359,7 +359,7 @@ function checkOwnClock(status: Status | null): Found[] {
 }
 
 function checkClocks(status: Status | null): Found {
-  if (status === null) return skipped('No node is running, so wall clocks cannot be compared.');
+  if (status === null) return skipped('No node has sent its status, so wall clocks cannot be compared.');
   const skews = status.links.flatMap(({ clockSkewMs }) => (clockSkewMs === null ? [] : [Math.abs(clockSkewMs)]));
   if (skews.length === 0) return skipped('No peer is connected, so wall clocks cannot be compared.');
   // The `node` check names each peer whose wall clock is far off.

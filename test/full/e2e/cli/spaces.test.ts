@@ -159,6 +159,22 @@ test('a mistyped space or prefix replaces no file, unless that is allowed', asyn
   expect(contents().filter((text) => before.includes(text))).toEqual([]);
 });
 
+test("the backup of an empty node replaces no other node's, unless that is allowed", async () => {
+  const cwd = temporaryDir();
+  const [[spaced], [emptySpaced]] = (await Promise.all([openCluster(1), openCluster(1)])) as [[Store], [Store]];
+  const empty = await openMember();
+  await script(spaced, ['set k 1 --space a', 'backup b'], cwd);
+  const before = readFileSync(join(cwd, 'b'), 'latin1');
+  const lines = ['backup b', 'backup b --cluster', `backup b --url ${urlOf(empty)}`];
+  const refused = await script(emptySpaced, lines, cwd);
+  expect([refused.code, refused.err.match(/was not replaced/g)?.length], refused.err).toEqual([1, 3]);
+  expect(readFileSync(join(cwd, 'b'), 'latin1')).toBe(before);
+  // No flag is needed for a new file, for the node's own backup, or if the node has data in a space.
+  const more = ['backup new', 'backup b --allow-empty', 'backup b', `backup b --url ${urlOf(spaced)}`];
+  const allowed = await script(empty, more, cwd);
+  expect(allowed.code, allowed.err).toBe(0);
+});
+
 test('moves are grouped by member, and each problem names its members', () => {
   const counts = { standing: 'active', isReachable: true, owned: 0, ready: 0, pending: 0, draining: 0, alone: 0 };
   const member = (node: string, more: Partial<MemberPlacement>) => ({ node, ...counts, ...more }) as MemberPlacement;

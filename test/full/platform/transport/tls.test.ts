@@ -2,7 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { Server } from 'node:http';
-import { request } from 'node:https';
+import { createServer as createSecureServer, request } from 'node:https';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -167,6 +168,21 @@ describe.skipIf(!hasTool('openssl'))('a certificate', () => {
       );
     });
     expect(result).toContain(outcome);
+  });
+
+  // Commands check no certificate on loopback. 0.0.0.0 does not count as that, but reaches this machine except on Windows.
+  test.skipIf(process.platform === 'win32').each([
+    ['is not trusted', 'two.pem', 'NODE_EXTRA_CA_CERTS'],
+    ['is for another host', 'one.pem', 'for another host'],
+  ])('doctor names a certificate that %s', async (_, trusted, advice) => {
+    const server = createSecureServer({ cert: readFileSync(file('one.pem')), key: readFileSync(file('one.key')) });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    undo.push(() => server.close());
+    const url = `https://0.0.0.0:${(server.address() as AddressInfo).port}`;
+    const env = { NODE_EXTRA_CA_CERTS: file(trusted) };
+    const { code, out } = await run(['doctor', '--url', url, '--dir', dir], { env });
+    expect([code, out]).toEqual([1, expect.stringContaining(advice)]);
+    expect(out).not.toMatch(/No node (responds|is running)/);
   });
 
   test('on the command line: commands reach the node by https, and a member that trusts it joins', async () => {
