@@ -269,7 +269,7 @@ describe.each([
     await here.stock('teapot').reserve(2);
     await leaf.device.saved();
     const tryEnd = (): Promise<unknown> => (end === 'drop' ? leaf.device.drop('shop') : leaf.destroy()).catch(codeOf);
-    return { proxy, here, tryEnd };
+    return { proxy, here: here as Store, tryEnd };
   }
 
   test('if the connection has broken without notice', async () => {
