@@ -120,9 +120,9 @@ export async function destroyStore(
   };
   // A device that stays must keep its reservations, so the shares go only when nothing else is in the way.
   if (isForced !== true) {
-    const stuckInSpaces = (await spaces?.returnShares(true)) ?? 0;
+    const [stuckCount, stuckInSpaces = 0] = await Promise.all([stocks.countStuck(), spaces?.returnShares(true)]);
     await upload();
-    checkEnd((await stocks.countStuck()) + stuckInSpaces);
+    checkEnd(stuckCount + stuckInSpaces);
   }
   const { shares } = stocks;
   const [, heldInSpaces = 0] = await Promise.all([stocks.returnAll(), spaces?.returnShares()]);

@@ -68,7 +68,7 @@ export class Election {
   #role: Role = 'undecided';
   /**
    * True from the moment that `follow` has resolved until this tab leads, steals the lock or calls `follow` again. A candidate
-   * has its place in the lock queue, unless it is frozen or has no Web Locks.
+   * has its place in the lock queue, unless it is frozen, has ended or has no Web Locks.
    */
   #isCandidate = false;
   /** True between `freeze` and `resume`. */

@@ -47,6 +47,8 @@ export class Slot<Space extends Loaded> {
   #last: Promise<unknown> = Promise.resolve();
   #stepCount = 0;
   #doubtCount = 0;
+  /** True while a space that had a share is closing. A closing space reports no shares itself. */
+  #isClosingWithShares = false;
 
   constructor(parts: SlotParts<Space>, name: string, entry?: Entry) {
     this.name = name;
@@ -83,7 +85,7 @@ export class Slot<Space extends Loaded> {
 
   /** Whether the device may have a share of a stock in it. */
   get mayHaveShares(): boolean {
-    if (this.loaded !== undefined) return (this.loaded.stocks?.heldCount ?? 0) > 0;
+    if (this.loaded !== undefined) return this.#isClosingWithShares || (this.loaded.stocks?.heldCount ?? 0) > 0;
     return this.#entry?.hasShares === true;
   }
 
@@ -165,7 +167,9 @@ export class Slot<Space extends Loaded> {
     const rights = this.#parts.rightsIn(this.name);
     const doubtCount = this.#doubtCount;
     const shares = this.mayHaveShares && { hasShares: true as const };
+    this.#isClosingWithShares = shares !== false;
     const tally = await loaded.close();
+    this.#isClosingWithShares = false;
     this.#observe();
     this.loaded = undefined;
     this.#tally = tally;
