@@ -7,10 +7,12 @@
  */
 import { isHiddenBy } from '../../../../crdts/deadlines/deadline.ts';
 import { deadlinePath, isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import { unhide } from '../../../../crdts/deadlines/hidden.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
-import { keyPrefixOf, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
+import { isPresent } from '../../../../crdts/handles/host.ts';
 import { type Entry, expiryOf, hasLiveEntry, liveEntries } from '../../../../crdts/records/record.ts';
-import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { isLedgerPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import type { ShownRecords } from '../data/shown-records.ts';
 import type { Change } from './rule.ts';
 
@@ -28,13 +30,45 @@ export function withDeadlines(changes: readonly Change[], shown: ShownRecords, n
   };
 
   return changes.flatMap((change) => {
-    const { path, before, added } = change;
-    // Removing a deadline that has passed would bring its key back, so rules judge that like the delete of any flag.
-    if (isDeadlinePath(path) || stockRecordAt(path) !== null) return change;
-    const hasExpired = isHiddenBy(shown.deadlineAt(path), before, nowMs);
-    if (hasExpired && !hasLiveEntry(added, 0)) return [];
+    const { path, before, after } = change;
+    if (stockRecordAt(path) !== null) return change;
+    const deadline = shown.deadlineAt(path);
+    const wasHidden = isHiddenBy(deadline, before, nowMs);
+    // This includes the removal of a deadline that has passed. `revivingChange` has checked that no value returns by it.
+    if (wasHidden && !isPresent(path, after, 0)) return [];
+    if (isDeadlinePath(path)) return change;
+    // A leaf's write from before the deadline has ended with the key. It is judged against the values that its writer saw.
+    const beginsAgain = wasHidden && !isHiddenBy(deadline, after, nowMs);
     const keyExpiresMs = keyEndOf(path);
-    return { ...change, before: hasExpired ? [] : before, ...(keyExpiresMs > nowMs && { keyExpiresMs }) };
+    return { ...change, before: beginsAgain ? [] : before, ...(keyExpiresMs > nowMs && { keyExpiresMs }) };
+  });
+}
+
+/** The search for a value that would return reads at most so many records that the batch does not change. */
+const SEARCHED_MAX = 10_000;
+
+/**
+ * Returns a change that removes a passed deadline although the batch leaves some of the expired values. They would return, and
+ * no rule could judge that, because rules do not see them. In doubt, it returns the change too.
+ */
+export function revivingChange(changes: readonly Change[], shown: ShownRecords, nowMs: number): Change | undefined {
+  const removals = changes.filter(
+    ({ path, isAllowed }) => isDeadlinePath(path) && !isAllowed && shown.hasExpired(path),
+  );
+  if (removals.length === 0) return undefined;
+  const byPath = new Map(changes.map((change) => [change.path, change]));
+  let searchedCount = 0;
+  return removals.find((removal) => {
+    const key = keyPrefixOf(removal.path);
+    const deadline = shown.deadlineAt(key);
+    for (const [path, stored] of shown.scan(key, endOfPrefix(key))) {
+      if (!byPath.has(path)) searchedCount++;
+      if (searchedCount > SEARCHED_MAX) return true;
+      if (path === removal.path || isLedgerPath(path)) continue;
+      const entries = byPath.get(path)?.after ?? unhide(stored);
+      if (isPresent(path, entries, nowMs) && isHiddenBy(deadline, entries, nowMs)) return true;
+    }
+    return false;
   });
 }
 

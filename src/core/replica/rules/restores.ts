@@ -1,7 +1,7 @@
 /**
  * Tells the rules which writes are *restores*: they bring back what the same user has deleted.
  *
- * A device chooses its timestamps and links, so they prove nothing. Instead, a member that accepts a delete notes the
+ * A device chooses its timestamps and undo tombstones, so they prove nothing. Instead, a member that accepts a delete notes the
  * digests of what it removes from each unit (delete-notes.ts). A batch restores a unit if its user has an open note,
  * it writes only noted values, and it leaves none out. Any accepted write spends the note. In doubt, it is no restore.
  *
@@ -39,6 +39,8 @@ const CLEARED_MAX = 16;
 export interface RestoresParts extends DeleteNotesParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly records: RecordSource;
+  /** Whether the key of this path has a deadline that has passed. */
+  readonly hasExpired: (path: Path) => boolean;
 }
 
 /** What one batch does to one unit. */
@@ -54,6 +56,7 @@ type Verified = Restore & { readonly note: DeleteNote };
 export class Restores {
   readonly #engine: Engine;
   readonly #records: RecordSource;
+  readonly #hasExpired: RestoresParts['hasExpired'];
   readonly #digests: Digests;
   readonly #notes: DeleteNotes;
   readonly #replaced: ReplacedValues;
@@ -61,6 +64,7 @@ export class Restores {
   constructor(parts: RestoresParts) {
     this.#engine = parts.engine;
     this.#records = parts.records;
+    this.#hasExpired = parts.hasExpired;
     this.#digests = new Digests(parts.hash, parts.wallMs);
     this.#notes = new DeleteNotes(parts, this.#digests);
     this.#replaced = new ReplacedValues(parts.engine, this.#digests);
@@ -152,6 +156,8 @@ export class Restores {
         if (id && restore) this.#spend(unit, restore.note, incarnationOf(id.after));
         else this.#overwritten(unit, id !== undefined);
       } else if (changes.some(removesValue)) {
+        // No rule was asked about removing expired values (deadlines.ts), so that must earn no right to restore them.
+        if (changes.some(({ path }) => this.#hasExpired(path))) continue;
         const isRow = id !== undefined && hasValue(id.before) && !hasValue(id.after);
         // Removing a deleted row's leftovers must not replace its note.
         if (!isRow && this.#notes.of(unit).some(({ kind }) => kind === 'row')) continue;

@@ -134,7 +134,7 @@ export interface Change {
   readonly added: readonly Entry[];
   /** The deadline that the record's key has after the batch, if that is still to come. */
   readonly keyExpiresMs?: number;
-  /** It changes a deadline, and has been judged as a delete of that key. Rules are not asked about it. */
+  /** It changes a deadline, and is the replica's own or has been judged as a delete of that key. Rules are not asked about it. */
   readonly isAllowed?: true;
 }
 

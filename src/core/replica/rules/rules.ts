@@ -28,7 +28,7 @@ import { deadlineWritesOf } from '../data/deadline-writes.ts';
 import type { ShownRecords } from '../data/shown-records.ts';
 import type { Links } from '../links/links.ts';
 import { CounterCorrections } from './counters.ts';
-import { rewriteOf, withDeadlines } from './deadlines.ts';
+import { revivingChange, rewriteOf, withDeadlines } from './deadlines.ts';
 import { DocumentBarriers } from './document-barriers.ts';
 import { LinkGate } from './gate.ts';
 import type { HeldRecords } from './held-records.ts';
@@ -81,6 +81,8 @@ const DISCARD_ROUNDS_MAX = 2;
 const FAILED = 'A write rule failed. The log of the member has the error.';
 
 const NO_DEADLINES = 'Under write rules, only a member, an admin or a Redis client may give a key a deadline.';
+
+const HAS_EXPIRED = 'The key has expired. Its deadline can be removed only together with all of its values.';
 
 export interface RulesParts {
   readonly core: Core;
@@ -143,6 +145,7 @@ export class Rules {
       writing.apply(edit, time);
     };
     const wallMs = (): number => now().wallMs;
+    const hasExpired = (path: Path): boolean => parts.shownAt(wallMs()).hasExpired(path);
     this.#core = core;
     this.#parts = parts;
     this.#rules = rules;
@@ -167,7 +170,7 @@ export class Rules {
     });
     this.#barriers = new DocumentBarriers(core, write, wallMs);
     this.restores = rules.some((rule) => rule.needsRestores)
-      ? new Restores({ engine: core.engine, write, wallMs, hash: parts.hash, records: this.#records })
+      ? new Restores({ engine: core.engine, write, wallMs, hash: parts.hash, records: this.#records, hasExpired })
       : null;
     this.happenedTakes = new HappenedTakes(core.engine, write, wallMs);
     this.#usage = new Usage(core.engine);
@@ -239,7 +242,7 @@ export class Rules {
       const asking = { token, leaf, earlier, nowMs };
       const refusal =
         this.#checkUndos(changes) ??
-        this.#checkDeadlines(changes, token) ??
+        this.#checkDeadlines(changes, token, nowMs) ??
         (this.#rules.length === 0 ? null : this.#askUntilKept(changes, asking, changes === whole)) ??
         (token?.quotaBytes === undefined ? null : this.#checkQuota(changes.concat(earlier), token, token.quotaBytes)) ??
         this.#barriers.check(changes);
@@ -373,12 +376,14 @@ export class Rules {
   }
 
   /** A deadline makes the members delete the key, so it would get around each rule that protects a part of that key. */
-  #checkDeadlines(changes: readonly Change[], token: Grant | null): Refusal | null {
+  #checkDeadlines(changes: readonly Change[], token: Grant | null, nowMs: number): Refusal | null {
     if (this.#rules.length === 0 || token?.mode === 'admin') return null;
     const setsDeadline = ({ path, added, isAllowed }: Change): boolean =>
       isDeadlinePath(path) && !isAllowed && ofKind(added, 'live').length > 0;
     const path = changes.find(setsDeadline)?.path;
-    return path === undefined ? null : { path, key: nameAt(path, 0), reason: NO_DEADLINES };
+    if (path !== undefined) return { path, key: nameAt(path, 0), reason: NO_DEADLINES };
+    const revived = revivingChange(changes, this.#parts.shownAt(nowMs), nowMs)?.path;
+    return revived === undefined ? null : { path: revived, key: nameAt(revived, 0), reason: HAS_EXPIRED };
   }
 
   /**
@@ -402,7 +407,7 @@ export class Rules {
   /** Judges edits that this member is about to apply for a client. Throws `WriteRefused`, and like `evaluate`. */
   check(edits: readonly Edit[], token: Grant | null | undefined, read: Read, nowMs: number): void {
     if (!this.applyTo(token)) return;
-    const changes = this.#changesOf([...this.#removalsOfExpired(edits, nowMs), ...edits], read, nowMs);
+    const changes = this.#changesOf([...this.#editsBefore(edits, nowMs), ...edits], read, nowMs);
     const refusal = this.evaluate(changes, token, undefined, [], changes, nowMs);
     if (refusal === null) return;
     const { key, reason } = refusal;
@@ -413,12 +418,13 @@ export class Rules {
     });
   }
 
-  /** The replica applies these before the edits, so that an expired counter begins again at zero. */
-  #removalsOfExpired(edits: readonly Edit[], nowMs: number): Edit[] {
+  /** Returns what the replica applies before the edits. It resets an expired counter, and removes the deadline of an empty key. */
+  #editsBefore(edits: readonly Edit[], nowMs: number): Edit[] {
     const { engine } = this.#core;
     if (!engine.mayHaveDeadlines) return [];
     const before = deadlineWritesOf(edits, { engine, isLeaf: false, nowMs }).flatMap((key) => key.before());
-    return before.filter(({ path }) => !isDeadlinePath(path));
+    for (const edit of before) if (isDeadlinePath(edit.path)) this.allowDeadline(edit, []);
+    return before;
   }
 
   /** Returns what the edits would do, with one change for each record. */

@@ -203,7 +203,7 @@ describe('access', () => {
   });
 
   test('tells the rules when its values expire', async () => {
-    const [redis] = await openRedis({
+    const [redis, store] = await openRedis({
       validate: ({ newValue, expiresMs = Infinity }) =>
         newValue === undefined || expiresMs < Date.now() + 3_600_000 || 'At most an hour.',
     });
@@ -213,7 +213,40 @@ describe('access', () => {
     expect(await redis.ask('HSET h b 1')).toBe(1);
     for (const line of ['SET t x', 'SET t x EX 86400', 'SET s x', 'EXPIRE s 86400', 'PERSIST s', 'PERSIST h', 'INCR n'])
       expect(await redis.ask(line), line).toMatch(/At most an hour/);
-    expect(await redis.all('GET s', 'DEL s h')).toEqual(['y', 2]);
+    // The deadline of a key that has become empty does not pass to its next field.
+    const hash = new Client(store.address!).map('h');
+    for (const field of ['a', 'b']) await hash.delete(field);
+    await expect(hash.field('c').register().set(1)).rejects.toThrow('At most an hour');
+    expect(await redis.all('GET s', 'DEL s')).toEqual(['y', 1]);
+  });
+
+  test('has keys that a leaf cannot bring back after their deadline, but may add to before it and delete', async () => {
+    const shiftClock = clockShifter();
+    const [redis, store] = await openRedis({
+      validate: [
+        ({ key, oldValue = 0, newValue }) =>
+          key !== 'votes' || Number(newValue) - Number(oldValue) === 1 || 'One vote.',
+        ({ key }, reader) => key !== 'cart' || reader.map(key).has('owner') || 'No owner.',
+      ],
+    });
+    await store.counter('votes').add(10);
+    await store.map('cart').field('owner').register().set('ann');
+    await store.map('row').field('title').register().set('tea');
+    for (const key of ['votes', 'cart', 'row']) await expiringKey(store, key).expire(1e6);
+    const options = { role: 'leaf', dir: temporaryDir() } as const;
+    const synced = await openStore({ ...options, join: [store.address!] });
+    await eventually(() => expect(expiringKey(synced, 'row').ttlMs()).toBeDefined());
+    const leaf = synced.with({ w: 1, timeoutMs: 60_000 });
+    // The member gets these writes only after the deadline.
+    const writes = [
+      leaf.counter('votes').add(1),
+      leaf.delete('cart'),
+      leaf.map('row').field('~key-ttl').flag().disable(),
+    ];
+    shiftClock(1e6 + 1);
+    const outcomes = await Promise.all(writes.map((write) => write.then(() => 'accepted', String)));
+    expect(outcomes).toEqual(['accepted', 'accepted', like(/has expired/)]);
+    expect(await redis.ask('EXISTS votes cart row')).toBe(0);
   });
 
   test('can be held to a bound on the integer that it reads', async () => {
