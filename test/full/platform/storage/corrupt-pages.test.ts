@@ -267,6 +267,20 @@ async function fillStore(dir: string): Promise<void> {
   await store.close();
 }
 
+/** Returns the page from which a closed store of `fillStore` reads `key 700`. Free pages may have earlier copies of it. */
+async function pageOfKey700(dir: string): Promise<number> {
+  const whole = readFileSync(join(dir, 'data.mdb'));
+  for (let at = whole.indexOf('value 700'); at >= 0; at = whole.indexOf('value 700', at + 1)) {
+    const [copy, page] = [temporaryDir(), Math.floor(at / PAGE_BYTES)];
+    writeFileSync(join(copy, 'data.mdb'), Buffer.from(whole).fill(0xff, page * PAGE_BYTES, (page + 1) * PAGE_BYTES));
+    const looked = await openReadOnly({ dir: copy });
+    const { good } = await keysOf(looked);
+    await looked.close();
+    if (!good.has('key 700')) return page;
+  }
+  throw new Error('No page has the value.');
+}
+
 describe('a node with a corrupt file', () => {
   test('does not start, can be read in place, and a salvage drops and lists the unreadable records', async () => {
     const home = temporaryDir();
@@ -275,7 +289,7 @@ describe('a node with a corrupt file', () => {
     const pageOf = (text: string): number => Math.floor(whole.lastIndexOf(text) / PAGE_BYTES);
     const random = new Random(SEED);
     // With them the page that says who the node is, and one with values.
-    const pages = [pageOf('midentity'), pageOf('value 700')];
+    const pages = [pageOf('midentity'), await pageOfKey700(home)];
     while (pages.length < 12) pages.push(2 + random.int(whole.length / PAGE_BYTES - 2));
     let lostCount = 0;
     for (const page of pages) {
@@ -329,10 +343,11 @@ describe('a node with a corrupt file', () => {
   ])('treats no record as lost when $finder finds a page of byte $byte: it fails, and stays readable', async (how) => {
     const dir = temporaryDir();
     await fillStore(dir);
+    const page = await pageOfKey700(dir);
     const store = await openStore({ dir, pace: { ...QUICK, scrubMs: 10 } });
     // A write waits for the check of the whole file, which must not be what finds the page.
     await store.register('key 0').set('again');
-    overwrite(dir, Math.floor(readFileSync(join(dir, 'data.mdb')).lastIndexOf('value 700') / PAGE_BYTES), how.byte);
+    overwrite(dir, page, how.byte);
     if (how.finder === 'a lookup') expect(codeThrown(() => store.register('key 700').get())).toBe('PageDamaged');
     await until(() => store.status().state === 'failed');
     expect(store.status().failure).toMatchObject({ code: 'PageDamaged' });
