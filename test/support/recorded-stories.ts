@@ -87,9 +87,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 203,
     replay: [25, 30, 31, 32],
     law: 'Law11',
-    patches: [
-      ['browser/follower/following', 'this.#withdraw(pending, this.#results?.of(number)?.error !== undefined)', 'null'],
-    ],
+    patches: [['browser/follower/following', 'this.#reportIfWithdrawn(pending, isRejected)', 'null']],
   },
   {
     name: 'an orphan that is deleted and then restored with its parent leaves the list',
