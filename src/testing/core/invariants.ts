@@ -38,7 +38,7 @@ const isBatchClosed = (node: SimulatedNode): boolean => node.core !== null && !n
 /** Checks the invariants that each running replica states about its own components. */
 export function checkReplicas(cluster: Cluster): void {
   for (const { name, core } of cluster.nodes) {
-    const [broken] = core?.brokenInvariants() ?? [];
+    const [broken] = core?.brokenInvariants?.() ?? [];
     if (broken !== undefined) failure('BrokenInvariant', `${name}: ${broken}`);
   }
 }
