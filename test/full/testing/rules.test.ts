@@ -21,7 +21,7 @@ describe.each([
   });
 
   test('the laws hold when a disk is restored from a backup', { timeout: 300_000 }, () => {
-    for (const seed of [39, 251, ...Array.from({ length: runs(4) }, (_, at) => 1_000 * (SEED - 1) + at)])
+    for (const seed of [39, 251, 1_552_163_001, ...Array.from({ length: runs(4) }, (_, at) => 1_000 * (SEED - 1) + at)])
       expect(() => simulateRules(seed, { isUploading, isRollingBack: true }), `seed ${seed}`).not.toThrow();
   });
 
