@@ -98,7 +98,7 @@ export interface RulesParts {
   readonly corrupt: (path: Path) => void;
 }
 
-/** Who writes a batch, and what it is judged against. See `evaluate`. */
+/** The writer of a batch, and the state that the batch is judged against. See `evaluate`. */
 interface Asking {
   readonly token: Grant | null;
   readonly leaf: string | undefined;
