@@ -6,10 +6,14 @@
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
  *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`, `import`, `mirror`, `rows`, `relations`, `growth` and `reload`) and --spaces
+ *     npm run bench -- --rounds 3         the number of rounds for each median, instead of 5
+ *     npm run bench -- --chart out.svg    also draws the headline comparisons; without --only, runs just their parts
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
+import { accessSync, constants as fileModes, writeFileSync } from 'node:fs';
 import { constants, cpus, release, type } from 'node:os';
+import { dirname } from 'node:path';
 import { parseArgs } from 'node:util';
 import { actors } from './storage/actors.ts';
 import { age } from './storage/age.ts';
@@ -23,7 +27,8 @@ import { stock } from './crdts/stock.ts';
 import { documents } from './apps/documents.ts';
 import { fetch } from './sync/fetch.ts';
 import { files } from './apps/files.ts';
-import type { Effort, Group } from './harness/harness.ts';
+import { chartOf, HEADLINES } from './harness/chart.ts';
+import type { Effort, Group, Row } from './harness/harness.ts';
 import { baseline } from './comparisons/baseline.ts';
 import { growth } from './storage/growth.ts';
 import { importing } from './tools/import.ts';
@@ -106,6 +111,8 @@ const { values: options } = parseArgs({
     leaves: { type: 'string' },
     records: { type: 'string' },
     spaces: { type: 'string' },
+    rounds: { type: 'string' },
+    chart: { type: 'string' },
   },
 });
 
@@ -113,16 +120,36 @@ const { values: options } = parseArgs({
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]));
 
-const groups = chosen(options.only);
-if (groups.length > 0)
-  await measure(groups, { isQuick: options.quick, rounds: options.quick ? 1 : 5, sizes: sizesOf() });
+const machine = `${cpus().length} × ${cpus()[0]?.model.trim()}, ${type()} ${release()}, Node ${process.version}`;
+const effort: Effort = {
+  isQuick: options.quick,
+  rounds: options.rounds === undefined ? (options.quick ? 1 : 5) : integerOf('rounds'),
+  sizes: sizesOf(),
+};
+const summary = effort.rounds === 1 ? 'one round' : `medians of ${effort.rounds} rounds`;
+const conditions = `${machine}, ${effort.isQuick ? '--quick: not to be quoted' : summary}`;
+
+if (options.chart !== undefined) checkChart(options.chart);
+const groups = chosen(options.only ?? (options.chart === undefined ? undefined : HEADLINES.map(({ group }) => group)));
+if (groups.length > 0) {
+  const measured = await measure(groups);
+  if (options.chart !== undefined) drawChart(options.chart, measured);
+}
+
+function refuse(message: string): never {
+  process.stderr.write(`${message}\n`);
+  return process.exit(2);
+}
+
+function integerOf(name: 'rounds' | keyof Effort['sizes']): number {
+  return /^[1-9]\d*$/.test(options[name] ?? '')
+    ? Number(options[name])
+    : refuse(`--${name} must be a positive integer.`);
+}
 
 function sizesOf(): Effort['sizes'] {
   const given = (['runs', 'leaves', 'records', 'spaces'] as const).filter((name) => options[name] !== undefined);
-  const wrong = given.find((name) => !/^[1-9]\d*$/.test(options[name] ?? ''));
-  if (wrong === undefined) return Object.fromEntries(given.map((name) => [name, Number(options[name])]));
-  process.stderr.write(`--${wrong} must be a positive integer.\n`);
-  return process.exit(2);
+  return Object.fromEntries(given.map((name) => [name, integerOf(name)]));
 }
 
 function chosen(only: readonly string[] | undefined): readonly Group[] {
@@ -133,20 +160,41 @@ function chosen(only: readonly string[] | undefined): readonly Group[] {
   return [];
 }
 
-async function measure(groups: readonly Group[], effort: Effort): Promise<void> {
+async function measure(groups: readonly Group[]): Promise<Row[]> {
   const say = (text: string): void => void process.stdout.write(`${text}\n`);
-  if (!options.json) {
-    const machine = `${cpus().length} × ${cpus()[0]?.model.trim()}, ${type()} ${release()}, Node ${process.version}`;
-    say(`${machine}${effort.isQuick ? ', --quick: not to be quoted' : `, medians of ${effort.rounds} rounds`}\n`);
-    say(TABLE_HEAD);
-  }
+  if (!options.json) say(`${conditions}\n\n${TABLE_HEAD}`);
+  const measured: Row[] = [];
   for (const { name, run } of groups) {
     try {
-      for await (const row of run(effort)) say(options.json ? jsonLines(row) : tableLine(row));
+      for await (const row of run(effort)) {
+        measured.push(row);
+        say(options.json ? jsonLines(row) : tableLine(row));
+      }
     } catch (error) {
       // The others can still be measured.
       process.stderr.write(`${name} could not be measured: ${error instanceof Error ? error.stack : String(error)}\n`);
       process.exitCode = 1;
     }
+  }
+  return measured;
+}
+
+/** Fails before the measurements, which take minutes. */
+function checkChart(file: string): void {
+  if (effort.isQuick || effort.sizes.records !== undefined)
+    refuse('--chart needs the default sizes. Remove --quick and --records.');
+  try {
+    accessSync(dirname(file), fileModes.W_OK);
+  } catch {
+    refuse(`Cannot write ${file}. Name a file in a writable directory.`);
+  }
+}
+
+function drawChart(file: string, measured: readonly Row[]): void {
+  const { svg, missing } = chartOf(measured, conditions);
+  if (missing.length < HEADLINES.length) writeFileSync(file, svg);
+  for (const { label, group, reference } of missing) {
+    process.stderr.write(`The chart lacks "${label}". Run the part ${group} with its reference (${reference}).\n`);
+    process.exitCode = 1;
   }
 }
