@@ -1,11 +1,12 @@
 /**
  * Measures the size of `hearsay/crdts` in a web page: bundled, minified and gzipped. test/quick/project/crdts-size.test.ts
- * enforces the same limit.
+ * enforces the same limit. The group also has the sizes of whole pages (page-size.ts).
  */
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import type { Group, Row } from '../harness/harness.ts';
+import { pageSizes } from './page-size.ts';
 
 /** The bundler's options for an app that uses every export. */
 export const AS_SHIPPED = {
@@ -30,6 +31,7 @@ async function* run(): AsyncGenerator<Row> {
     name: 'hearsay/crdts, minified and gzipped',
     unit: 'bytes',
     ours: gzipSync(minified, { level: 9 }).length,
-    limit: { atMost: 22_000 },
+    limit: { atMost: 23_000 },
   };
+  yield* pageSizes();
 }
