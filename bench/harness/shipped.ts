@@ -30,4 +30,4 @@ export async function onBaseline<Value>(measure: () => Promise<Record<string, Va
   }
 }
 
-export const { open, issueToken } = await shipped<typeof Hearsay>('hearsay');
+export const { compact, open, issueToken } = await shipped<typeof Hearsay>('hearsay');

@@ -1,6 +1,6 @@
 /**
  * Measures the time from opening a store to the first read, by store size. The files were just written, so they are
- * cached.
+ * cached. The larger store is then compacted, which shows how much of its data file is unused.
  */
 import { statSync } from 'node:fs';
 import { openLmdb } from '../../src/platform/storage/lmdb/lmdb.ts';
@@ -16,7 +16,7 @@ import {
   withDirectory,
 } from '../harness/harness.ts';
 import { fill, fillNew, load, PEER, startHidden } from '../harness/peer.ts';
-import { open } from '../harness/shipped.ts';
+import { compact, open } from '../harness/shipped.ts';
 
 const ROUNDS_MIN = 9;
 const OPENING = import.meta.url;
@@ -43,7 +43,14 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
       { name: `opening ${count} records, first in its process`, unit: 'ms', ours: ms, limit: { atMost: 15 } },
       { name: `opening ${count} records, once more`, unit: 'ms', ours: againMs },
     ];
-    return [row, ...rowsOf(few, times.small), ...rowsOf(many, times.large)];
+    const { bytesBefore, bytesAfter } = await compact({ dir: large.dir });
+    const fileRow: Row = {
+      name: `data file after ${many} inserts with random keys`,
+      unit: 'MB',
+      ours: bytesBefore / 1e6,
+      reference: { name: 'compacted', value: bytesAfter / 1e6 },
+    };
+    return [row, ...rowsOf(few, times.small), ...rowsOf(many, times.large), fileRow];
   });
   yield* killedRows(`behind ${many / 5} writes at full speed`, rounds, (dir) =>
     inChild(OPENING, fillAndStay, dir, many / 5),
