@@ -71,6 +71,8 @@ export class Election {
    * has its place in the lock queue, unless it is frozen, has ended or has no Web Locks.
    */
   #isCandidate = false;
+  /** The number of calls of `follow`. Only the latest call may make this tab a candidate. */
+  #followCount = 0;
   /** True between `freeze` and `resume`. */
   #isFrozen = false;
   /** Releases the lock that this tab was granted last. Calling it again does nothing. */
@@ -142,8 +144,12 @@ export class Election {
     this.#checkedMs = this.#silentSinceMs;
     clearInterval(this.#checkTimer);
     this.#checkTimer = setInterval(() => this.#checkLeader(), CHECK_MS);
+    const followCount = ++this.#followCount;
     // A former leader keeps its lock until it has left the store, unless it freezes or the lock is stolen.
-    void this.#parts.follow().then(() => this.#becomeCandidate());
+    void this.#parts.follow().then(() => {
+      // This tab may have replaced a silent leader in the meantime. It must not release the lock that it took then.
+      if (this.#role === 'follower' && followCount === this.#followCount) this.#becomeCandidate();
+    });
   }
 
   /** Releases the lock if this tab has it, and joins the end of the lock queue. */
