@@ -5,7 +5,8 @@
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { SyncedOptions } from '../../api/store/space/calls.ts';
 import type { LeafBookkeeping } from '../../api/store/space/context.ts';
-import { type Following, until } from '../follower/following.ts';
+import type { Following } from '../follower/following.ts';
+import { until } from '../follower/pending-calls.ts';
 import type { Term } from '../leader/leader-term.ts';
 import type { LedStore } from '../leader/leading.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';

@@ -21,7 +21,7 @@ import type { ExportedItem } from '../../runtime/backup/export.ts';
 import type { Replication } from '../../runtime/node/write.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import { notInBrowser } from '../config.ts';
-import { until } from '../follower/following.ts';
+import { until } from '../follower/pending-calls.ts';
 import { inspectorBy } from './inspector.ts';
 import type { LedStore } from '../leader/leading.ts';
 import type { MovingHost } from './moving-host.ts';
