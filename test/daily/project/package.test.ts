@@ -34,7 +34,7 @@ const papers = [
 ];
 /** What may be in the package besides its papers: the bundles, their source maps and types, and what the documents lead to. */
 const contents =
-  /^(dist\/(node|bin|browser)\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/(accounts|notes|python|shop|team|todo)\/.+|docs\/.+\.(md|png)|ops\/.+)$/;
+  /^(dist\/(node|bin|browser)\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/(accounts|notes|python|shop|team|todo)\/.+|docs\/.+\.(md|png|svg)|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
 const runtimeDependencyCountMax = 10;
