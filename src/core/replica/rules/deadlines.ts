@@ -1,75 +1,154 @@
 /**
- * Puts the changes to keys with deadlines (crdts/deadlines/deadline.ts) to the rules as users see them.
+ * How write rules see a batch under keys with deadlines (crdts/deadlines/deadline.ts).
  *
  * An expired key stays stored until a member deletes it, which can take as long as another member is off. Rules must not judge a
- * write against those values: a balance that has expired would still cover a withdrawal. And a value that is written to a key
- * with a deadline ends with that key, so rules get the deadline as the value's `expiresMs`.
+ * write against those values: a balance that has expired would still cover a withdrawal.
+ *
+ *     under an expired key, the change      the rules see
+ *     only removes expired values           nothing
+ *     adds a value that shows               a write to an empty record
+ *     is from before the deadline           the write as its leaf made it, with the deadline as `expiresMs`
+ *
+ * A batch can also *lift* a passed deadline: a leaf has deleted the key in time, or has set the key's register, and its batch
+ * arrives late. The expired values that it leaves would return, and no rule has seen them. So the member removes them.
+ *
+ * test/full/core/replica/rules/deadlines.test.ts has the model, with the laws that follow from this.
  */
-import { isHiddenBy } from '../../../../crdts/deadlines/deadline.ts';
+import { type Deadline, deadlineOf, isHiddenBy, isNewer } from '../../../../crdts/deadlines/deadline.ts';
 import { deadlinePath, isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
 import { unhide } from '../../../../crdts/deadlines/hidden.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import { endOfPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
-import { type Entry, expiryOf, hasLiveEntry, liveEntries } from '../../../../crdts/records/record.ts';
-import { isLedgerPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { type Entry, expiryOf, hasLiveEntry, liveEntries, namesOf } from '../../../../crdts/records/record.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { replaceChunks } from '../../../../crdts/types/chunks.ts';
+import { resetCounter } from '../../../../crdts/types/counter.ts';
 import type { ShownRecords } from '../data/shown-records.ts';
-import type { Change } from './rule.ts';
+import { type Change, isCounter } from './rule.ts';
+import { except } from './values.ts';
 
-/** Returns the changes of a batch as the rules are to see them. It leaves out those that only remove expired values. */
-export function withDeadlines(changes: readonly Change[], shown: ShownRecords, nowMs: number): Change[] {
-  const byPath = new Map(changes.map((change) => [change.path, change]));
+export class BatchDeadlines {
+  /** How many records `revivals` has read. */
+  readCount = 0;
+  /** All changes of the batch, by path. */
+  readonly #changes: ReadonlyMap<Path, Change>;
+  /** The records before the batch. */
+  readonly #shown: ShownRecords;
+  readonly #nowMs: number;
 
-  /** When the key of `path` ends if the batch is accepted, or 0 for never. */
-  const keyEndOf = (path: Path): number => {
-    const key = keyPrefixOf(path);
-    const flag = byPath.get(deadlinePath(key));
-    if (flag !== undefined) return expiryOf(flag.after);
-    const replacesDeadline = hasLiveEntry(byPath.get(key + TYPE_BYTES.register)?.added ?? [], 0);
-    return replacesDeadline ? 0 : (shown.deadlineAt(path)?.atMs ?? 0);
-  };
+  constructor(changes: readonly Change[], shown: ShownRecords, nowMs: number) {
+    this.#changes = new Map(changes.map((change) => [change.path, change]));
+    this.#shown = shown;
+    this.#nowMs = nowMs;
+  }
 
-  return changes.flatMap((change) => {
+  /** Returns a part of the batch as the rules are to see it. */
+  forRules(part: readonly Change[]): Change[] {
+    return part.flatMap((change) => {
+      const { path, after } = change;
+      if (stockRecordAt(path) !== null) return change;
+      if (this.#removesReplacedDeadline(change)) return [];
+      if (!this.#shown.hasExpired(path)) return this.#withKeyEnd(change);
+      return this.#addsTo(path) && isPresent(path, after, 0) ? this.#asWrite(change) : this.#asRemoval(change);
+    });
+  }
+
+  /** The key's register has replaced that deadline, so its flag has no effect. */
+  #removesReplacedDeadline({ path, before, after }: Change): boolean {
+    if (!isDeadlinePath(path) || hasLiveEntry(after, 0)) return false;
+    return expiryOf(before) !== 0 && this.#shown.deadlineAt(path) === undefined;
+  }
+
+  /** `change` adds a value to an expired key. */
+  #asWrite(change: Change): Change {
     const { path, before, after } = change;
-    if (stockRecordAt(path) !== null) return change;
-    const deadline = shown.deadlineAt(path);
-    const wasHidden = isHiddenBy(deadline, before, nowMs);
-    // This includes the removal of a deadline that has passed. `revivingChange` has checked that no value returns by it.
-    if (wasHidden && !isPresent(path, after, 0)) return [];
     if (isDeadlinePath(path)) return change;
-    // A leaf's write from before the deadline has ended with the key. It is judged against the values that its writer saw.
-    const beginsAgain = wasHidden && !isHiddenBy(deadline, after, nowMs);
-    const keyExpiresMs = keyEndOf(path);
-    return { ...change, before: beginsAgain ? [] : before, ...(keyExpiresMs > nowMs && { keyExpiresMs }) };
-  });
-}
+    const deadline = this.#deadlineAfter(keyPrefixOf(path));
+    if (deadline !== undefined && isHiddenBy(deadline, after, this.#nowMs))
+      return this.#withKeyEnd({ ...change, keyExpiresMs: deadline.atMs });
+    if (!this.#hasEnded(path, before)) return this.#withKeyEnd(change);
+    // An addition that does not reset the counter brings its old amount back, so the rules must see the whole sum.
+    return this.#withKeyEnd({ ...change, before: [], after: isCounter(path) ? after : except(after, before) });
+  }
 
-/** The search for a value that would return reads at most so many records that the batch does not change. */
-const SEARCHED_MAX = 10_000;
+  /** `change` adds no value to an expired key. */
+  #asRemoval(change: Change): Change | [] {
+    const { path, before, after, added } = change;
+    if (!this.#hasEnded(path, before)) return this.#hasEnded(path, after) ? { ...change, after: [] } : change;
+    // In a type in which off wins, a new "off" would also beat the later writes of others.
+    const isNewOff = hasLiveEntry(added, 0) && !isPresent(path, before, 0);
+    return isNewOff ? change : [];
+  }
 
-/**
- * Returns a change that removes a passed deadline although the batch leaves some of the expired values. They would return, and
- * no rule could judge that, because rules do not see them. In doubt, it returns the change too.
- */
-export function revivingChange(changes: readonly Change[], shown: ShownRecords, nowMs: number): Change | undefined {
-  const removals = changes.filter(
-    ({ path, isAllowed }) => isDeadlinePath(path) && !isAllowed && shown.hasExpired(path),
-  );
-  if (removals.length === 0) return undefined;
-  const byPath = new Map(changes.map((change) => [change.path, change]));
-  let searchedCount = 0;
-  return removals.find((removal) => {
-    const key = keyPrefixOf(removal.path);
-    const deadline = shown.deadlineAt(key);
-    for (const [path, stored] of shown.scan(key, endOfPrefix(key))) {
-      if (!byPath.has(path)) searchedCount++;
-      if (searchedCount > SEARCHED_MAX) return true;
-      if (path === removal.path || isLedgerPath(path)) continue;
-      const entries = byPath.get(path)?.after ?? unhide(stored);
-      if (isPresent(path, entries, nowMs) && isHiddenBy(deadline, entries, nowMs)) return true;
+  /** Adds the deadline that the key has after the batch, if that is still to come. */
+  #withKeyEnd(change: Change): Change {
+    if (isDeadlinePath(change.path)) return change;
+    const keyExpiresMs = this.#endOf(keyPrefixOf(change.path));
+    return keyExpiresMs > this.#nowMs ? { ...change, keyExpiresMs } : change;
+  }
+
+  /** Returns when the key ends if the batch is accepted, or 0 for never. */
+  #endOf(key: Path): number {
+    const flag = this.#changes.get(deadlinePath(key));
+    if (flag !== undefined) return expiryOf(flag.after);
+    const deadline = this.#shown.deadlineAt(key);
+    if (deadline === undefined) return 0;
+    const register = this.#changes.get(key + TYPE_BYTES.register);
+    const isReplaced = register !== undefined && isNewer(register.added, this.#entriesAfter(deadlinePath(key)));
+    return isReplaced ? 0 : deadline.atMs;
+  }
+
+  /** Yields the edits that remove the expired values which the batch would bring back. They apply before or after the batch. */
+  *revivals(): Generator<Edit> {
+    for (const key of new Set([...this.#changes.keys()].map(keyPrefixOf))) {
+      if (!this.#lifts(key)) continue;
+      const deadline = this.#deadlineAfter(key);
+      for (const [path, stored] of this.#shown.scan(key, endOfPrefix(key))) {
+        this.readCount++;
+        const before = unhide(stored);
+        const after = this.#changes.get(path)?.after ?? before;
+        const shows = isPresent(path, after, this.#nowMs) && !isHiddenBy(deadline, after, this.#nowMs);
+        if (shows && (this.#hasEnded(path, before) || this.#hasEnded(path, after)))
+          yield* this.#removalOfOld(path, after);
+      }
     }
-    return false;
-  });
+  }
+
+  /** Returns an edit that removes the values among `after` which the batch has not added, or none. */
+  #removalOfOld(path: Path, after: readonly Entry[]): Edit[] {
+    if (isCounter(path)) return this.#addsTo(path) ? [] : [resetCounter(path)];
+    const old = except(liveEntries(after, 0), this.#changes.get(path)?.added ?? []);
+    return old.length === 0 ? [] : [replaceChunks(path, namesOf(old))];
+  }
+
+  /** Whether a passed deadline hides less after the batch. The replica's own edit of a flag comes with the removal of the values. */
+  #lifts(key: Path): boolean {
+    if (!this.#shown.hasExpired(key) || this.#changes.get(deadlinePath(key))?.isAllowed) return false;
+    return this.#deadlineAfter(key)?.hidesBeforeMs !== this.#shown.deadlineAt(key)?.hidesBeforeMs;
+  }
+
+  /** Returns the deadline of an expired key after the batch. An extension does not count, because it is meant to bring values back. */
+  #deadlineAfter(key: Path): Deadline | undefined {
+    const flag = deadlinePath(key);
+    const isTouched = this.#changes.has(flag) || this.#changes.has(key + TYPE_BYTES.register);
+    if (!isTouched || this.#addsTo(flag)) return this.#shown.deadlineAt(key);
+    return deadlineOf((path) => this.#entriesAfter(path), key);
+  }
+
+  #entriesAfter(path: Path): readonly Entry[] {
+    return this.#changes.get(path)?.after ?? unhide(this.#shown.entries(path));
+  }
+
+  #addsTo(path: Path): boolean {
+    return hasLiveEntry(this.#changes.get(path)?.added ?? [], 0);
+  }
+
+  /** Whether the deadline from before the batch hides a record with these dots. */
+  #hasEnded(path: Path, entries: readonly Entry[]): boolean {
+    return isHiddenBy(this.#shown.deadlineAt(path), entries, this.#nowMs);
+  }
 }
 
 /**

@@ -407,8 +407,8 @@ export class HeldRecords {
       );
       if (verdict === null) return false;
       if (this.#scheduleVerdict(verdict) === 'postpone') return false;
-      if (verdict.refusal !== null)
-        this.#judge.carryOut({ ...verdict, refusal: { ...verdict.refusal, isForeign: !isOwn } });
+      if (verdict.refusal === null) this.#evaluator.preventRevivals(verdict.revivals);
+      else this.#judge.carryOut({ ...verdict, refusal: { ...verdict.refusal, isForeign: !isOwn } });
     }
     return true;
   }

@@ -14,7 +14,7 @@
  */
 import { Clock, type DotSet } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
-import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, join, type SentRecord } from '../../../../crdts/records/record.ts';
 import type { WideContext } from '../../../../crdts/engine/wide-context.ts';
@@ -39,6 +39,11 @@ const UNREAD = 'The write rules have read too many records for this batch.';
 /** The reason that a leaf is given for a write that depends on a refused write. */
 export const DEPENDS_ON_REFUSED = 'It depends on an earlier change, which was refused.';
 
+export const HAS_EXPIRED = 'The key has expired, and this write would bring back its values.';
+
+/** A member removes at most so many expired values for one batch (deadlines.ts). It refuses a batch that leaves more. */
+const REVIVALS_MAX = 10_000;
+
 /** What a judge needs of the write rules and their corrections. rules.ts implements it. */
 export interface RuleEvaluator {
   readonly hasNotes: boolean;
@@ -53,6 +58,8 @@ export interface RuleEvaluator {
     earlier?: readonly Change[],
     whole?: readonly Change[],
   ): Refusal | null;
+  revivalsBy(changes: readonly Change[], limit: number): Edit[];
+  preventRevivals(removals: readonly Edit[]): void;
   isDiscarded(change: Change): boolean;
   discard(changes: readonly Change[]): void;
   mayRefuse(link: Link): boolean;
@@ -89,6 +96,8 @@ export interface Verdict {
   readonly changed: readonly Change[];
   /** Null if the batch is allowed. */
   readonly refusal: Refusal | null;
+  /** Edits that remove the expired values which an allowed batch would bring back. */
+  readonly revivals: readonly Edit[];
 }
 
 export class Judge {
@@ -138,14 +147,19 @@ export class Judge {
     const records = batch.map(({ record }) => record);
     addRepeatedRemovals(this.#core, this.#link.info?.node ?? '', records, changes);
     const changed = this.#withReissues([...changes.values()], batch);
+    const readsBefore = this.#evaluator.chargedReadCount;
     try {
-      return { all, batch, changed, refusal: this.#runChecks(changed, batch, reason) };
+      const refusal = this.#runChecks(changed, batch, reason);
+      const revivals = refusal === null ? this.#evaluator.revivalsBy(changed, REVIVALS_MAX + 1) : [];
+      return { all, batch, changed, refusal: refusal ?? checkRevivals(revivals), revivals };
     } catch (error) {
       if (!isCorruptionError(error) && !awaitsIndex(error)) throw error;
       // The record is repaired or the index is built meanwhile, and the leaf sends the batch again.
       this.#core.count('rules: postponed');
       this.uncheckedCount++;
       return null;
+    } finally {
+      this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - readsBefore);
     }
   }
 
@@ -175,10 +189,12 @@ export class Judge {
    * Decides whether the verdict is carried out now. If missing events could matter to the verdict, this advances the wait
    * for them, which may send messages. `lacking` is what the leaf had seen and this member lacked.
    */
-  scheduleVerdict({ changed, refusal }: Verdict, lacking: Clock): NextStep {
+  scheduleVerdict({ changed, refusal, revivals }: Verdict, lacking: Clock): NextStep {
     const isUnclear = (change: Change): boolean =>
       this.mayBeCorrection(change) || this.#evaluator.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
-    const mayWait = refusal !== null || this.#evaluator.mayBeEarly(changed) || changed.some(isUnclear);
+    // The leaf may know of an extension, by which those values have not expired.
+    const mayWait =
+      refusal !== null || revivals.length > 0 || this.#evaluator.mayBeEarly(changed) || changed.some(isUnclear);
     const lacksRoomForNotice = refusal !== null && !this.#evaluator.mayRefuse(this.#link);
     // The wait advances even if the lack of room postpones the batch anyway.
     const step = mayWait ? this.missingEvents.advance(changed, lacking) : 'proceed';
@@ -186,7 +202,7 @@ export class Judge {
   }
 
   /** Joins or reverts the batch. */
-  carryOut({ all, batch, changed, refusal }: Verdict): void {
+  carryOut({ all, batch, changed, refusal, revivals }: Verdict): void {
     const { engine } = this.#core;
     const { receiveHooks } = this.#parts;
     if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);
@@ -194,6 +210,7 @@ export class Judge {
       const kept = changed.filter((change) => !this.#evaluator.isDiscarded(change));
       this.#evaluator.restores?.accepting(kept, this.#token);
       this.#evaluator.happenedTakes.accepting(kept);
+      this.#evaluator.preventRevivals(revivals);
       const stateOf = this.#evaluator.hasNotes ? this.#preJoinStates.among(batch, coverageOf) : null;
       for (const arrival of batch) {
         const preJoinState = stateOf?.(arrival) ?? null;
@@ -224,12 +241,7 @@ export class Judge {
     if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
     const overreach = checkLedgers(this.#core, this.#link.info?.node ?? '', changes);
     if (overreach !== null) return overreach;
-    const before = this.#evaluator.chargedReadCount;
-    try {
-      return this.#evaluateParts(changes, before + READS_MAX);
-    } finally {
-      this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - before);
-    }
+    return this.#evaluateParts(changes, this.#evaluator.chargedReadCount + READS_MAX);
   }
 
   /** Returns a change that names or resets additions to a counter that the leaf cannot have seen. */
@@ -282,6 +294,11 @@ export class Judge {
     const latest = before.reduce((most, { time }) => Math.max(most, time), CORRECTION_TIME);
     return added.some(({ actor, time }) => identity.nodeOf(actor) !== this.#link.info?.node && time <= latest);
   }
+}
+
+function checkRevivals(revivals: readonly Edit[]): Refusal | null {
+  const path = revivals[REVIVALS_MAX]?.path;
+  return path === undefined ? null : { path, key: nameAt(path, 0), reason: HAS_EXPIRED };
 }
 
 const coverageOf = ({ ahead, covered }: Arrival): DotSet => either(ahead, covered);

@@ -11,6 +11,7 @@
  * Known limit: a member cannot tell whether a device has really missed an edit. So the rule learns what is not exact.
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { isHidden } from '../../../../crdts/deadlines/hidden.ts';
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { isDotName } from '../../../../crdts/records/deleted-names.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -38,9 +39,8 @@ const CLEARED_MAX = 16;
 
 export interface RestoresParts extends DeleteNotesParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
-  readonly records: RecordSource;
-  /** Whether the key of this path has a deadline that has passed. */
-  readonly hasExpired: (path: Path) => boolean;
+  /** Returns the records as users see them now. */
+  readonly records: () => RecordSource;
 }
 
 /** What one batch does to one unit. */
@@ -55,8 +55,7 @@ type Verified = Restore & { readonly note: DeleteNote };
 
 export class Restores {
   readonly #engine: Engine;
-  readonly #records: RecordSource;
-  readonly #hasExpired: RestoresParts['hasExpired'];
+  readonly #records: () => RecordSource;
   readonly #digests: Digests;
   readonly #notes: DeleteNotes;
   readonly #replaced: ReplacedValues;
@@ -64,7 +63,6 @@ export class Restores {
   constructor(parts: RestoresParts) {
     this.#engine = parts.engine;
     this.#records = parts.records;
-    this.#hasExpired = parts.hasExpired;
     this.#digests = new Digests(parts.hash, parts.wallMs);
     this.#notes = new DeleteNotes(parts, this.#digests);
     this.#replaced = new ReplacedValues(parts.engine, this.#digests);
@@ -148,20 +146,24 @@ export class Restores {
   /** Call before a leaf's allowed batch is joined. */
   accepting(all: readonly Change[], token: Grant | null): void {
     let batch: Digest | undefined;
-    for (const change of unitsOf(all).values()) {
+    const records = this.#records();
+    // No rule was asked about removing expired values (deadlines.ts), so that must earn no right to restore them.
+    const isAsked = (change: Change): boolean =>
+      addsValue(change) || !unlessDamaged(() => isHidden(records.entries(change.path)));
+    for (const change of unitsOf(all.filter(isAsked)).values()) {
       const { unit, changes } = change;
       const id = changes.find(({ path }) => path === unit + ID_SUFFIX);
       if (changes.some(addsValue)) {
-        const restore = id && unlessDamaged(() => this.#verify(change, token, this.#records));
+        const restore = id && unlessDamaged(() => this.#verify(change, token, records));
         if (id && restore) this.#spend(unit, restore.note, incarnationOf(id.after));
         else this.#overwritten(unit, id !== undefined);
       } else if (changes.some(removesValue)) {
-        // No rule was asked about removing expired values (deadlines.ts), so that must earn no right to restore them.
-        if (changes.some(({ path }) => this.#hasExpired(path))) continue;
         const isRow = id !== undefined && hasValue(id.before) && !hasValue(id.after);
         // Removing a deleted row's leftovers must not replace its note.
         if (!isRow && this.#notes.of(unit).some(({ kind }) => kind === 'row')) continue;
-        const contents = unlessDamaged(() => (isRow ? this.#ofRow(change, id.before) : this.#ofValues(changes)));
+        const contents = unlessDamaged(() =>
+          isRow ? this.#ofRow(change, id.before, records) : this.#ofValues(changes),
+        );
         batch ??= this.#digests.of([...namesOf(all.flatMap(({ added }) => added))].sort().join());
         if (contents === undefined || contents.values.length > VALUES_MAX) this.#overwritten(unit, true);
         else this.#notes.put(unit, { ...contents, batch, user: this.#userOf(token) });
@@ -199,14 +201,14 @@ export class Restores {
   }
 
   /** `id` is the record of the row's id before the delete. */
-  #ofRow({ unit, changes }: UnitChange, id: readonly Entry[]): Contents | undefined {
-    const fields = fieldsOf(unit, this.#records);
+  #ofRow({ unit, changes }: UnitChange, id: readonly Entry[], records: RecordSource): Contents | undefined {
+    const fields = fieldsOf(unit, records);
     if (fields === undefined) return undefined;
     const incarnation = incarnationOf(id);
     const held = fields.flatMap(([path, entries]) => this.#valuesIn(path, entries));
     const seen = changes.flatMap((change) => readStored(change.path, () => this.#seenBy(change, incarnation)));
     // The device cannot bring back a field that an edit has added without its knowledge.
-    const isEdited = hasValue(this.#records.entries(unit + EDITED_SUFFIX));
+    const isEdited = hasValue(records.entries(unit + EDITED_SUFFIX));
     const deleted = new Set(changes.map(({ path }) => path));
     const known = fields.filter(([path, entries]) => !isEdited || deleted.has(path) || isInsertedWith(id, entries));
     return {

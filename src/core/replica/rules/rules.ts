@@ -10,6 +10,7 @@ import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import { readStored, unlessCorrupt } from '../../../../crdts/errors/corruption.ts';
 import type { Read } from '../../../../crdts/deadlines/deadline.ts';
 import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
+import { isHidden } from '../../../../crdts/deadlines/hidden.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -28,12 +29,12 @@ import { deadlineWritesOf } from '../data/deadline-writes.ts';
 import type { ShownRecords } from '../data/shown-records.ts';
 import type { Links } from '../links/links.ts';
 import { CounterCorrections } from './counters.ts';
-import { revivingChange, rewriteOf, withDeadlines } from './deadlines.ts';
+import { BatchDeadlines, rewriteOf } from './deadlines.ts';
 import { DocumentBarriers } from './document-barriers.ts';
 import { LinkGate } from './gate.ts';
 import type { HeldRecords } from './held-records.ts';
 import { Inquiries } from './inquiries.ts';
-import { DEPENDS_ON_REFUSED } from './judge.ts';
+import { DEPENDS_ON_REFUSED, HAS_EXPIRED } from './judge.ts';
 import { isNote, isSameDot, Notes, type Write } from './notes.ts';
 import { repeatedRemoval } from './late-removals.ts';
 import { Notices } from './notices.ts';
@@ -82,8 +83,6 @@ const FAILED = 'A write rule failed. The log of the member has the error.';
 
 const NO_DEADLINES = 'Under write rules, only a member, an admin or a Redis client may give a key a deadline.';
 
-const HAS_EXPIRED = 'The key has expired. Its deadline can be removed only together with all of its values.';
-
 export interface RulesParts {
   readonly core: Core;
   readonly now: () => Now;
@@ -103,6 +102,7 @@ interface Asking {
   readonly token: Grant | null;
   readonly leaf: string | undefined;
   readonly earlier: readonly Change[];
+  readonly whole: readonly Change[];
   readonly nowMs: number;
 }
 
@@ -145,7 +145,6 @@ export class Rules {
       writing.apply(edit, time);
     };
     const wallMs = (): number => now().wallMs;
-    const hasExpired = (path: Path): boolean => parts.shownAt(wallMs()).hasExpired(path);
     this.#core = core;
     this.#parts = parts;
     this.#rules = rules;
@@ -170,7 +169,7 @@ export class Rules {
     });
     this.#barriers = new DocumentBarriers(core, write, wallMs);
     this.restores = rules.some((rule) => rule.needsRestores)
-      ? new Restores({ engine: core.engine, write, wallMs, hash: parts.hash, records: this.#records, hasExpired })
+      ? new Restores({ engine: core.engine, write, wallMs, hash: parts.hash, records: () => this.#shownAt(wallMs()) })
       : null;
     this.happenedTakes = new HappenedTakes(core.engine, write, wallMs);
     this.#usage = new Usage(core.engine);
@@ -239,10 +238,10 @@ export class Rules {
     nowMs = this.#parts.now().wallMs,
   ): Refusal | null {
     try {
-      const asking = { token, leaf, earlier, nowMs };
+      const asking = { token, leaf, earlier, whole, nowMs };
       const refusal =
         this.#checkUndos(changes) ??
-        this.#checkDeadlines(changes, token, nowMs) ??
+        this.#checkDeadlines(changes, token) ??
         (this.#rules.length === 0 ? null : this.#askUntilKept(changes, asking, changes === whole)) ??
         (token?.quotaBytes === undefined ? null : this.#checkQuota(changes.concat(earlier), token, token.quotaBytes)) ??
         this.#barriers.check(changes);
@@ -287,24 +286,20 @@ export class Rules {
   /** ⚑ refusal-closed: only `true` allows a write. */
   #askRules(
     submitted: readonly Change[],
-    { token, leaf, earlier, nowMs }: Asking,
+    { token, leaf, earlier, whole, nowMs }: Asking,
     mayDiscard: boolean,
   ): Refusal | null {
     if (!submitted.some(isAsked)) return null;
     const settled = submitted.map((each) =>
       this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each,
     );
-    const shown = this.#parts.shownAt(nowMs);
-    const mayHaveDeadlines = this.#core.engine.mayHaveDeadlines || submitted.some(({ path }) => isDeadlinePath(path));
-    const changes = mayHaveDeadlines ? withDeadlines(settled, shown, nowMs) : settled;
+    const deadlines = this.#deadlinesOf(whole, nowMs);
+    const changes = deadlines?.forRules(settled) ?? settled;
     const first = changes.find(isAsked);
     if (first === undefined) return null;
-    const records: RecordSource = {
-      ...this.#records,
-      entries: (path) => shown.entries(path),
-      scan: (start, end, reverse) => shown.scan(start, end, reverse),
-    };
-    const stored = earlier.length === 0 ? records : overlaid(records, recordsAfter(earlier));
+    const records = this.#shownAt(nowMs);
+    const stored =
+      earlier.length === 0 ? records : overlaid(records, recordsAfter(deadlines?.forRules(earlier) ?? earlier));
     this.indexes?.prepare();
     const judging = { indexes: this.indexes, readCount: 0, awaitsIndex: false };
     const reader = readerOf(stored, () => recordsAfter(changes), nowMs, judging);
@@ -342,6 +337,38 @@ export class Rules {
     }
   }
 
+  /** Returns the records without those of expired keys. */
+  #shownAt(nowMs: number): RecordSource {
+    const shown = this.#parts.shownAt(nowMs);
+    return {
+      ...this.#records,
+      entries: (path) => shown.entries(path),
+      scan: (start, end, reverse) => shown.scan(start, end, reverse),
+    };
+  }
+
+  /** Returns undefined if there are no rules, or if neither the store nor the batch has a deadline. */
+  #deadlinesOf(changes: readonly Change[], nowMs: number): BatchDeadlines | undefined {
+    if (this.#rules.length === 0) return undefined;
+    const mayHaveDeadlines = this.#core.engine.mayHaveDeadlines || changes.some(({ path }) => isDeadlinePath(path));
+    return mayHaveDeadlines ? new BatchDeadlines(changes, this.#parts.shownAt(nowMs), nowMs) : undefined;
+  }
+
+  /** Returns up to `limit` edits that remove the expired values which the batch would bring back. Throws `RecordDamaged`. */
+  revivalsBy(changes: readonly Change[], limit: number, nowMs = this.#parts.now().wallMs): Edit[] {
+    const deadlines = this.#deadlinesOf(changes, nowMs);
+    if (deadlines === undefined) return [];
+    const removals: Edit[] = [];
+    for (const removal of deadlines.revivals()) if (removals.push(removal) === limit) break;
+    this.chargedReadCount += Math.max(0, Math.min(deadlines.readCount, READS_MAX) - FREE_READS * changes.length);
+    return removals;
+  }
+
+  /** Applies edits from `revivalsBy`. */
+  preventRevivals(removals: readonly Edit[]): void {
+    for (const removal of removals) this.#write(removal);
+  }
+
   readonly #markDiscarded = (changes: readonly Change[]): void => {
     for (const { added } of changes) this.#discarded.add(added);
   };
@@ -376,14 +403,12 @@ export class Rules {
   }
 
   /** A deadline makes the members delete the key, so it would get around each rule that protects a part of that key. */
-  #checkDeadlines(changes: readonly Change[], token: Grant | null, nowMs: number): Refusal | null {
+  #checkDeadlines(changes: readonly Change[], token: Grant | null): Refusal | null {
     if (this.#rules.length === 0 || token?.mode === 'admin') return null;
     const setsDeadline = ({ path, added, isAllowed }: Change): boolean =>
       isDeadlinePath(path) && !isAllowed && ofKind(added, 'live').length > 0;
     const path = changes.find(setsDeadline)?.path;
-    if (path !== undefined) return { path, key: nameAt(path, 0), reason: NO_DEADLINES };
-    const revived = revivingChange(changes, this.#parts.shownAt(nowMs), nowMs)?.path;
-    return revived === undefined ? null : { path: revived, key: nameAt(revived, 0), reason: HAS_EXPIRED };
+    return path === undefined ? null : { path, key: nameAt(path, 0), reason: NO_DEADLINES };
   }
 
   /**
@@ -408,7 +433,12 @@ export class Rules {
   check(edits: readonly Edit[], token: Grant | null | undefined, read: Read, nowMs: number): void {
     if (!this.applyTo(token)) return;
     const changes = this.#changesOf([...this.#editsBefore(edits, nowMs), ...edits], read, nowMs);
-    const refusal = this.evaluate(changes, token, undefined, [], changes, nowMs);
+    // A client writes to the key as it is now. So unlike a leaf, it has no reason to leave expired values.
+    const [revival] = this.revivalsBy(changes, 1, nowMs);
+    const refusal =
+      revival === undefined
+        ? this.evaluate(changes, token, undefined, [], changes, nowMs)
+        : { key: nameAt(revival.path, 0), reason: HAS_EXPIRED };
     if (refusal === null) return;
     const { key, reason } = refusal;
     this.#core.count('rules: refused');
@@ -472,9 +502,12 @@ export class Rules {
       if (!isCounter(path)) link.rewrites?.charge(path, REISSUE_DOTS * removed.length);
       const refused = dotOf(ofKind(added, 'ghost').at(-1));
       if (isCounter(path)) {
+        const hadExpired = this.#isExpired(path);
         const entries = ofKind(after, 'live');
         engine.receive([{ path, entries, causalContext: null }], clockOf(removed), new Clock());
         this.#counters.revert(path, before, added, refused);
+        // The refused addition stays in its chain. Its timestamp must not bring the expired amount back.
+        if (hadExpired && !this.#isExpired(path)) this.#write(resetCounter(path));
       } else this.#values.revert(path, removed, refused, dotOf(added.at(-1)));
     }
     engine.complete(clockOf(changes.flatMap(({ added }) => added)));
@@ -485,6 +518,11 @@ export class Rules {
     this.#notices.add(leaf, changes, refusal, token);
     const { key, reason } = refusal;
     this.#core.log('debug', 'a write was refused', { node: link.info?.node, token: token?.id, key, reason });
+  }
+
+  /** Whether the stored record has ended with its key. */
+  #isExpired(path: Path): boolean {
+    return isHidden(this.#parts.shownAt(this.#parts.now().wallMs).entries(path));
   }
 
   /** Call after a record was joined. */

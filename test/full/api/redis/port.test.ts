@@ -245,8 +245,23 @@ describe('access', () => {
     ];
     shiftClock(1e6 + 1);
     const outcomes = await Promise.all(writes.map((write) => write.then(() => 'accepted', String)));
-    expect(outcomes).toEqual(['accepted', 'accepted', like(/has expired/)]);
+    expect(outcomes).toEqual(['accepted', 'accepted', 'accepted']);
     expect(await redis.ask('EXISTS votes cart row')).toBe(0);
+  });
+
+  test('has keys that an HTTP client cannot bring back after their deadline, but may delete at any size', async () => {
+    const shiftClock = clockShifter();
+    const [redis, store] = await openRedis({ validate: () => true, pace: { sweepMs: 3_600_000 } });
+    await fill(store, 11_000, (at) => store.map('h').set(`f${at}`, 1));
+    await fill(store, 11_000, (at) => store.map('h').delete(`f${at}`));
+    await store.map('h').set('last', 1);
+    await expiringKey(store, 'h').expire(1e6);
+    shiftClock(1e6 + 1);
+    const client = new Client(store.address!);
+    await expect(client.map('h').field('~key-ttl').flag().disable()).rejects.toThrow('has expired');
+    await client.key('h').delete();
+    await store.map('h').set('new', 1);
+    expect(await redis.all('HKEYS h', 'TTL h')).toEqual([['new'], -1]);
   });
 
   test('can be held to a bound on the integer that it reads', async () => {
