@@ -283,10 +283,13 @@ export class Ledger {
     return [...new Set(holders)].sort();
   }
 
-  /** If the stock is deleted: the holders that have a share of its last generation, sorted. Otherwise none. */
+  /** If the stock is deleted: the holders that have a share of any of its generations, sorted. Otherwise none. */
   get formerHolders(): string[] {
-    const last = this.exists ? undefined : this.#generations.get(this.nextGeneration - 1);
-    return last === undefined ? [] : [...last.balances.keys()].filter((holder) => shareIn(last, holder) > 0n).sort();
+    if (this.exists) return [];
+    const holders = [...this.#generations.values()].flatMap((generation) =>
+      [...generation.balances.keys()].filter((holder) => shareIn(generation, holder) > 0n),
+    );
+    return [...new Set(holders)].sort();
   }
 
   /** Returns what this holder may take or give. */

@@ -231,7 +231,13 @@ test('an import does not start a deleted stock again while a device has a share,
 
   const allowed = await hearsay(...imports.slice(0, 2).map((line) => `${line} --restart-stocks`));
   expect([allowed.code, store.stock('pot').get()], allowed.err).toEqual([0, 5]);
-  // Only the member has a share of the new stocks.
-  const again = await hearsay('del pot', 'del products/a', ...imports);
+  // Only the member has a share of the new stocks, but the device still has its shares of the first ones.
+  const refusedAgain = await hearsay('del pot', 'del products/a', ...imports);
+  expect(refusedAgain.err.match(/add --restart-stocks/g)?.length, refusedAgain.err).toBe(3);
+
+  await device.stock('pot').release();
+  await device.map('products/a').field('left').stock().release();
+  await device.synced();
+  const again = await hearsay(...imports);
   expect([again.code, [...store.keys()]], again.err).toEqual([0, ['pot', 'products/a']]);
 });
