@@ -2,6 +2,8 @@
 import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { Place } from '../../../../crdts/handles/handles.ts';
+import type { LocalStocks } from '../../../../src/api/store/space/local-stocks.ts';
 import { refusedActions, refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { type OpenOptions, type ProposedWrite, restore, type Store } from '../../../../src/index.ts';
 import { openProxied } from '../../../support/files.ts';
@@ -21,6 +23,9 @@ async function stockedMember(options: OpenOptions = {}): Promise<Store> {
   await member.batch(() => [member.stock('teapot').add(5), member.stock('cup').add(2)]);
   return member;
 }
+
+const stocksOf = (store: Store): LocalStocks =>
+  (Place.hostOf(store.key('')) as unknown as { stocks: LocalStocks }).stocks;
 
 test('an order is written with all its takes or not at all', async () => {
   const member = await stockedMember();
@@ -103,6 +108,12 @@ test('a take that waits ends with its signal, its timeout and its store', async 
   await takes[1];
   await leaf.close();
   expect(await Promise.all(takes)).toEqual(['aborted', 'ShareUnreachable', 'StorageClosed']);
+});
+
+test('a fetch without needs leaves the keeper idle, even if its caller never ends it', async () => {
+  const stocks = stocksOf(await stockedMember());
+  await stocks.fetch('closed tab', [], { sinceMs: Date.now(), isReserving: false });
+  expect(stocks.keeper.wants.isIdle).toBe(true);
 });
 
 test('a rule sees one write for a take, refuses it with its order, and is not asked about shares', async () => {
