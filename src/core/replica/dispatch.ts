@@ -152,7 +152,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
         throw new HearsayError('AskExpected', 'A request arrived before clocks were compared.');
       return parts.stocks.wants.asked(link, message, now);
     case 'gave':
-      return parts.stocks.wants.answered(link, message);
+      return parts.stocks.asks.answered(link, message);
     case 'reclaim':
       checkIsMember(link);
       return parts.stocks.reclaims.asked(link, message);

@@ -2,6 +2,7 @@
  * The keeper of a replica's shares of stocks (crdts/stocks/stock-ledger.ts). It passes the replica's events on:
  *
  *     wants.ts      fetches shares for takes, and gives them to peers that ask
+ *     refills.ts    fetches shares for the standing reserves of a leaf
  *     reviews.ts    evens out, returns and hands over shares in the background
  *     reclaims.ts   takes over the shares of a lost holder
  *
@@ -28,7 +29,10 @@ import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import type { Now } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
+import { Asks } from './asks.ts';
+import { Pursuit } from './pursuit.ts';
 import { Reclaims } from './reclaims.ts';
+import { Refills } from './refills.ts';
 import { poorestOf, Reviews, type StockStatus } from './reviews.ts';
 import { nodeOf, Shares, type SharesParts } from './shares.ts';
 import { EVERY_STOCK } from './stock-index.ts';
@@ -51,11 +55,14 @@ export interface KeeperParts extends SharesParts {
 export type StopState = 'alone' | 'asking' | 'giving' | 'given';
 
 export class ShareKeeper {
+  readonly asks: Asks;
   readonly wants: Wants;
   readonly reclaims: Reclaims;
   readonly #parts: KeeperParts;
   readonly #core: Core;
   readonly #shares: Shares;
+  readonly #pursuit: Pursuit;
+  readonly #refills: Refills;
   readonly #reviews: Reviews;
   /** The members with which this replica has caught up since it started or last lost events. See `#caughtUpFallCount`. */
   readonly #caughtUp = new Set<string>();
@@ -77,8 +84,11 @@ export class ShareKeeper {
     this.#core = parts.core;
     this.#shares = new Shares(parts);
     this.reclaims = new Reclaims(this.#shares);
-    this.wants = new Wants(this.#shares, parts.now().monoMs, (map) => this.#schedule(map));
-    this.#reviews = new Reviews(this.#shares, this.wants);
+    this.asks = new Asks(this.#shares);
+    this.#pursuit = new Pursuit(this.#shares, this.asks, parts.now().monoMs);
+    this.#refills = new Refills(this.#shares, this.asks);
+    this.wants = new Wants(this.#shares, this.#pursuit, (map) => this.#schedule(map));
+    this.#reviews = new Reviews(this.#shares, this.wants, this.#refills);
   }
 
   // ---------------------------------------------------------------- for handles
@@ -175,8 +185,8 @@ export class ShareKeeper {
     // A share that arrived after the eviction would never be returned. So no reserve may ask again, and the eviction
     // waits for the shares that are on their way.
     for (const map of this.#listed()) if (!isKept(map)) shares.index.reserve(map, { amount: 0, isStanding: false });
-    this.wants.forgetFinishedRefills();
-    if (!this.wants.awaited.every(isKept)) return true;
+    this.#refills.forgetFinished();
+    if (![...this.wants.awaited, ...this.#refills.awaited].every(isKept)) return true;
 
     // A fence may last as long as a member is away, so a fenced share is left to a reclaim.
     const returned = this.held().filter((map) => !isKept(map) && !this.isFenced(map));
@@ -310,7 +320,7 @@ export class ShareKeeper {
    */
   closed(link: Link): void {
     if (link.info?.role !== 'member') return;
-    this.wants.unlinked(this.#parts.now().monoMs);
+    this.#pursuit.unlinked(this.#parts.now().monoMs);
     const isReviewed = link.isAsked && link.info.keepsStocks && this.#reviews.isIdle;
     if (isReviewed) this.#changeCountAtClose.set(nodeOf(link), this.#changeCount);
     else this.#changeCountAtClose.delete(nodeOf(link));

@@ -20,6 +20,7 @@ import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { placeOfStock, stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
 import type { Now } from '../../protocol/terms.ts';
+import type { Refills } from './refills.ts';
 import { clamped, type Shares } from './shares.ts';
 import type { Wants } from './wants.ts';
 
@@ -56,6 +57,7 @@ interface Slice {
 export class Reviews {
   readonly #shares: Shares;
   readonly #wants: Wants;
+  readonly #refills: Refills;
   /** The stocks that wait for a review of their own, in the order of scheduling. They wait while a pass is under way. */
   readonly #changed = new Set<Path>();
   /** The monotonic time at which all of `#changed` is due. The first stock that enters the empty set decides it. */
@@ -76,9 +78,10 @@ export class Reviews {
   /** The stocks whose share a guest could not return at the last review, for lack of a member or because of a fence. */
   readonly #owed = new Set<Path>();
 
-  constructor(shares: Shares, wants: Wants) {
+  constructor(shares: Shares, wants: Wants, refills: Refills) {
     this.#shares = shares;
     this.#wants = wants;
+    this.#refills = refills;
   }
 
   /** Undefined if no stock has a problem. */
@@ -218,7 +221,7 @@ export class Reviews {
     const reservation = shares.index.reservationOf(map);
     const surplus = shares.spendableOf(map) - reservation.amount;
     if (surplus > 0 && receiver !== undefined) shares.give(map, receiver, surplus);
-    if (surplus < 0 && reservation.isStanding) this.#wants.refill(map, -surplus, now);
+    if (surplus < 0 && reservation.isStanding) this.#refills.ask(map, -surplus, now);
   }
 
   /**

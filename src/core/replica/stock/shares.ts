@@ -162,5 +162,8 @@ const isUsable = (link: Link): boolean => link.isReady && link.info?.keepsStocks
 
 export const nodeOf = (link: Link): string => link.info?.node ?? '';
 
+/** Returns the part of the stock that is not in this holder's share. */
+export const amountOutside = (holder: string, ledger: Ledger): number => clamped(ledger.amount - ledger.shareOf(holder));
+
 /** One write or message holds at most a safe integer. */
 export const clamped = (amount: bigint): number => Math.min(Number(amount), Number.MAX_SAFE_INTEGER);
