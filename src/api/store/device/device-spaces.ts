@@ -271,6 +271,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
       throw error;
     } finally {
       this.#returned.delete(name);
+      this.#slots.get(name)?.resumeRefills();
     }
   }
 
@@ -290,6 +291,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
       if (slot.loaded?.stall === undefined) await this.#count(slot);
       checkSent(slot.tally === undefined ? 1 : totalOf(slot.tally) || busyCount());
     }
+    slot?.pauseRefills();
     const heldCount = slot?.mayHaveShares === true ? await this.#returnSharesIn(name, false) : 0;
     if (isForced !== true) {
       checkReturned(heldCount);
@@ -313,6 +315,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   }
 
   async returnShares(isDryRun = false): Promise<number> {
+    if (!isDryRun) for (const slot of this.#present) slot.pauseRefills();
     let heldCount = 0;
     for (const slot of this.#present) {
       if (slot.isUncounted) await this.#count(slot);
@@ -334,6 +337,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   }
 
   async fetchSharesBack(): Promise<void> {
+    for (const slot of this.#slots.values()) slot.resumeRefills();
     for (const name of [...this.#returned.keys()]) await this.#fetchSharesBackIn(name);
   }
 

@@ -16,7 +16,19 @@ export interface Loaded {
   /** Why its commits wait, if they do (platform/storage/stall.ts). */
   readonly stall?: HearsayError | undefined;
   /** Undefined while another tab has the space open. */
-  readonly stocks?: Pick<LocalStocks, 'heldCount' | 'shares' | 'countStuck' | 'returnAll' | 'fetchBack'> | undefined;
+  readonly stocks?:
+    | Pick<
+        LocalStocks,
+        | 'heldCount'
+        | 'shares'
+        | 'countStuck'
+        | 'returnAll'
+        | 'fetchBack'
+        | 'isRefilling'
+        | 'pauseRefills'
+        | 'resumeRefills'
+      >
+    | undefined;
   /** Undefined if it has failed. It must not be too low at any time. */
   tally(): Tally | undefined;
   /** Makes open documents write their buffered changes. */

@@ -49,6 +49,8 @@ export class Slot<Space extends Loaded> {
   #doubtCount = 0;
   /** True while a space that had a share is closing. A closing space reports no shares itself. */
   #isClosingWithShares = false;
+  /** Kept here, because the space may be unloaded and loaded again while the device returns its shares. */
+  #areRefillsPaused = false;
 
   constructor(parts: SlotParts<Space>, name: string, entry?: Entry) {
     this.name = name;
@@ -85,8 +87,20 @@ export class Slot<Space extends Loaded> {
 
   /** Whether the device may have a share of a stock in it. */
   get mayHaveShares(): boolean {
-    if (this.loaded !== undefined) return this.#isClosingWithShares || (this.loaded.stocks?.heldCount ?? 0) > 0;
-    return this.#entry?.hasShares === true;
+    if (this.loaded === undefined) return this.#entry?.hasShares === true;
+    const { stocks } = this.loaded;
+    return this.#isClosingWithShares || (stocks !== undefined && (stocks.heldCount > 0 || stocks.isRefilling));
+  }
+
+  /** Stops the refills of the standing reserves in this space, until `resumeRefills`. */
+  pauseRefills(): void {
+    this.#areRefillsPaused = true;
+    this.loaded?.stocks?.pauseRefills();
+  }
+
+  resumeRefills(): void {
+    this.#areRefillsPaused = false;
+    this.loaded?.stocks?.resumeRefills();
   }
 
   get isErasing(): boolean {
@@ -139,6 +153,7 @@ export class Slot<Space extends Loaded> {
       else this.isDue = this.isPresent;
       throw error;
     }
+    if (this.#areRefillsPaused) this.pauseRefills();
     this.error = undefined;
     this.isDue = false;
     this.#observe();

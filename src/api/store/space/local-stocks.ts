@@ -150,6 +150,20 @@ export class LocalStocks implements SpaceStocks {
     return this.#node.state === 'open' ? this.keeper.held().length : 0;
   }
 
+  /** Whether a share for a standing reserve may be on its way to this leaf. */
+  get isRefilling(): boolean {
+    return this.#node.state === 'open' && this.keeper.isRefilling;
+  }
+
+  /** Stops the refills of standing reserves, until `resumeRefills`. */
+  pauseRefills(): void {
+    this.keeper.pauseRefills();
+  }
+
+  resumeRefills(): void {
+    this.#node.run(() => this.keeper.resumeRefills());
+  }
+
   /** A leaf's current shares, as `fetchBack` takes them. */
   get shares(): Need[] {
     const { keeper } = this;
@@ -178,9 +192,22 @@ export class LocalStocks implements SpaceStocks {
 
   /**
    * On a leaf that ends: gives all shares to a connected member, and waits a moment until that has them. The gifts count as
-   * unsent writes until then. Returns undefined if there is nothing to do. Never rejects.
+   * unsent writes until then. Standing reserves are not refilled until `fetchBack`. Returns undefined if there is nothing to
+   * do. Never rejects.
    */
-  returnAll(): Promise<void> | undefined {
+  returnAll(): Promise<unknown> | undefined {
+    this.pauseRefills();
+    const returning = this.#returnHeld();
+    return this.isRefilling ? Promise.all([returning, this.#returnRefills().catch(() => {})]) : returning;
+  }
+
+  /** Returns the gifts of the refills that were under way, once they have arrived. */
+  async #returnRefills(): Promise<void> {
+    await this.until(() => !this.isRefilling, AbortSignal.timeout(RETURN_MS));
+    await this.#returnHeld();
+  }
+
+  #returnHeld(): Promise<void> | undefined {
     const node = this.#node;
     const returns = node.state === 'open' ? this.keeper.held().map((map) => this.keeper.handOver(map)) : [];
     return returns.some((edits) => edits.length > 0) ? this.#send(returns).catch(() => {}) : undefined;
@@ -191,6 +218,7 @@ export class LocalStocks implements SpaceStocks {
    * them. The leaf keeps them, because `returnAll` leaves its reservations in place. Never rejects.
    */
   async fetchBack(shares: readonly Need[]): Promise<void> {
+    this.resumeRefills();
     const needs = shares.filter(({ amount }) => amount > 0);
     if (needs.length === 0 || !this.#node.hasMember) return;
     const id = Math.random().toString(36);

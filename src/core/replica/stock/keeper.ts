@@ -179,6 +179,23 @@ export class ShareKeeper {
     return receiver === undefined ? [] : ledger.handOver(this.holder, receiver);
   }
 
+  /** Call before a leaf that ends returns its shares. Otherwise a standing reserve would fetch its share again. */
+  pauseRefills(): void {
+    this.#refills.isPaused = true;
+  }
+
+  /** Call if the leaf stays after all. Does nothing unless refills are paused. */
+  resumeRefills(): void {
+    if (!this.#refills.isPaused) return;
+    this.#refills.isPaused = false;
+    this.#reviews.scheduleAll();
+  }
+
+  /** Whether a share for a standing reserve may be on its way here. */
+  get isRefilling(): boolean {
+    return this.#refills.isExpecting;
+  }
+
   /** Gives back the shares of the stocks that a leaf is about to evict. Returns true if the eviction must wait. */
   returnUnless(isKept: (map: Path) => boolean): boolean {
     const shares = this.#shares;

@@ -6,6 +6,8 @@ import { type Ask, type Asks, HOPS_MAX, isComplete, richestFirst } from './asks.
 import { amountOutside, type Shares } from './shares.ts';
 
 export class Refills {
+  /** While this is true, `ask` does nothing. */
+  isPaused = false;
   readonly #shares: Shares;
   readonly #asks: Asks;
   /** The latest ask for each standing reserve. */
@@ -21,11 +23,17 @@ export class Refills {
     return [...this.#byStock.keys()];
   }
 
+  /** Whether a refill may still bring a gift. */
+  get isExpecting(): boolean {
+    return [...this.#byStock].some(([map, ask]) => this.#isOpen(map, ask));
+  }
+
   /**
    * Asks the richest running member for what a standing reserve lacks. Nothing waits for the answer, so no take is held
    * up. If a gift arrives, it schedules the next review, which asks for the rest.
    */
   ask(map: Path, lacking: number, { wallMs, monoMs }: Now): void {
+    if (this.isPaused) return;
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
     const amount = Math.min(lacking, amountOutside(shares.holder, ledger));

@@ -7,8 +7,9 @@ import type { LocalStocks } from '../../../../src/api/store/space/local-stocks.t
 import { refusedActions, refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { type OpenOptions, type ProposedWrite, restore, type Store } from '../../../../src/index.ts';
 import { openProxied } from '../../../support/files.ts';
+import { startProxy } from '../../../support/proxy.ts';
 import { allSettled, holdersOf, openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
-import { afterEachTidy, codeOf, codeThrown, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { afterEachTidy, codeOf, codeThrown, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -298,6 +299,55 @@ describe.each([
     };
     here.on('status', writeLate);
     expect([await tryEnd(), here.stock('teapot').share]).toEqual(['WritesUnsent', 2]);
+  });
+});
+
+describe.each([
+  ['destroy', undefined],
+  ['destroy', 'shop'],
+  ['drop', 'shop'],
+] as const)('a standing reserve during %s, in the space %s,', (end, space) => {
+  /** With a `delayMs` of 150, a round trip takes longer than the delay of a review. */
+  async function setUp(delayMs: number) {
+    const proxy = await startProxy(0, { bytesPerS: 1e7, delayMs });
+    later(() => proxy.close());
+    const member = await openMember({ addresses: [proxy.url], validate: ({ key }) => key !== 'bad' });
+    proxy.targetPort = member.port as number;
+    await member.spaces.enable({ copies: 1 });
+    const leaf = await openLeaf(member, { dir: temporaryDir(), join: [proxy.url] });
+    const [there, here] = space ? [await member.space(space), await leaf.space(space)] : [member, leaf];
+    await there.stock('teapot').add(5);
+    await until(() => here.stock('teapot').get() === 5);
+    await here.stock('teapot').reserve(2, { isStanding: true });
+    const tryEnd = (): Promise<unknown> => (end === 'drop' ? leaf.device.drop('shop') : leaf.destroy()).catch(codeOf);
+    return { there, here: here as Store, tryEnd };
+  }
+
+  test('is not refilled over a slow connection', async () => {
+    const { there, tryEnd } = await setUp(150);
+    expect(await tryEnd()).toBeUndefined();
+    expect(there.stock('teapot').share).toBe(5);
+  });
+
+  test('returns the gift of a refill that is under way', async () => {
+    const { there, here, tryEnd } = await setUp(150);
+    await here.stock('teapot').take(2);
+    await until(() => there.stock('teapot').share === 1);
+    expect(await tryEnd()).toBeUndefined();
+    expect(there.stock('teapot').share).toBe(3);
+  });
+
+  test('is refilled again if the device stays', async () => {
+    const { here, tryEnd } = await setUp(0);
+    const writeLate = (): void => {
+      if (here.stock('teapot').share > 0) return;
+      here.off('status', writeLate);
+      void here.register('bad').set(1);
+    };
+    here.on('status', writeLate);
+    expect(await tryEnd()).toBe('WritesUnsent');
+    await here.stock('teapot').take(2);
+    await until(() => here.stock('teapot').share === 2);
   });
 });
 
