@@ -56,7 +56,7 @@ export type { Completion, ReserveOptions } from '../crdts/handles/host.ts';
 export type { Reclaimed, ReclaimOptions } from './api/types/stock.ts';
 export type { StockPage, StockReport, StockShare, StocksOptions } from './core/inspect/stocks.ts';
 export type { HappenedTake } from './core/inspect/happened-takes.ts';
-export type { StockStatus } from './core/replica/stock/reviews.ts';
+export type { StockStatus } from './core/replica/stock/audits.ts';
 export type { AppStore } from './api/store/app-store.ts';
 export type { OrderedStore, RangeOptions } from '../crdts/ordered/store.ts';
 export type { Storable, Value } from '../crdts/encoding/value.ts';

@@ -1,7 +1,7 @@
 /** What `status()` returns, for a store and for a space. */
 import type { SyncState } from '../../core/protocol/terms.ts';
 import type { ReplicaStatus } from '../../core/replica/contract.ts';
-import type { StockStatus } from '../../core/replica/stock/reviews.ts';
+import type { StockStatus } from '../../core/replica/stock/audits.ts';
 import type { SignInStatus } from '../../runtime/leaves/sign-in.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/node.ts';

@@ -55,6 +55,7 @@ import type { SpaceHooks } from './space-hooks.ts';
 import { Status } from './status.ts';
 import { Writing } from './writing.ts';
 import { ShareKeeper } from './stock/keeper.ts';
+import { Shares } from './stock/shares.ts';
 
 const PACE: Pace = {
   roundDelayMs: 150,
@@ -189,14 +190,18 @@ export class Components extends Inputs {
     touched: this.touched,
   });
   readonly reach: Reach = new Reach(this.core, this.holding);
-  readonly stocks: ShareKeeper = new ShareKeeper({
+  readonly #shares: Shares = new Shares({
     core: this.core,
-    now: () => this.now,
-    ensureActor: this.#ensureActor,
     links: () => this.links.all.values(),
     linksTo: (node) => this.links.to(node),
     write: (edits) => this.writing.applyWhole(edits),
     maySend: (path) => this.reach.maySend(path),
+  });
+  readonly stocks: ShareKeeper = new ShareKeeper({
+    shares: this.#shares,
+    ofMember: () => this.roleHooks.stocks,
+    now: () => this.now,
+    ensureActor: this.#ensureActor,
   });
   readonly ownEvents = new OwnEvents({
     core: this.core,
@@ -224,6 +229,7 @@ export class Components extends Inputs {
     contents: this.contents,
     hash: this.options.hash,
     links: this.links,
+    shares: this.#shares,
     tombstones: this.tombstones,
     writing: this.writing,
     history: this.history,

@@ -62,7 +62,7 @@ import type { Rules } from './rules/rules.ts';
 import type { ClockTrouble, WallClock } from './checks/wall-clock.ts';
 import type { Duplicates } from './retries/duplicates.ts';
 import type { ShareKeeper } from './stock/keeper.ts';
-import type { StockStatus } from './stock/reviews.ts';
+import type { StockStatus } from './stock/audits.ts';
 
 export type IsUnread = (replica: Pick<Core, 'engine' | 'bases'>, tombstone: Dot, nowMs: number) => boolean;
 

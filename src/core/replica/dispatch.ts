@@ -155,10 +155,10 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return parts.stocks.asks.answered(link, message);
     case 'reclaim':
       checkIsMember(link);
-      return parts.stocks.reclaims.asked(link, message);
+      return parts.stocks.reclaims?.asked(link, message);
     case 'consent':
       checkIsMember(link);
-      return parts.stocks.reclaims.answered(link, message);
+      return parts.stocks.reclaims?.answered(link, message);
     case 'stopping':
       checkIsMember(link);
       return parts.stocks.peerStops(link);

@@ -47,6 +47,9 @@ import { TABLE_REQUEST } from './members/roster.ts';
 import type { AnyRule } from './rules/rule.ts';
 import { INQUIRY_REQUEST } from './rules/inquiries.ts';
 import { Rules } from './rules/rules.ts';
+import { StockAudits } from './stock/audits.ts';
+import type { MemberStocks } from './stock/keeper.ts';
+import { Reclaims } from './stock/reclaims.ts';
 import { TableFetch } from './members/table-fetch.ts';
 import { TrashNotes } from './data/trash-notes.ts';
 import { Vouching } from './leaves/vouching.ts';
@@ -61,6 +64,7 @@ export class MemberRole implements RoleHooks {
   readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
   readonly keyExpiry: KeyExpiry;
+  readonly stocks: MemberStocks;
   readonly wallClock: WallClock;
   readonly journal: Journal;
   readonly writerIds: WriterIds;
@@ -101,6 +105,7 @@ export class MemberRole implements RoleHooks {
       replica: parts.replica,
       areHoldersPresent: () => this.trashNotes.areHoldersPresent,
     });
+    this.stocks = { audits: new StockAudits(parts.shares), reclaims: new Reclaims(parts.shares) };
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#authors = new Authors(core.engine, core.identity, (edit) => writing.applyWhole([edit]));

@@ -33,6 +33,8 @@ import type { TrashNotes } from './data/trash-notes.ts';
 import type { Duplicates } from './retries/duplicates.ts';
 import type { Roster } from './members/roster.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
+import type { MemberStocks } from './stock/keeper.ts';
+import type { Shares } from './stock/shares.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 import type { WriterIds } from './leaves/writer-ids.ts';
 import type { Writing } from './writing.ts';
@@ -43,6 +45,7 @@ export interface RoleParts {
   readonly contents: Contents;
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly links: Links;
+  readonly shares: Shares;
   readonly tombstones: Tombstones;
   readonly writing: Writing;
   /** Null on a member. */
@@ -87,6 +90,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly trashNotes?: TrashNotes;
   /** Members only. */
   readonly keyExpiry?: KeyExpiry;
+  /** Members only. */
+  readonly stocks?: MemberStocks;
   /** Null on a member. */
   readonly refusals: RefusalInbox | null;
   /** Absent on a member. */

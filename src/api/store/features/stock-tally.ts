@@ -16,7 +16,7 @@ import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
-import type { StockStatus } from '../../../core/replica/stock/reviews.ts';
+import type { StockStatus } from '../../../core/replica/stock/audits.ts';
 import { readChecksummed, withChecksum } from '../../../core/sync/checksummed.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 import type { MemberStockStatus } from '../../types/status.ts';

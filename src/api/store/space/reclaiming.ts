@@ -1,6 +1,7 @@
 /** Carries out `reclaimStock`. It is loaded on first use. src/core/replica/stock/reclaims.ts has the guards. */
 import { isHolder, placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
 import { stocksUnder } from '../../../core/inspect/stocks.ts';
+import { notResident } from '../../../core/replica/stock/reclaims.ts';
 import { check, checkNames, checkWait } from '../../../platform/system/checks.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';
@@ -25,6 +26,7 @@ export async function reclaim(
   check('dryRun', dryRun, typeof dryRun === 'boolean', 'true or false');
   const { keeper } = stocks;
   const { reclaims } = keeper;
+  if (reclaims === undefined) throw notResident();
   if (dryRun) reclaims.check(holder);
   else node.change((replica, at) => replica.withStocks(at, () => reclaims.begin(holder, at.monoMs + timeoutMs)));
   try {

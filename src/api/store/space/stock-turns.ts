@@ -5,7 +5,7 @@
  */
 import { hasCode, type HearsayError } from '../../../../crdts/errors/error.ts';
 import type { ShareKeeper } from '../../../core/replica/stock/keeper.ts';
-import { TURN } from '../../../core/replica/stock/reclaims.ts';
+import { type Reclaims, TURN } from '../../../core/replica/stock/reclaims.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 
@@ -25,22 +25,21 @@ export async function inTurn<Result>(
   work: () => Promise<Result>,
   signal: AbortSignal,
 ): Promise<Result> {
-  const { keeper } = stocks;
-  if (!keeper.isResident) return work();
-  while (!(await claim(node, stocks, signal))) {
+  const { reclaims, isResident } = stocks.keeper;
+  if (reclaims === undefined || !isResident) return work();
+  while (!(await claim(node, stocks, reclaims, signal))) {
     await new Promise((resolve) => setTimeout(resolve, Math.random() * PAUSE_MS_MAX));
     signal.throwIfAborted();
   }
   try {
     return await work();
   } finally {
-    keeper.reclaims.end(TURN);
+    reclaims.end(TURN);
   }
 }
 
 /** Resolves with false if it is somebody else's turn. */
-async function claim(node: Node, stocks: Stocks, signal: AbortSignal): Promise<boolean> {
-  const { reclaims } = stocks.keeper;
+async function claim(node: Node, stocks: Stocks, reclaims: Reclaims, signal: AbortSignal): Promise<boolean> {
   if (reclaims.has(TURN)) return false;
   node.change((replica, at) => replica.withStocks(at, () => reclaims.begin(TURN, at.monoMs + QUORUM_TIMEOUT_MS)));
   try {

@@ -4,7 +4,10 @@
  *     wants.ts      fetches shares for takes, and gives them to peers that ask
  *     refills.ts    fetches shares for the standing reserves of a leaf
  *     reviews.ts    evens out, returns and hands over shares in the background
+ *     audits.ts     finds overdrafts and stranded shares, and pays debts
  *     reclaims.ts   takes over the shares of a lost holder
+ *
+ * Only a member has the last two. Its role (role.ts) creates them, so that a web page does not load them.
  *
  * The keeper itself decides when all stocks must be reviewed, and when a stock is *fenced*.
  *
@@ -30,15 +33,25 @@ import type { Now } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { Asks } from './asks.ts';
+import type { StockAudits, StockStatus } from './audits.ts';
 import { Pursuit } from './pursuit.ts';
-import { Reclaims } from './reclaims.ts';
+import type { Reclaims } from './reclaims.ts';
 import { Refills } from './refills.ts';
-import { poorestOf, Reviews, type StockStatus } from './reviews.ts';
-import { nodeOf, Shares, type SharesParts } from './shares.ts';
+import { Reviews } from './reviews.ts';
+import { nodeOf, poorestOf, type Shares } from './shares.ts';
 import { EVERY_STOCK } from './stock-index.ts';
 import { Wants } from './wants.ts';
 
-export interface KeeperParts extends SharesParts {
+/** The parts of the keeper that only a member has. */
+export interface MemberStocks {
+  readonly audits: StockAudits;
+  readonly reclaims: Reclaims;
+}
+
+export interface KeeperParts {
+  readonly shares: Shares;
+  /** Returns undefined on a leaf. The role is created after the keeper, so the constructor must not call this. */
+  readonly ofMember: () => MemberStocks | undefined;
   readonly now: () => Now;
   /** Gives the replica the actor under which it writes, if it has none yet. */
   readonly ensureActor: () => void;
@@ -57,7 +70,6 @@ export type StopState = 'alone' | 'asking' | 'giving' | 'given';
 export class ShareKeeper {
   readonly asks: Asks;
   readonly wants: Wants;
-  readonly reclaims: Reclaims;
   readonly #parts: KeeperParts;
   readonly #core: Core;
   readonly #shares: Shares;
@@ -81,14 +93,18 @@ export class ShareKeeper {
 
   constructor(parts: KeeperParts) {
     this.#parts = parts;
-    this.#core = parts.core;
-    this.#shares = new Shares(parts);
-    this.reclaims = new Reclaims(this.#shares);
+    this.#core = parts.shares.core;
+    this.#shares = parts.shares;
     this.asks = new Asks(this.#shares);
     this.#pursuit = new Pursuit(this.#shares, this.asks, parts.now().monoMs);
     this.#refills = new Refills(this.#shares, this.asks);
     this.wants = new Wants(this.#shares, this.#pursuit, (map) => this.#schedule(map));
-    this.#reviews = new Reviews(this.#shares, this.wants, this.#refills);
+    this.#reviews = new Reviews(this.#shares, this.wants, this.#refills, () => parts.ofMember()?.audits);
+  }
+
+  /** Undefined on a leaf. */
+  get reclaims(): Reclaims | undefined {
+    return this.#parts.ofMember()?.reclaims;
   }
 
   // ---------------------------------------------------------------- for handles
@@ -129,7 +145,7 @@ export class ShareKeeper {
 
   /** Undefined if no review has found a problem. */
   get status(): StockStatus | undefined {
-    return this.#reviews.status;
+    return this.#parts.ofMember()?.audits.status;
   }
 
   /** Sets the part of its share that this replica keeps until a take needs it. A leaf refills one that `isStanding`. */
@@ -274,7 +290,7 @@ export class ShareKeeper {
 
   /** Whether a copy of a space must stay loaded. A guest copy must not be erased with a share in it. */
   get isWaiting(): boolean {
-    if (!this.wants.isIdle || !this.reclaims.isIdle) return true;
+    if (!this.wants.isIdle || this.reclaims?.isIdle === false) return true;
     return !this.isResident && (this.isHandingOver || !this.#reviews.isIdle || this.#reviews.isOwing);
   }
 
@@ -413,7 +429,7 @@ export class ShareKeeper {
   advance(now: Now): void {
     if (this.#shares.index.hasFences) this.#liftFencesIfCaughtUp();
     if (!this.wants.isIdle) this.wants.advance(now);
-    if (!this.reclaims.isIdle) this.reclaims.advance(now);
+    if (this.reclaims?.isIdle === false) this.reclaims.advance(now);
   }
 
   /** Does a slice of the background work. */
@@ -435,6 +451,7 @@ export class ShareKeeper {
   /** Returns the monotonic time at which `tick` or `advance` is due. */
   nextMs({ monoMs }: Now): number {
     if (this.#isTableChanged && this.#shares.index.isUsed) return monoMs;
-    return Math.min(this.#reviews.nextMs(monoMs), this.wants.nextMs(), this.reclaims.nextMs());
+    const reclaimsMs = this.reclaims?.nextMs() ?? Number.POSITIVE_INFINITY;
+    return Math.min(this.#reviews.nextMs(monoMs), this.wants.nextMs(), reclaimsMs);
   }
 }

@@ -64,8 +64,7 @@ export class Reclaims {
 
   /** Throws if this member knows without asking that it must not reclaim. */
   check(holder: string): void {
-    if (!this.#shares.isResident)
-      throw new HearsayError('NotPermitted', 'Only a member that holds the data can reclaim shares. Ask one of those.');
+    if (!this.#shares.isResident) throw notResident();
     if (this.#isReachable(holder)) throw alive(holder);
   }
 
@@ -148,6 +147,9 @@ export class Reclaims {
     }
   }
 }
+
+export const notResident = (): HearsayError =>
+  new HearsayError('NotPermitted', 'Only a member that holds the data can reclaim shares. Ask one of those.');
 
 const alive = (holder: string): HearsayError =>
   new HearsayError('MemberAlive', `The holder ${holder} is connected. Takes can get its shares without reclaiming.`, {

@@ -11,17 +11,15 @@
  *   standing reserve lacks.
  * - A *guest*, which is a member that leaves or does not hold the space, returns everything.
  *
- * Before that, every member *audits* the stock: it records the problems that `StockStatus` counts. The richest member
- * also pays each debt, so that the shares add up to the amount again. A debt is an overdraft, or comes from a take that
- * had already happened.
+ * Before that, every member audits the stock (audits.ts).
  */
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
-import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
-import { placeOfStock, stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
 import type { Now } from '../../protocol/terms.ts';
+import type { StockAudits } from './audits.ts';
 import type { Refills } from './refills.ts';
-import { clamped, type Shares } from './shares.ts';
+import { clamped, poorestOf, richestOf, type Shares } from './shares.ts';
 import type { Wants } from './wants.ts';
 
 /** Changes within this time share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
@@ -30,20 +28,8 @@ const DELAY_MS = 200;
 const RETRY_MS = 1_000;
 /** The most stocks that one tick reviews. That takes about 10 ms. */
 const SLICE_STOCKS = 100;
-/** With more changed stocks than this, a pass begins. Postponed audits and each count of `StockStatus` stop here too. */
+/** With more changed stocks than this, a pass begins. Postponed audits stop here too. */
 const REMEMBERED_MAX = 50_000;
-
-/** The numbers of stocks that need an operator's attention. `inspect().stocks()` has the details. */
-export interface StockStatus {
-  /** A holder has taken more than its share, because its disk was cloned or rolled back, or its share was reclaimed. */
-  readonly overdrawn: number;
-  /** Those of them whose other shares have not covered that yet. */
-  readonly unpaid: number;
-  /** A share belongs to a node that was removed, has left, or does not hold the space. See `reclaimStock`. */
-  readonly stranded: number;
-  /** More was taken than added, in a stock that allows a shortfall. Absent if 0. */
-  readonly short?: number;
-}
 
 /** What the reviews of one tick have in common. */
 interface Slice {
@@ -58,6 +44,8 @@ export class Reviews {
   readonly #shares: Shares;
   readonly #wants: Wants;
   readonly #refills: Refills;
+  /** Returns undefined on a leaf. */
+  readonly #audits: () => StockAudits | undefined;
   /** The stocks that wait for a review of their own, in the order of scheduling. They wait while a pass is under way. */
   readonly #changed = new Set<Path>();
   /** The monotonic time at which all of `#changed` is due. The first stock that enters the empty set decides it. */
@@ -68,32 +56,14 @@ export class Reviews {
   #postponedDueMs = Number.POSITIVE_INFINITY;
   /** The last stock that the current pass has taken. Empty at the start of a pass, and null if there is no pass. */
   #passPosition: Path | null = null;
-  /** The stocks in which the last audit has found each problem of `StockStatus`. */
-  readonly #found = {
-    overdrawn: new Set<Path>(),
-    unpaid: new Set<Path>(),
-    stranded: new Set<Path>(),
-    short: new Set<Path>(),
-  };
   /** The stocks whose share a guest could not return at the last review, for lack of a member or because of a fence. */
   readonly #owed = new Set<Path>();
 
-  constructor(shares: Shares, wants: Wants, refills: Refills) {
+  constructor(shares: Shares, wants: Wants, refills: Refills, audits: () => StockAudits | undefined) {
     this.#shares = shares;
     this.#wants = wants;
     this.#refills = refills;
-  }
-
-  /** Undefined if no stock has a problem. */
-  get status(): StockStatus | undefined {
-    const { overdrawn, unpaid, stranded, short } = this.#found;
-    if (overdrawn.size + stranded.size + short.size === 0) return undefined;
-    return {
-      overdrawn: overdrawn.size,
-      unpaid: unpaid.size,
-      stranded: stranded.size,
-      ...(short.size > 0 && { short: short.size }),
-    };
+    this.#audits = audits;
   }
 
   /** Whether a pass over all stocks is under way. */
@@ -187,10 +157,9 @@ export class Reviews {
     const shares = this.#shares;
     this.#owed.delete(map);
     shares.core.count('stock: reviewed');
-    const isMember = shares.core.role === 'member';
-    if (isMember) this.#audit(map, now.monoMs);
+    if (this.#audits()?.audit(map) === 'postponed') this.#postpone(map, now.monoMs);
 
-    const isGuest = isMember && !shares.isResident;
+    const isGuest = shares.core.role === 'member' && !shares.isResident;
     // A fenced guest cannot return its share yet. It owes the share, so that its copy is not erased with the share in it.
     if (isGuest && shares.index.isFenced(map) && shares.ledgerOf(map).isHeldBy(shares.holder)) this.#owed.add(map);
     if (!shares.mayWrite(map)) return;
@@ -246,95 +215,4 @@ export class Reviews {
       if (gift > 0) shares.give(map, member, gift);
     }
   }
-
-  // ---------------------------------------------------------------- audits
-
-  /** Records the problems of the stock and pays its debts, or postpones both if a debt may not be real. */
-  #audit(map: Path, nowMs: number): void {
-    const shares = this.#shares;
-    const ledger = shares.ledgerOf(map);
-    const { holders } = ledger;
-    const debtors = holders.filter((holder) => ledger.debtOf(holder) > 0n);
-    // A take may have arrived before the gift that allowed it. The taker then seems to be in debt until the gift arrives.
-    if (debtors.length > 0 && !this.#hasAllCauses(map)) return this.#postpone(map, nowMs);
-    const listed = shares.core.holders.listed();
-    const isStranded = holders.some((holder) => ledger.shareOf(holder) > 0n && this.#isGone(holder, listed));
-    this.#recordShortfall(map, ledger);
-    this.#recordOverdrafts(map, ledger, holders);
-    setFound(this.#found.stranded, map, isStranded);
-    if (debtors.length > 0) this.#payIfRichest(map, ledger, debtors, listed);
-  }
-
-  /** Logs a shortfall that the last audit had not found. */
-  #recordShortfall(map: Path, ledger: Ledger): void {
-    const { core } = this.#shares;
-    const shortfall = Number(ledger.shortfall);
-    if (shortfall > 0 && !this.#found.short.has(map))
-      core.log('warn', 'a stock is short: more was taken than there was', { ...placeOfStock(map), shortfall });
-    setFound(this.#found.short, map, shortfall > 0);
-  }
-
-  /** Logs unpaid overdrafts, unless the last audit had found the stock overdrawn already. */
-  #recordOverdrafts(map: Path, ledger: Ledger, holders: readonly string[]): void {
-    const { core } = this.#shares;
-    const overdrawn = holders.filter((holder) => ledger.overdraftOf(holder).total > 0n);
-    const unpaid = holders.filter((holder) => ledger.overdraftOf(holder).unpaid > 0n);
-    if (unpaid.length > 0 && !this.#found.overdrawn.has(map))
-      core.log('warn', 'a stock is overdrawn: more was taken than a share held', {
-        ...placeOfStock(map),
-        holders: unpaid,
-      });
-    setFound(this.#found.overdrawn, map, overdrawn.length > 0);
-    setFound(this.#found.unpaid, map, unpaid.length > 0);
-  }
-
-  /** Only the richest of the `listed` members pays, connected or not. Otherwise every member would pay the same debt. */
-  #payIfRichest(map: Path, ledger: Ledger, debtors: readonly string[], listed: ReadonlySet<string>): void {
-    const shares = this.#shares;
-    if (!shares.isResident || !shares.mayWrite(map)) return;
-    if (richestOf([...listed], ledger) !== shares.holder) return;
-    // Each payment lowers this member's share, so the ledger is read again for each debtor.
-    for (const debtor of debtors) shares.write(shares.ledgerOf(map).pay(shares.holder, debtor), 'paid');
-  }
-
-  /**
-   * Whether nobody can be expected to sell this holder's share: the holder is a member that is no longer `listed`, or a
-   * removed leaf, and it is not connected. A leaf that is merely offline may come back.
-   */
-  #isGone(holder: string, listed: ReadonlySet<string>): boolean {
-    const shares = this.#shares;
-    if (listed.has(holder)) return false;
-    const entry = shares.entryOf(holder);
-    if (entry === undefined || holder === shares.holder || shares.isLinked(holder)) return false;
-    return entry.role === 'member' || entry.status === 'removed';
-  }
-
-  /**
-   * Whether this replica has every event that the senders of the stock's records had seen. A record keeps those that the
-   * replica lacks as its causal context.
-   */
-  #hasAllCauses(map: Path): boolean {
-    const { engine } = this.#shares.core;
-    const start = stockPrefix(map);
-    for (const [path, row] of engine.records(start, endOfPrefix(start))) {
-      const context = engine.causalContextOf(row, path);
-      if (context !== null && !context.minus(engine.clock).isEmpty) return false;
-    }
-    return true;
-  }
 }
-
-/** Adds the stock to `found` if there is room, or removes it. */
-function setFound(found: Set<Path>, map: Path, isFound: boolean): void {
-  if (!isFound) found.delete(map);
-  else if (found.size < REMEMBERED_MAX) found.add(map);
-}
-
-/** Sorts the richest member first. Among equal shares, the lowest id counts as the richest. */
-const byWealth = (members: readonly string[], ledger: Ledger): string[] =>
-  members.toSorted((a, b) => Number(ledger.shareOf(b) - ledger.shareOf(a)) || (a < b ? -1 : 1));
-
-const richestOf = (members: readonly string[], ledger: Ledger): string | undefined => byWealth(members, ledger)[0];
-
-export const poorestOf = (members: readonly string[], ledger: Ledger): string | undefined =>
-  byWealth(members, ledger).at(-1);

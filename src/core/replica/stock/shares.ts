@@ -163,7 +163,18 @@ const isUsable = (link: Link): boolean => link.isReady && link.info?.keepsStocks
 export const nodeOf = (link: Link): string => link.info?.node ?? '';
 
 /** Returns the part of the stock that is not in this holder's share. */
-export const amountOutside = (holder: string, ledger: Ledger): number => clamped(ledger.amount - ledger.shareOf(holder));
+export const amountOutside = (holder: string, ledger: Ledger): number =>
+  clamped(ledger.amount - ledger.shareOf(holder));
 
 /** One write or message holds at most a safe integer. */
 export const clamped = (amount: bigint): number => Math.min(Number(amount), Number.MAX_SAFE_INTEGER);
+
+/** Sorts the richest member first. Among equal shares, the lowest id counts as the richest. */
+const byWealth = (members: readonly string[], ledger: Ledger): string[] =>
+  members.toSorted((a, b) => Number(ledger.shareOf(b) - ledger.shareOf(a)) || (a < b ? -1 : 1));
+
+export const richestOf = (members: readonly string[], ledger: Ledger): string | undefined =>
+  byWealth(members, ledger)[0];
+
+export const poorestOf = (members: readonly string[], ledger: Ledger): string | undefined =>
+  byWealth(members, ledger).at(-1);

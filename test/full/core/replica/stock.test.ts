@@ -92,7 +92,7 @@ class Shop extends World {
   }
 
   claim(node: WireNode, holder: WireNode): () => string | undefined {
-    const { reclaims } = node.replica.stocks;
+    const reclaims = node.replica.stocks.reclaims!;
     const id = holder.replica.node;
     node.replica.withStocks(this.now(), () => reclaims.begin(id, this.monoMs + 5_000));
     let result: string | undefined;
