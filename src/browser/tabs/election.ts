@@ -156,7 +156,7 @@ export class Election {
   #becomeCandidate(): void {
     this.#releaseLock?.();
     this.#isCandidate = true;
-    if (this.#locks === undefined || this.#role === 'ended') return;
+    if (this.#locks === undefined || this.#isFrozen || this.#role === 'ended') return;
     this.#placeInQueue = new AbortController();
     const { signal } = this.#placeInQueue;
     declareBlocks(this.#locks, this.#parts.name, signal);

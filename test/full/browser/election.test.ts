@@ -68,3 +68,16 @@ test('a leader that yields keeps the lock until its latest `follow` resolves', a
   await slow.finishOldestFollow();
   expect(queued.roles).toEqual(['follower', 'leader']);
 });
+
+test('a tab whose `follow` resolves while it is frozen queues for the lock only when it resumes', async () => {
+  const leader = await openTab();
+  const frozen = await openTab();
+  frozen.election.freeze();
+  await frozen.finishOldestFollow();
+  leader.election.end();
+  await locksIdle();
+  expect(frozen.roles).toEqual(['follower']);
+  frozen.election.resume();
+  await locksIdle();
+  expect(frozen.roles).toEqual(['follower', 'leader']);
+});
