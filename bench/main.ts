@@ -11,9 +11,8 @@
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
-import { accessSync, constants as fileModes, writeFileSync } from 'node:fs';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { constants, cpus, release, type } from 'node:os';
-import { dirname } from 'node:path';
 import { parseArgs } from 'node:util';
 import { actors } from './storage/actors.ts';
 import { age } from './storage/age.ts';
@@ -184,7 +183,8 @@ function checkChart(file: string): void {
   if (effort.isQuick || effort.sizes.records !== undefined)
     refuse('--chart needs the default sizes. Remove --quick and --records.');
   try {
-    accessSync(dirname(file), fileModes.W_OK);
+    // This creates the file, but leaves an earlier chart as it is.
+    appendFileSync(file, '');
   } catch {
     refuse(`Cannot write ${file}. Name a file in a writable directory.`);
   }
