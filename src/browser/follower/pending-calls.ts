@@ -1,5 +1,5 @@
 /**
- * The calls that this tab has sent to the leader tab, until they are answered. leader-calls.ts decides which calls go there.
+ * The calls that this tab has sent to the leader tab, until they are answered. leader-calls.ts decides which of the app's calls go there.
  *
  * A leader may close before it answers, so each new leader gets the unanswered calls again. A method may therefore run more
  * than once. The first answer settles the call, and later answers are ignored.
