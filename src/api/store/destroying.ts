@@ -128,7 +128,7 @@ export async function destroyStore(
   const [, heldInSpaces = 0] = await Promise.all([stocks.returnAll(), spaces?.returnShares()]);
   if (isForced !== true) await upload();
   try {
-    checkEnd(stocks.heldCount + heldInSpaces);
+    checkEnd(stocks.unreturnedCount + heldInSpaces);
   } catch (error) {
     await Promise.all([stocks.fetchBack(shares), spaces?.fetchSharesBack()]);
     throw error;

@@ -310,7 +310,7 @@ export class Leading {
     const heldInSpaces = await this.returnShares();
     try {
       checkAllSent(node, (await countSpaces())?.());
-      checkReturned(host.stocks.heldCount + heldInSpaces);
+      checkReturned(host.stocks.unreturnedCount + heldInSpaces);
     } catch (error) {
       await Promise.all([host.stocks.fetchBack(shares), fetchSpaceSharesBack()]);
       throw error;

@@ -331,7 +331,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
       if (isDryRun) return stocks.countStuck();
       this.#returned.set(name, stocks.shares);
       await stocks.returnAll();
-      return stocks.heldCount;
+      return stocks.unreturnedCount;
     });
     return stuckCount ?? 1;
   }

@@ -25,6 +25,7 @@ export interface Loaded {
         | 'returnAll'
         | 'fetchBack'
         | 'isRefilling'
+        | 'unreturnedCount'
         | 'pauseRefills'
         | 'resumeRefills'
       >

@@ -155,6 +155,11 @@ export class LocalStocks implements SpaceStocks {
     return this.#node.state === 'open' && this.keeper.isRefilling;
   }
 
+  /** Like `heldCount`, after `returnAll`. An unanswered refill counts as one, because its share may be on its way here. */
+  get unreturnedCount(): number {
+    return this.heldCount + Number(this.isRefilling);
+  }
+
   /** Stops the refills of standing reserves, until `resumeRefills`. */
   pauseRefills(): void {
     this.keeper.pauseRefills();
