@@ -27,7 +27,7 @@ import type { ReceiveHooks } from '../sync/receiver.ts';
 import { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import { Tombstones } from '../sync/tombstones.ts';
 import { History, HISTORY_BYTES_MAX } from '../sync/upload/history.ts';
-import { deadlineWritesOf } from './data/deadline-writes.ts';
+import { deadlinePathsOf, deadlineWritesOf } from './data/deadline-writes.ts';
 import { allMembers } from './members/all-members.ts';
 import { Batches, WatchedStore } from './batches.ts';
 import { Comparing } from './links/comparing.ts';
@@ -378,10 +378,19 @@ export class Components extends Inputs {
     const { engine, role } = this.core;
     if (!engine.mayHaveDeadlines && !edits.some(({ path }) => isDeadlinePath(path))) return this.write(edits);
     // ⚑ whole-batch: a batch that is refused must change nothing.
-    this.reach.check(edits.map(({ path }) => path));
-    const keys = deadlineWritesOf(edits, { engine, isLeaf: role === 'leaf', nowMs: wallMs });
-    for (const key of keys) this.write(key.before());
-    const dots = this.write(edits);
+    const paths = edits.map(({ path }) => path);
+    this.reach.check(paths);
+    const isLeaf = role === 'leaf';
+    // A large delete of the key must give up its deadline first. A member that gets the batch late would take it for expired.
+    if (isLeaf && !this.removals.isIdle) this.removals.settle([...paths, ...deadlinePathsOf(paths)]);
+    const keys = deadlineWritesOf(edits, { engine, isLeaf, nowMs: wallMs });
+    const before = keys.flatMap((key) => key.before());
+    // A leaf may have missed an extension. If its batch is refused, the values that it took for expired must return too.
+    const isInBatch = ({ path }: Edit): boolean => isLeaf && !isDeadlinePath(path);
+    const removals = before.filter(isInBatch);
+    this.write(before.filter((edit) => !isInBatch(edit)));
+    // Each of those removals finds a value, and so has a dot.
+    const dots = this.write([...removals, ...edits]).slice(removals.length);
     for (const key of keys) this.write(key.after());
     return dots;
   }

@@ -1,6 +1,6 @@
 /**
  * Keeps a key's deadline (crdts/deadlines/deadline.ts) true to its data when the key is written. Most writers know nothing of deadlines, such as
- * plain handles and HTTP. So the replica adds edits of its own, which are in the same commit but no part of the caller's batch:
+ * plain handles and HTTP. So the replica adds edits of its own, in the same commit. Only a leaf's removals of hidden dots are part of the caller's batch:
  *
  *     the key                            the write            the replica also             or else
  *     has expired                        adds to a record     removes its hidden dots      a counter would keep its old amount
@@ -121,6 +121,10 @@ export interface DeadlineWrite {
   before(): Edit[];
   after(): Edit[];
 }
+
+/** Returns where the keys of these paths would have their deadlines. */
+export const deadlinePathsOf = (paths: readonly Path[]): Path[] =>
+  paths.filter((path) => !path.startsWith(SYSTEM)).map((path) => deadlinePath(keyPrefixOf(path)));
 
 /** Returns one item for each key of the batch that has, had or gets a deadline. */
 export function deadlineWritesOf(edits: readonly Edit[], parts: DeadlineWriteParts): DeadlineWrite[] {

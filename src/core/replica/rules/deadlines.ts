@@ -10,10 +10,12 @@
  *     is from before the deadline           the write as its leaf made it, with the deadline as `expiresMs`
  *
  * A batch can also *lift* a passed deadline: a leaf has deleted the key in time, or has set the key's register, and its batch
- * arrives late. The expired values that it leaves would return, and no rule has seen them. So the member removes them.
+ * arrives late. The expired values that it leaves would return, and no rule has seen them. So the member removes them. It does the
+ * same for the expired amount of a counter, which a later addition would bring back.
  *
  * test/full/core/replica/rules/deadlines.test.ts has the model, with the laws that follow from this.
  */
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { type Deadline, deadlineOf, isHiddenBy, isNewer } from '../../../../crdts/deadlines/deadline.ts';
 import { deadlinePath, isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
 import { unhide } from '../../../../crdts/deadlines/hidden.ts';
@@ -26,8 +28,12 @@ import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { resetCounter } from '../../../../crdts/types/counter.ts';
 import type { ShownRecords } from '../data/shown-records.ts';
+import { chainNameOf } from './forwarded.ts';
 import { type Change, isCounter } from './rule.ts';
 import { except } from './values.ts';
+
+/** Stands for the dot of a reset that the member has yet to write. */
+const PLANNED = { actor: '\0'.repeat(8) as Actor, n: 1, time: 0 };
 
 export class BatchDeadlines {
   /** How many records `revivals` has read. */
@@ -68,9 +74,30 @@ export class BatchDeadlines {
     const deadline = this.#deadlineAfter(keyPrefixOf(path));
     if (deadline !== undefined && isHiddenBy(deadline, after, this.#nowMs))
       return this.#withKeyEnd({ ...change, keyExpiresMs: deadline.atMs });
-    if (!this.#hasEnded(path, before)) return this.#withKeyEnd(change);
-    // An addition that does not reset the counter brings its old amount back, so the rules must see the whole sum.
-    return this.#withKeyEnd({ ...change, before: [], after: isCounter(path) ? after : except(after, before) });
+    const hasEnded = this.#hasEnded(path, before);
+    if (!isCounter(path))
+      return this.#withKeyEnd(hasEnded ? { ...change, before: [], after: except(after, before) } : change);
+    const afterReset = (entries: readonly Entry[]): readonly Entry[] => this.#afterReset(path, entries);
+    return this.#withKeyEnd({ ...change, before: hasEnded ? [] : afterReset(before), after: afterReset(after) });
+  }
+
+  /** Returns a counter's dots as they will be once the member has removed its expired amount. */
+  #afterReset(path: Path, entries: readonly Entry[]): readonly Entry[] {
+    const change = this.#changes.get(path);
+    if (change === undefined || !this.#revivesAmount(change)) return entries;
+    const reset = resetCounter(path).decide(change.before, PLANNED);
+    if (reset === null) return entries;
+    const kept = except(entries, liveEntries(change.before, 0));
+    return [...kept, { ...PLANNED, kind: reset.kind, body: reset.body, expires: 0 }];
+  }
+
+  /** Whether the change makes an expired counter show, although its writer has not reset all of it. */
+  #revivesAmount({ path, before, after }: Change): boolean {
+    const key = keyPrefixOf(path);
+    if (!isCounter(path) || stockRecordAt(path) !== null || !this.#hasEnded(path, before)) return false;
+    if (this.#hasOwnFlagEdit(key) || isHiddenBy(this.#deadlineAfter(key), after, this.#nowMs)) return false;
+    const expired = new Set(liveEntries(before, 0).map(chainNameOf));
+    return liveEntries(after, 0).some((entry) => expired.has(chainNameOf(entry)));
   }
 
   /** `change` adds no value to an expired key. */
@@ -102,6 +129,8 @@ export class BatchDeadlines {
 
   /** Yields the edits that remove the expired values which the batch would bring back. They apply before or after the batch. */
   *revivals(): Generator<Edit> {
+    for (const change of this.#changes.values())
+      if (this.#addsTo(change.path) && this.#revivesAmount(change)) yield resetCounter(change.path);
     for (const key of new Set([...this.#changes.keys()].map(keyPrefixOf))) {
       if (!this.#lifts(key)) continue;
       const deadline = this.#deadlineAfter(key);
@@ -116,17 +145,25 @@ export class BatchDeadlines {
     }
   }
 
-  /** Returns an edit that removes the values among `after` which the batch has not added, or none. */
+  /** Returns an edit that removes the values among `after` which the batch has not added. `#revivesAmount` has the other counters. */
   #removalOfOld(path: Path, after: readonly Entry[]): Edit[] {
     if (isCounter(path)) return this.#addsTo(path) ? [] : [resetCounter(path)];
     const old = except(liveEntries(after, 0), this.#changes.get(path)?.added ?? []);
     return old.length === 0 ? [] : [replaceChunks(path, namesOf(old))];
   }
 
-  /** Whether a passed deadline hides less after the batch. The replica's own edit of a flag comes with the removal of the values. */
+  /** Whether a passed deadline hides less after the batch. */
   #lifts(key: Path): boolean {
-    if (!this.#shown.hasExpired(key) || this.#changes.get(deadlinePath(key))?.isAllowed) return false;
+    if (!this.#shown.hasExpired(key) || this.#hasOwnFlagEdit(key)) return false;
+    // A large delete of the key is under way, and has hidden its values.
+    if (unhide(this.#shown.entries(deadlinePath(key))).length === 0) return false;
     return this.#deadlineAfter(key)?.hidesBeforeMs !== this.#shown.deadlineAt(key)?.hidesBeforeMs;
+  }
+
+  /** Whether a member or an admin writes the flag. That writer has removed the expired values, or means to extend the key. */
+  #hasOwnFlagEdit(key: Path): boolean {
+    const flag = deadlinePath(key);
+    return this.#changes.get(flag)?.isAllowed === true || this.#addsTo(flag);
   }
 
   /** Returns the deadline of an expired key after the batch. An extension does not count, because it is meant to bring values back. */

@@ -90,7 +90,7 @@ function* stepsOf(
   }
 }
 
-const chainNameOf = (entry: Entry): string => entry.actor + chainBegin(entry);
+export const chainNameOf = (entry: Entry): string => entry.actor + chainBegin(entry);
 
 const isReset = (entry: Entry): boolean => entry.kind === 'ghost' && !isUndoTombstone(entry);
 

@@ -6,6 +6,7 @@
  *
  *     unasked   Every value that shows was put to the rules. So nothing shows if they refuse all.
  *     stale     No write that shows was judged against an expired value.
+ *     fresh     No expired value shows, and no counter includes an expired amount.
  *     dated     A write that ends with the key was put to the rules with that time.
  *     refused   Only a rule refuses.
  *     lost      An allowed write shows if it comes after the deadline, or after a delete that has seen the deadline.
@@ -155,6 +156,7 @@ describe.each([
       for (const [place, value] of Object.entries(shown)) {
         const last = asked.findLast((write) => placeOf(write) === place);
         check('unasked', last?.newValue === value);
+        check('fresh', ['new', 1, 2].includes(value as string));
         check('stale', !['old', 'missed', 15, 115].includes(last?.oldValue as string));
       }
       if (actions.every((name) => name in WRITES))
@@ -221,4 +223,54 @@ test('under an expired key, only the delete of a new value earns a restore', () 
     cluster.run(1_000);
   }
   expect(restored).toEqual(['new']);
+});
+
+test('a refused addition leaves the amount of a key whose extension the leaf has missed', () => {
+  const { stage, cluster, member, leaf, write, atMs, setDeadline, connect } = start(
+    ({ newValue = 0 }) => Number(newValue) >= 0,
+  );
+  write(member, (store) => store.counter('k').add(50));
+  setDeadline('k');
+  connect();
+  stage.disconnect(leaf);
+  stage.write(member, [turnOn(deadlinePath(keyPrefix('k')), atMs + 3_600_000)]);
+  cluster.run(6_000);
+  write(leaf, (store) => store.counter('k').add(-60));
+  connect();
+  stage.checkConverged();
+  expect(shownAt(member, 'k', cluster.processes.wallMs(member))).toEqual({ count: 50 });
+});
+
+test.each([
+  [1, { count: 1 }],
+  [-20, {}],
+])('after a refused delete of an expired counter, adding %d starts from nothing', (amount, shown) => {
+  const { stage, cluster, member, leaf, write, setDeadline, connect } = start(
+    ({ key, newValue = 0 }) => key === 'k' && Number(newValue) >= 0,
+  );
+  write(member, (store) => store.counter('k').add(50));
+  setDeadline('k');
+  connect();
+  stage.disconnect(leaf);
+  cluster.run(6_000);
+  write(leaf, (store) => [store.delete('k'), store.register('forbidden').set(1)]);
+  write(leaf, (store) => store.counter('k').add(amount));
+  connect();
+  stage.checkConverged();
+  expect(shownAt(member, 'k', cluster.processes.wallMs(member))).toEqual(shown);
+});
+
+test('a write that follows a large delete of its key stays, although both arrive late', () => {
+  const { stage, cluster, member, leaf, write, setDeadline, connect } = start(() => true);
+  write(member, (store) => Array.from({ length: 600 }, (_, at) => store.map('k').set(`f${at}`, 1)));
+  setDeadline('k');
+  connect();
+  stage.disconnect(leaf);
+  cluster.processes.call(leaf, (now) => leaf.core!.removeUnder(keyPrefix('k'), now));
+  // The delete is not the simulator's own, so it has no expectation to check it against.
+  cluster.writes.emptied = () => {};
+  write(leaf, (store) => store.map('k').set('x', 'new'));
+  cluster.run(6_000);
+  connect();
+  expect(shownAt(member, 'k', cluster.processes.wallMs(member))).toEqual({ x: 'new' });
 });
