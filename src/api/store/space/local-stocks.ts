@@ -1,4 +1,13 @@
-/** The stocks of a space that runs in this process. It turns the keeper's outcomes (src/core/replica/stock) into promises. */
+/**
+ * The stocks of a space that runs in this process. A *stock* is a counter that never falls below zero. Its *ledger*
+ * divides the amount into *shares*, which replicas hold. A stock is identified by `map`, the path of the map that stores it.
+ *
+ * The *keeper* (src/core/replica/stock/keeper.ts) moves shares between replicas. It is synchronous, so this class turns
+ * its state into promises: `until` registers a check, and `moved` runs the checks again. taking.ts has the contract of
+ * `fetch` and `done`.
+ *
+ * A store that ends gives its shares away: a leaf with `returnAll`, and a member with `handOver`.
+ */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import type { ReserveOptions } from '../../../../crdts/handles/host.ts';
@@ -16,20 +25,21 @@ import { type FetchOptions, keepsAddition, type SpaceStocks } from './taking.ts'
 
 /** How long a store that ends waits for a member to take its shares. */
 const RETURN_MS = 3_000;
-/** The part of that in which another member must say that it stays. One of an earlier release never does. */
+/** How much of `RETURN_MS` a closing member waits for a `staying` message. Earlier releases never send one. */
 const ANSWER_MS = 1_500;
 
 export interface LocalStocksParts {
   readonly node: Node;
   readonly keeper: ShareKeeper;
-  /** Whether reads under this prefix show what the replica has. */
+  /** Whether reads under this prefix show what the replica has. False if, for example, an open batch has edits there. */
   readonly isPlain: (prefix: Path) => boolean;
+  /** Whether a write with this operation id has already been applied. */
   readonly isRepeated: (operationId: string) => boolean;
   /** Throws `NotPermitted` or `OutsideInterests`. */
   readonly checkWritable: (path: Path) => void;
 }
 
-/** Returns false to go on waiting. */
+/** Returns true to end the wait, an error to fail it, and false to go on waiting. */
 type Check = () => boolean | HearsayError;
 
 export class LocalStocks implements SpaceStocks {
@@ -48,27 +58,31 @@ export class LocalStocks implements SpaceStocks {
     return this.keeper.holder;
   }
 
+  /** Like `holder`, but first settles the id, which a leaf's first event could otherwise still change. */
   writer(): string {
     if (!this.keeper.hasWriter && this.#node.state === 'open') this.#node.keepAll(() => this.keeper.takeWriter());
     return this.holder;
   }
 
+  /** Returns the member whose share an addition raises, or undefined if it raises this replica's own share. */
   receiver(map: Path): string | undefined {
     const receiver = this.keeper.receiver();
     return receiver === undefined || keepsAddition(map) ? undefined : receiver;
   }
 
+  /** Returns undefined if the keeper's ledger may differ from what a read shows (see `isPlain`). */
   ledgerOf(map: Path): Ledger | undefined {
     return this.#parts.isPlain(stockPrefix(map)) ? this.keeper.ledgerOf(map) : undefined;
   }
 
+  /** Whether the ledger may overstate this replica's share, for example because the share was reclaimed. */
   isFenced(map: Path): boolean {
     return this.keeper.isFenced(map);
   }
 
   // ---------------------------------------------------------------- waiting
 
-  /** Call after each turn in which something happened. */
+  /** Runs all pending checks. Call it after each turn in which something happened. */
   moved(): void {
     for (const check of this.#waiters.keys()) {
       const outcome = check();
@@ -80,7 +94,7 @@ export class LocalStocks implements SpaceStocks {
     this.#waiters.rejectAll(error);
   }
 
-  /** The keeper ends every wait by its deadline. */
+  /** Waits until `check` passes. It sets no timer: either the keeper's deadline or `signal` must end the wait. */
   async until(check: Check, signal: AbortSignal | undefined): Promise<void> {
     const outcome = check() || (await this.#waiters.wait(check, { signal }));
     if (outcome !== true) throw outcome;
@@ -93,7 +107,7 @@ export class LocalStocks implements SpaceStocks {
     signal?.throwIfAborted();
     for (const { map } of needs) this.#parts.checkWritable(map);
     if (isRepeated()) return true;
-    // The keeper times a caller out by its wants, so it would keep one without any for ever.
+    // The keeper creates one want per need, and only wants have deadlines. It would keep a caller without needs for ever.
     if (needs.length === 0) return false;
     this.#node.checkRoom();
     this.writer();
@@ -108,6 +122,7 @@ export class LocalStocks implements SpaceStocks {
     this.#node.run(() => this.keeper.wants.end(id));
   }
 
+  /** Runs an import or a stocktake while no other connected member runs one (stock-turns.ts). */
   async inTurn<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
     return (await import('./stock-turns.ts')).inTurn(this.#node, this, work, signal);
   }
@@ -250,15 +265,17 @@ export class LocalStocks implements SpaceStocks {
     const before = engine.clock.clone();
     node.change((replica, at) => replica.withStocks(at, () => keeper.beginStop()));
     await this.until(() => keeper.stopState !== 'asking', AbortSignal.timeout(ANSWER_MS));
-    // A gift may have crossed the announcement.
+    // A peer may have given this member a share before it received `stopping`. That share leads back to `giving`.
     do {
       await this.until(() => keeper.stopState !== 'giving', signal);
       const { actor } = engine;
       if (actor === null) return;
+      // These are all events that this member has written since the hand-over began. They include its gifts.
       const first = before.max(actor) + 1;
       const dots = Array.from({ length: engine.clock.max(actor) - first + 1 }, (_, at) => ({ actor, n: first + at }));
       if (dots.length === 0) return;
       const isAlone = this.until(() => keeper.stopState === 'alone', signal);
+      // This member counts as one of the two copies. Stop waiting if no other member is left.
       await Promise.race([node.quorum.replicate(dots, { copies: 2, signal }), isAlone]);
     } while (keeper.stopState === 'giving');
   }
