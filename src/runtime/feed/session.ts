@@ -5,6 +5,10 @@
  *
  * Several spaces are read at once, and one space never twice at once. Reading pauses while the outbox is full, so a slow
  * consumer costs little memory, and gets only the latest state of each key. backlog.ts has the exception.
+ *
+ * A *mark* says how far one space has been delivered, and the *head* is the feed's stored status (src/core/feed/marks.ts).
+ * A *listing* delivers all keys of a space, and a *walk* only those that changed after the mark (src/core/feed/page.ts).
+ * Each piece of work carries `sinceMs`, the wall-clock time from which its changes may date (backlog.ts).
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
@@ -30,25 +34,27 @@ export type FeedLease = Pick<ReservableLease, 'signal' | 'isHeld' | 'release' | 
 export interface SessionParts {
   readonly member: FeedMember;
   readonly name: string;
+  /** The head at the start of the session. It is never updated: `#head()` computes the current one. */
   readonly head: Head;
   readonly lease: FeedLease;
-  /** A position that continues `head`. */
+  /** The position that the consumer has saved. If it is ahead of `head`, its marks replace the stored ones. */
   readonly from: Position | undefined;
-  /** If not, the session covers its named spaces from the time that they are enabled. */
+  /** Whether named spaces are enabled. If not, the session covers them from the time that they are. */
   readonly areSpacesOn: boolean;
   readonly changesMax: number | undefined;
 }
 
 /** The spaces that are read at once. Each read may hold a page. */
 const READS_MAX = 8;
-/** Each keeps its marks in memory. */
+/** The most batches that may be delivered but not acknowledged. Each keeps its marks in memory. */
 const UNACKNOWLEDGED_MAX = 100;
 /** The records in one write. */
 const EDITS_MAX = 2_000;
 
-/** The longest promise to a remote consumer. A lease rarely has much more left. */
+/** The longest time for which `reserve` guarantees the feed to a remote consumer. A lease rarely has much more left. */
 export const RESERVED_MS_MAX = 5_000;
 
+/** Null is the default space. */
 type SpaceName = string | null;
 
 export class Session implements FeedSession {
@@ -58,8 +64,10 @@ export class Session implements FeedSession {
   readonly #progress: Progress;
   readonly #outbox: Outbox;
   readonly #backlog: Backlog;
+  /** Undefined if the feed covers no named spaces, or while they are not enabled. */
   #finder: Finder | undefined;
   readonly #unwatch: () => void;
+  /** The spaces that wait to be read. A space that changes during its read is both here and in `#reading`. */
   readonly #pending = new Map<SpaceName, Found>();
   readonly #reading = new Map<SpaceName, Found>();
   /** The spaces whose unfinished listing this session has read from. */
@@ -68,12 +76,19 @@ export class Session implements FeedSession {
   #isRelisting: boolean;
   /** Whether the default space waits for the next tick, because its read has failed. */
   #isDefaultPaused = false;
+  /** Whether a call of `#advance` is scheduled. */
   #isWoken = false;
+  /** Makes a waiting `next` check again. */
   #wakeConsumer: (() => void) | undefined;
+  /** The `isCaughtUp` of the last batch. While it is false, `next` may return an empty batch just to report true. */
   #isCaughtUpSaid = false;
+  /** The last failure of a read or of the finder. The head shows it for `sweepMs`, and only while the feed is behind. */
   #error: { readonly text: string; readonly monoMs: number } | undefined;
+  /** The monotonic time at which the head is stored again, even if nothing has changed. */
   #nextReportMs = 0;
+  /** The latest `#store`. It resolves only after all earlier ones. */
   #storing: Promise<unknown> = Promise.resolve();
+  /** What the latest `#store` wrote. A tick stores the head again if these fields have changed. */
   #reported: Pick<Head, 'behindMs' | 'error'> | undefined;
   #ended: Promise<void> = Promise.resolve();
   /** Set from the first `reserve` until `close`. It resolves once the head says so. */
@@ -88,6 +103,7 @@ export class Session implements FeedSession {
     this.#progress = new Progress(member.home.engine, head.generation);
     this.#outbox = new Outbox(from?.sequence ?? head.sequence, member.limits.batchChanges, parts.changesMax);
     this.#backlog = new Backlog(this.#outbox, sinceMs, () => this.#unread());
+    // A feed whose sequence is still 0 begins with a reset.
     if (this.#outbox.taken === 0) this.#outbox.add({ changes: [{ type: 'reset' }], updates: [], sinceMs });
     this.#finder = head.spaces === null || !parts.areSpacesOn ? undefined : this.#newFinder(head.spaces, sinceMs);
     this.#unwatch = head.defaultSpace ? member.home.watch(head.prefix, () => this.#defaultChanged(true)) : () => {};
@@ -170,7 +186,7 @@ export class Session implements FeedSession {
   async reserve(): Promise<number> {
     this.#checkHeld();
     if (this.#reserved === undefined) {
-      // `#store` reads the field.
+      // `#store` computes `isReserved` from this field before it returns, so the field needs a placeholder first.
       this.#reserved = Promise.resolve();
       this.#reserved = this.#store();
     }
@@ -223,6 +239,7 @@ export class Session implements FeedSession {
     this.#wake();
   }
 
+  /** Queues a space for reading. If it is queued already, the entry keeps the earlier times and the flags of both. */
   #found(space: SpaceName, found: Found): void {
     const earlier = this.#pending.get(space) ?? found;
     const sinceMs = Math.min(earlier.sinceMs, found.sinceMs);
@@ -231,7 +248,10 @@ export class Session implements FeedSession {
     this.#pending.set(space, { sinceMs, unlistedMs, isUnsure, isBusy, agreed: found.agreed });
   }
 
-  /** Callers may be inside a replica. A timer also lets other work run between the pages of a long listing. */
+  /**
+   * Schedules `#advance` on a timer, because the caller may be a callback of a replica. The timer also lets other work run
+   * between the pages of a long listing.
+   */
   #wake(): void {
     if (this.#isWoken) return;
     this.#isWoken = true;
@@ -241,6 +261,7 @@ export class Session implements FeedSession {
     });
   }
 
+  /** Runs the action unless the session has ended. An error ends the session. */
   #guard(action: () => void): void {
     try {
       if (!this.signal.aborted) action();
@@ -249,6 +270,7 @@ export class Session implements FeedSession {
     }
   }
 
+  /** Starts as many reads as the limits allow. With a full outbox, it only reads ahead (backlog.ts). */
   #advance(): void {
     for (const [space, found] of this.#pending) {
       const { isFull } = this.#outbox;
@@ -267,7 +289,7 @@ export class Session implements FeedSession {
     this.#wakeConsumer?.();
   }
 
-  /** Never rejects. */
+  /** Reads one page into the outbox. Never rejects: the finder retries a named space, and the next tick the default one. */
   async #read(space: SpaceName, slot: number, found: Found): Promise<void> {
     const { member, head } = this.#parts;
     const { prefix } = head;
@@ -311,7 +333,9 @@ export class Session implements FeedSession {
     return isInherited && this.#parts.head.isRelisting === true ? undefined : mark;
   }
 
+  /** Adds a page to the outbox, and queues the space again if it has more pages. */
   async #take(space: SpaceName, slot: number, found: Found, { changes, bytes, mark, isDone }: Page): Promise<void> {
+    // A space that has a mark is being listed again. Store `isRelisting` before the consumer can see that (`#markOf`).
     if (changes[0]?.type === 'listing-begins' && this.#progress.markOf(slot, space) !== undefined) {
       const isStored = this.#isRelisting;
       this.#isRelisting = true;
