@@ -8,6 +8,10 @@
  *     A: +5     B and C each reset, and restore A's 0–5     value: 5
  *     A: +3     B resets, while A cancels A's 0–3           value: 0
  *
+ * Read counter.ts first, for chains and reset tombstones. In identifiers, `'ghost'` is a tombstone, and a *mark* is a
+ * reset tombstone's list of chains. A *correction* is what a member writes to revert a write that its rules have
+ * refused (docs/internals/WRITE-RULES-PROTOCOL.md).
+ *
  * An undo tombstone has the format of a reset tombstone. It names its own chain with totals of 0, so it is kept as long as that
  * dot. Its other items name chains that begin at 0, which do not exist. Earlier releases therefore just add the amount.
  *
@@ -103,6 +107,7 @@ export const sumOf = ({ counted, cancelled }: Spans): bigint =>
 export function spansOf(entries: readonly Entry[]): Spans {
   const chains = greatest(ofKind(entries, 'live').map(chainOf));
   const tombstones = ofKind(entries, 'ghost');
+  // For each chain, the greatest totals that any tombstone lists, whether it is a reset, a correction or an undo.
   const marks = greatest(tombstones.flatMap(({ body }) => readMark(body)));
   // First, replace the chain of each undo with the spans of its tombstone.
   const undos: Spans[] = [];

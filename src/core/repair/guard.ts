@@ -72,10 +72,12 @@ interface Pass {
   /** The last dot checked in the index scan. */
   after: Dot | undefined;
   /**
-   * For each wide record, how many more index entries may refer to it. Counting them avoids reading the record for each.
-   * Infinity if the record has changed since it was read.
+   * For each wide record (one with at least `WIDE_DOTS` dots), how many more index entries may refer to it. Counting them
+   * avoids reading the record for each. Infinity if the record has changed since it was read, or if only the index scan
+   * has found it to be wide.
    */
   readonly wide: Map<Path, number>;
+  /** The fingerprint of the records before `at`. After the last record, it must equal the running sum. */
   readonly sum: Fingerprint;
   /** Undefined for a scrub. */
   readonly buckets: BucketSums | undefined;
@@ -111,13 +113,17 @@ export class Guard {
   audits: Audits | undefined;
   readonly #core: Core;
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
+  /** Returns the running sum. */
   readonly #running: () => Fingerprint;
   readonly #lost: (isRepair: boolean) => void;
   readonly #file: DataFile;
+  /** The audit or scrub in progress. */
   #pass: Pass | null = null;
+  /** The monotonic time of the scrub's next turn. */
   #scrubMs: number;
   /** Changes since the scrub last read a page or skipped a turn. */
   #changeCount = 0;
+  /** The number of consecutive turns that the scrub has skipped. */
   #scrubWaits = 0;
   /** 1 or `SCRUB_PARTS`. The scrub's last turn read this fraction of a page, and waits this fraction of the interval. */
   #scrubParts = 1;
@@ -206,6 +212,7 @@ export class Guard {
     return this.#scrubWaits === 0;
   }
 
+  /** Reads one page: of records until `pass.at` reaches `PATHS_END`, and then of the dot index. */
   #readSome(pass: Pass, scrubParts: number): void {
     const isScrub = pass.buckets === undefined;
     const rowsMax = isScrub ? SCRUB_ROWS / scrubParts : ROWS_A_TICK;
@@ -217,7 +224,7 @@ export class Guard {
     if (page.length < rowsMax) this.#finish(pass);
   }
 
-  /** Throws `RecordDamaged` if the record lacks the dot. */
+  /** Throws `RecordDamaged` if the record lacks the dot. A known wide record is not read: its entries are counted. */
   #checkIndexed({ wide }: Pass, held: HeldDot): void {
     const left = wide.get(held.path);
     if (left === undefined) {
@@ -229,6 +236,7 @@ export class Guard {
     if (left === 0) this.corrupt(held.path);
   }
 
+  /** Adds one page of records to the sums. Starts recovery if a dot is not indexed, or if the final sum is wrong. */
   #readRows(pass: Pass, rowsMax: number, bytesMax: number): void {
     const { engine } = this.#core;
     let count = 0;
@@ -238,6 +246,7 @@ export class Guard {
     for (const [path, row] of engine.storedRows(pass.at, PATHS_END)) {
       isPageFull = ++count > rowsMax || bytes > bytesMax || !areIndexed;
       if (isPageFull) break;
+      // This is the smallest possible path after `path`.
       pass.at = `${path}\x00`;
       if (row === null) {
         this.corrupt(path);
@@ -269,6 +278,7 @@ export class Guard {
   corrupt(path: Path): void {
     if (this.#corrupt.has(path) || this.#corrupt.size >= CORRUPT_MAX) return;
     this.#corrupt.add(path);
+    // An idle copy of a named space closes its links, but recovery needs a peer.
     this.#core.space?.demand();
     this.#core.count('guard: record damaged');
     this.#core.log('error', 'corrupt record; it will be fetched from the next connected peer', {
@@ -303,6 +313,7 @@ export class Guard {
     return false;
   }
 
+  /** Abandons the pass and reports the loss. The recovery itself is in src/core/replica/checks/contents.ts. */
   #recover(isRepair = false): void {
     this.#pass = null;
     this.audits?.cancel();
@@ -313,5 +324,6 @@ export class Guard {
   }
 }
 
+/** Estimates the size of a record: its payloads, plus 32 bytes for each entry. */
 export const bytesOf = ({ entries }: StoredRecord): number =>
   entries.reduce((sum, { body }) => sum + body.length + 32, 0);
