@@ -19,14 +19,16 @@ export const COMMITS_MAX = 2;
 
 /**
  * How long a batch must be open before it can go to an idle disk in the middle of a turn. Every commit costs about 0.1
- * ms, which is negligible at this size.
+ * ms, which is negligible at this size. A disk whose last commit took less than this never counts as slow.
  */
 export const BATCH_CLOSE_EARLY_MS_MIN = 1;
 
 /**
- * A commit that takes this many times longer than its writes is mostly waiting for fsync. LMDB takes about twice as
- * long to write a record's pages as we take to build the record, so at 6 the fsync is two thirds of the commit. Below
- * that, overlapping commits gains more than larger ones would.
+ * A disk is slow if its last commit took more than this many times as long as the writes that built the batch.
+ * group-commit.ts then keeps one commit in flight instead of `COMMITS_MAX`.
+ *
+ * LMDB takes about twice as long to write a record's pages as we take to build the record, so at 6 the fsync is two
+ * thirds of the commit. Below that, overlapping commits gains more than larger ones would.
  */
 export const SLOW_DISK_RATIO = 6;
 
@@ -40,4 +42,5 @@ export const GOODBYE_MS = 1_000;
  * Changed paths buffered for a slow watcher, at up to 1 KiB each. A larger buffer means fewer rereads from the index.
  */
 export const WATCH_BUFFER_DEFAULT = 1_024;
+/** The largest `bufferMax` that a watch accepts. The error message in src/api/store/space/watch.ts repeats the number. */
 export const WATCH_BUFFER_MAX = 1_000_000;

@@ -1,6 +1,9 @@
 /**
  * The interface of the ordered store behind the write-ahead log (WAL). LMDB implements it. Tests substitute a disk that
  * can lose power.
+ *
+ * A *checkpoint* copies entries from the WAL into the tree. With them, the tree stores a *note*: the checkpoint position
+ * (log-frames.ts), which tells recovery which frames the tree already has.
  */
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
@@ -13,8 +16,8 @@ export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   readonly isPacked: boolean;
   /**
    * Writes the entries atomically, after all earlier writes, and resolves once they are on disk. A `TOMBSTONE` value
-   * deletes its key. `note` is the new checkpoint position, or null if no WAL is needed any more. Rejects with the same
-   * errors as a commit. The values must not change until the promise settles.
+   * deletes its key. `note` is the new checkpoint position, or null if no WAL is needed any more. If it is omitted, the
+   * stored position stays. Rejects with the same errors as a commit. The values must not change until the promise settles.
    */
   write(entries: Iterable<Entry>, note?: CheckpointPosition | null): Promise<void>;
   /**
@@ -26,9 +29,9 @@ export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   refuseFull(bytes: number): void;
   /** Returns an immutable view of what is on disk. */
   snapshot(): TreeSnapshot;
-  /** See `Storage.refuseDamaged`. */
+  /** Checks the whole data file, and throws `PageDamaged`. See `Storage.refuseDamaged` in ../contract.ts. */
   refuseDamaged(): void;
-  /** See `Storage.withPageChecks`. */
+  /** Calls `read`, and checks each page before `read` reaches it. See `Storage.withPageChecks` in ../contract.ts. */
   withPageChecks?(read: () => void): void;
   /** Called once, synchronously, by the operation that finds corruption. */
   whenCorrupt: (error: HearsayError) => void;
