@@ -1,6 +1,10 @@
 /**
  * The responses specified in docs/reference/HTTP.md, as `hearsay/client` exports them. They are derived from the
  * library's types. A field is declared again where a node of another version may omit it or send other values.
+ * For example, `Status` widens `state` to `string`.
+ *
+ * Everything exported here is public API, and its docstrings become docs/reference/api/client.md. After a change, run
+ * `npm run docs:api`. An import that is renamed to `Store…` or `Node…` is the library's type of the same name.
  */
 import type { ProviderStatus } from '../../runtime/leaves/oidc/options.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';

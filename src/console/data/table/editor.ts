@@ -1,4 +1,9 @@
-/** The editor inside a cell. Enter saves and Escape cancels. It stays open, with what was typed, if a save fails. */
+/**
+ * The editor inside a cell. Enter saves and Escape cancels. It stays open, with what was typed, if a save fails.
+ *
+ * A *draft* is the typed text and the kind of value to parse it as (drafts.ts). A column's `type` is its CRDT type, such
+ * as register or counter. save.ts writes the value and detects concurrent changes.
+ */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { fromAnswer } from '../../../api/http/json.ts';
@@ -23,6 +28,7 @@ interface EditorProps {
 export function CellEditor({ row, column, rows, onClose }: EditorProps): VNode {
   const { space } = useSession();
   const cell = cellAt(row, column);
+  // Only a register that is empty or null lets the user choose the kind of value.
   const isNew = column.type === 'register' && (cell?.value ?? null) === null;
   const first = useMemo(() => firstDraft(row, column, rows), []);
   const [draft, setDraft] = useState(first);
@@ -36,11 +42,14 @@ export function CellEditor({ row, column, rows, onClose }: EditorProps): VNode {
   }, [draft.kind]);
   useLayoutEffect(() => input.current?.form?.scrollIntoView({ block: 'nearest', inline: 'nearest' }), [error]);
 
+  // Returns an event handler. `base` is the row that the edit is compared with. After `CellChanged`, the Overwrite button
+  // passes the newer row from that error.
   const saveFrom = (base: Row) =>
     on(async () => {
       // An empty cell that was only opened stays empty.
       if (isNew && draft === first && draft.text === '') return onClose(false);
       const value = valueOfDraft(draft);
+      // Only counters use the operation id. Saving the same text again repeats the id, so a retry does not add twice.
       await saveCell(space, { row: base, column, value, operationId: `${editorId} ${draft.text.trim().slice(-30)}` });
       onClose(true);
     });
@@ -81,6 +90,7 @@ export function CellEditor({ row, column, rows, onClose }: EditorProps): VNode {
 
 const emptyDraft = (kind: string, text = ''): CellDraft => ({ kind, text: kind === 'boolean' ? 'false' : text });
 
+/** Returns the cell's value as a draft. An empty register gets the kind of the first value in its column, or else text. */
 function firstDraft(row: Row, column: Column, rows: readonly Row[]): CellDraft {
   const json = cellAt(row, column)?.value ?? null;
   if (column.type === 'counter') return { kind: 'bigint', text: String(fromAnswer(json ?? 0) as bigint) };
