@@ -11,6 +11,8 @@ export const PORT_DEFAULT = 7717;
 export const URL_DEFAULT = `http://127.0.0.1:${PORT_DEFAULT}`;
 
 const INTEGER = /^-?\d+$/;
+/** An integer with one kind of thousands separator: 10,000 or 1_000_000. A dot is more likely a decimal point. */
+const GROUPED_INTEGER = /^-?[1-9]\d{0,2}([,_'\s])\d{3}(?:\1\d{3})*$/;
 const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h|d|w|mo|y)$/;
 const DAY_MS = 86_400_000;
 const MS = {
@@ -160,7 +162,10 @@ export function parseCount(min: number, max: number): (text: string) => number {
   return (text) => {
     const number = INTEGER.test(text) ? Number(text) : Number.NaN;
     if (number >= min && number <= max) return number;
-    throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.`);
+    // The number is only suggested, because 1,500 means 1.5 in many countries.
+    const meant = GROUPED_INTEGER.test(text) ? Number(text.replace(/[^-\d]/g, '')) : Number.NaN;
+    const hint = meant >= min && meant <= max ? ` Write it without separators, as ${meant}.` : '';
+    throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.${hint}`);
   };
 }
 
