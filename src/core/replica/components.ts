@@ -8,7 +8,7 @@ import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import { type Edit, Engine, type EngineObserver } from '../../../crdts/engine/engine.ts';
-import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
 import { DETECTOR_PRESETS } from '../cluster/detector.ts';
 import { prefixesOf } from '../cluster/grants.ts';
 import { Identity } from '../cluster/identity.ts';
@@ -376,7 +376,7 @@ export class Components extends Inputs {
   /** Like `write`, with the further edits that the deadlines of its keys need. Returns only the dots of `edits`. */
   writeForUser(edits: readonly Edit[], { wallMs }: Now): Dot[] {
     const { engine, role } = this.core;
-    if (!engine.mayHaveDeadlines && !edits.some(({ path }) => isDeadlinePath(path))) return this.write(edits);
+    if (!engine.mayHaveDeadlines && !edits.some(({ path }) => isDeadlinePath(path))) return this.#writeBatch(edits);
     // ⚑ whole-batch: a batch that is refused must change nothing.
     const paths = edits.map(({ path }) => path);
     this.reach.check(paths);
@@ -385,13 +385,20 @@ export class Components extends Inputs {
     if (isLeaf && !this.removals.isIdle) this.removals.settle([...paths, ...deadlinePathsOf(paths)]);
     const keys = deadlineWritesOf(edits, { engine, isLeaf, nowMs: wallMs });
     const before = keys.flatMap((key) => key.before());
-    // A leaf may have missed an extension. If its batch is refused, the values that it took for expired must return too.
-    const isInBatch = ({ path }: Edit): boolean => isLeaf && !isDeadlinePath(path);
-    const removals = before.filter(isInBatch);
+    // A leaf may have missed an extension. If its batch is refused, the amounts that it took for expired must return too.
+    const isInBatch = ({ path }: Edit): boolean => isLeaf && typeOf(path) === 'counter';
+    const resets = before.filter(isInBatch);
     this.write(before.filter((edit) => !isInBatch(edit)));
-    // Each of those removals finds a value, and so has a dot.
-    const dots = this.write([...removals, ...edits]).slice(removals.length);
+    const dots = this.#writeBatch([...resets, ...edits]);
     for (const key of keys) this.write(key.after());
+    // Each reset finds an amount, and so has one dot.
+    return dots.slice(resets.length);
+  }
+
+  /** Writes a user's batch, and notes the earlier writes that it depends on. */
+  #writeBatch(edits: readonly Edit[]): Dot[] {
+    const dots = this.write(edits);
+    this.history?.dependencies.written(edits, dots);
     return dots;
   }
 }

@@ -123,7 +123,6 @@ export class Replica implements ReplicaCore {
   write(edits: readonly Edit[], now: Now, trace?: Uint8Array, client?: string): Dot[] {
     const parts = this.#parts.enter(now);
     const dots = parts.writeForUser(edits, now);
-    parts.history?.dependencies.written(edits, dots);
     parts.roleHooks.written?.(dots, trace, client);
     return dots;
   }

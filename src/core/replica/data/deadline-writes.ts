@@ -1,6 +1,6 @@
 /**
  * Keeps a key's deadline (crdts/deadlines/deadline.ts) true to its data when the key is written. Most writers know nothing of deadlines, such as
- * plain handles and HTTP. So the replica adds edits of its own, in the same commit. Only a leaf's removals of hidden dots are part of the caller's batch:
+ * plain handles and HTTP. So the replica adds edits of its own, in the same commit. Only a leaf's resets of counters are part of the caller's batch:
  *
  *     the key                            the write            the replica also             or else
  *     has expired                        adds to a record     removes its hidden dots      a counter would keep its old amount
