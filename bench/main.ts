@@ -128,8 +128,8 @@ const effort: Effort = {
 const summary = effort.rounds === 1 ? 'one round' : `medians of ${effort.rounds} rounds`;
 const conditions = `${machine}, ${effort.isQuick ? '--quick: not to be quoted' : summary}`;
 
-if (options.chart !== undefined) checkChart(options.chart);
 const groups = chosen(options.only ?? (options.chart === undefined ? undefined : HEADLINES.map(({ group }) => group)));
+if (options.chart !== undefined) checkChart(options.chart);
 if (groups.length > 0) {
   const measured = await measure(groups);
   if (options.chart !== undefined) drawChart(options.chart, measured);
