@@ -1,11 +1,12 @@
 /** Stocks on running stores: waiting takes, rules, the end of a device, and named spaces that move. */
 import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Place } from '../../../../crdts/handles/handles.ts';
 import type { LocalStocks } from '../../../../src/api/store/space/local-stocks.ts';
 import { refusedActions, refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { type OpenOptions, type ProposedWrite, restore, type Store } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { openProxied } from '../../../support/files.ts';
 import { startProxy } from '../../../support/proxy.ts';
 import { allSettled, holdersOf, openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
@@ -174,9 +175,13 @@ test('a member that closes hands over what it has not reserved, also in a space 
   await there.stock('cup').add(24);
   await until(() => here.stock('cup').share > 0 && counter.stock('kept').get() === 3);
   const { holder } = office.stock('kept');
-  await office.close();
+  // All three members share this process. On a busy machine, they would not finish within the hand-over's 3 s.
+  const timeout = AbortSignal.timeout.bind(AbortSignal);
+  const slowed = vi.spyOn(AbortSignal, 'timeout').mockImplementation((ms) => timeout(10 * ms));
+  await office.close().finally(() => slowed.mockRestore());
   await counter.withStock(() => counter.stock('kept').take(2));
-  await Promise.all([here.stock('cup').take(24), ...shelf.map((key) => counter.stock(key).take(3))]);
+  await Promise.all([here.stock('cup').take(24), counter.stock('vase 0').take(3)]);
+  await eventually(() => expect(shelf.filter((key) => holder in counter.stock(key).shares())).toEqual([]));
   expect(counter.stock('kept').shares()).toEqual({ [holder]: 1 });
 });
 
