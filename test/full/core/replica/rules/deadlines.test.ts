@@ -90,7 +90,7 @@ function start(rule: Rule, isUploading = true) {
 }
 
 const placeOf = ({ type, fields, element }: Pick<ProposedWrite, 'type' | 'fields' | 'element'>): string =>
-  type === 'counter' ? 'count' : String(element ?? fields[0] ?? type);
+  type === 'counter' ? 'count' : ((element as string | undefined) ?? fields[0] ?? type);
 
 /** Returns the values of the key that a reader sees, by their place. */
 function shownAt(node: SimulatedNode, key: string, nowMs: number): Record<string, unknown> {
