@@ -76,6 +76,8 @@ export class Replica implements ReplicaCore {
   readonly wallClock: WallClock | null;
   readonly writerIds: WriterIds | null;
   readonly #parts: Components;
+  /** This run's last event when the last batch closed. */
+  #lastClosed: Dot | undefined;
   readonly #progress: Progress;
   #isClosed = false;
 
@@ -209,6 +211,13 @@ export class Replica implements ReplicaCore {
     return this.#parts.batches.isDirty;
   }
 
+  /** Returns the first event of this replica that is, or would be, in the open batch. Undefined if this run has no actor yet. */
+  firstOpenEvent(): Dot | undefined {
+    const { actor } = this.engine;
+    if (actor === null) return undefined;
+    return { actor, n: this.#lastClosed?.actor === actor ? this.#lastClosed.n + 1 : 1 };
+  }
+
   closeBatch(now: Now): number {
     const { batches, contents, roleHooks } = this.#parts.enter(now);
     roleHooks.makeBase(now);
@@ -218,6 +227,8 @@ export class Replica implements ReplicaCore {
     contents.save();
     this.indexSets.save();
     this.identity.nodes().save();
+    const { actor, clock } = this.engine;
+    this.#lastClosed = actor === null ? undefined : { actor, n: clock.max(actor) };
     return batches.closeBatch();
   }
 

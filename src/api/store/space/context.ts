@@ -41,6 +41,8 @@ export interface Observed {
   readonly isDoubtful?: boolean;
   /** The replica has changes that are not in a commit yet. */
   readonly isDirty?: boolean;
+  /** Where this replica's events of the open commit begin. Absent for a mirror. */
+  firstOpenEvent?(): Dot | undefined;
   /** Absent for a mirror. */
   readonly identity?: Identity;
   /** A leaf's own recent events. Absent for a mirror. */

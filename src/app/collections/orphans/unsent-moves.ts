@@ -108,10 +108,15 @@ export class UnsentMoves {
     return hostOf(this.#table.hub.source.store).context?.observed;
   }
 
-  /** It lacks the events of the open commit. */
   #unsent(): Clock {
-    const store = this.#observed?.engine.store;
-    return (store && unsentIn(store)) ?? new Clock();
+    const observed = this.#observed;
+    if (observed === undefined) return new Clock();
+    const unsent = unsentIn(observed.engine.store) ?? new Clock();
+    // The store does not list the events of the open commit. The undo of a move may be among them.
+    const first = observed.firstOpenEvent?.();
+    const last = first === undefined ? 0 : observed.engine.clock.max(first.actor);
+    if (first !== undefined && first.n <= last) unsent.add(first.actor, first.n, last);
+    return unsent;
   }
 
   #search(unsent: Clock): void {

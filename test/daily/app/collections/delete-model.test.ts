@@ -206,6 +206,10 @@ test.each([true, false])('a move or an undo that meets a purge is listed (rules:
   expect(await playAll(group, true, hasRules)).toEqual([]);
 });
 
+test('a delete falls with the undo of a move that was made in the same commit', async () => {
+  expect(await playAll([{ turns: [['delete old'], ['move to own', 'undo', 'delete own']] }], false, true)).toEqual([]);
+});
+
 test('a project stays if the move into it is refused, and its delete was undone', async () => {
   expect(await playAll([{ turns: [['delete old'], ['move to new', 'delete new', 'undo']] }], false, true)).toEqual([]);
 });
