@@ -76,8 +76,6 @@ export class Replica implements ReplicaCore {
   readonly wallClock: WallClock | null;
   readonly writerIds: WriterIds | null;
   readonly #parts: Components;
-  /** This run's last event when the last batch closed. */
-  #lastClosed: Dot | undefined;
   readonly #progress: Progress;
   #isClosed = false;
 
@@ -214,8 +212,7 @@ export class Replica implements ReplicaCore {
   /** Returns the first event of this replica that is, or would be, in the open batch. Undefined if this run has no actor yet. */
   firstOpenEvent(): Dot | undefined {
     const { actor } = this.engine;
-    if (actor === null) return undefined;
-    return { actor, n: this.#lastClosed?.actor === actor ? this.#lastClosed.n + 1 : 1 };
+    return actor === null ? undefined : { actor, n: this.#parts.writing.closedUpTo + 1 };
   }
 
   closeBatch(now: Now): number {
@@ -228,7 +225,7 @@ export class Replica implements ReplicaCore {
     this.indexSets.save();
     this.identity.nodes().save();
     const { actor, clock } = this.engine;
-    this.#lastClosed = actor === null ? undefined : { actor, n: clock.max(actor) };
+    if (actor !== null) this.#parts.writing.closedUpTo = clock.max(actor);
     return batches.closeBatch();
   }
 

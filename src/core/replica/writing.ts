@@ -34,6 +34,8 @@ export interface WritingParts {
 export class Writing {
   /** The edits of batches that had nothing to do. */
   skippedCount = 0;
+  /** The actor's events up to this number are from closed batches, or from earlier runs. */
+  closedUpTo = 0;
   readonly #parts: WritingParts;
   readonly #time = new HybridTime();
 
@@ -124,6 +126,7 @@ export class Writing {
     const { core, now, takeWriterId } = this.#parts;
     if (core.engine.actor !== null) return;
     const writerId = takeWriterId();
+    this.closedUpTo = writerId === null ? 0 : core.engine.clock.max(writerId.actor);
     if (writerId === null) core.identity.begin((edit) => this.apply(edit), now().wallMs);
     else core.identity.goOn(writerId, (edit) => this.apply(edit), now().wallMs);
     core.count(writerId === null ? 'actor: begun' : 'actor: gone on');
