@@ -1,4 +1,4 @@
-/** The page of use-field.test.ts: one input per field of a row, under Strict Mode, on the browser build of the store. */
+/** The page of use-field.test.ts: one input per field of a row and a search box, under Strict Mode, on the browser build of the store. */
 import { open, type OpenOptions } from 'hearsay';
 import { type ReactNode, StrictMode } from 'react';
 import { flushSync } from 'react-dom';
@@ -8,7 +8,7 @@ import { collection, defineCollection } from '../../src/app/collections/index.ts
 import type { Store } from '../../src/index.ts';
 import { type UndoHistory, undoHistory } from '../../src/app/live/index.ts';
 import { PAUSE_MS } from '../../src/app/react/draft.ts';
-import { StoreProvider, useField } from '../../src/app/react/index.ts';
+import { StoreProvider, useField, useQueryIds, useSearchInput } from '../../src/app/react/index.ts';
 
 const tasks = defineCollection('tasks', {
   plain: '',
@@ -31,6 +31,19 @@ function Input({ id, name }: { id: string; name: keyof typeof tasks.fields }): R
     <p>
       {name === 'trimmed' ? <textarea id={name} {...props} /> : <input id={name} type={TYPES[name]} {...props} />}
       <output id={`${name}-issue`}>{issue}</output>
+    </p>
+  );
+}
+
+const places = defineCollection('places', { name: '', isOpen: false }, { search: ['name'] });
+
+function Search(): ReactNode {
+  const where = { isOpen: true };
+  const { search, props } = useSearchInput(places, { where });
+  return (
+    <p>
+      <input id="search" {...props} />
+      <output id="found">{useQueryIds(places, { where, search }).join()}</output>
     </p>
   );
 }
@@ -66,7 +79,10 @@ const app = {
     flushSync(() =>
       root.render(
         <StrictMode>
-          <StoreProvider store={store}>{inputs}</StoreProvider>
+          <StoreProvider store={store}>
+            {inputs}
+            <Search />
+          </StoreProvider>
         </StrictMode>,
       ),
     );

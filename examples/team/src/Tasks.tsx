@@ -17,12 +17,13 @@ interface Props {
 
 export function Tasks({ me, people, history }: Props) {
   const rows = useCollection(tasks);
-  const { search, setSearch, props: searchProps } = useSearchInput(tasks);
   const [tag, setTag] = useState('');
+  const where = tag === '' ? {} : { tags: has(tag) };
+  const { search, setSearch, props: searchProps } = useSearchInput(tasks, { where });
   const shown = useQuery(tasks, {
     search,
     isRanked: true,
-    where: tag === '' ? {} : { tags: has(tag) },
+    where,
     include: { commentCount: childCount(comments) },
   });
   const isFiltered = search.trim() !== '' || tag !== '';

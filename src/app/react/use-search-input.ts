@@ -3,7 +3,7 @@
  * to 北京. Only the input's events tell that from a finished search, so a query alone would empty the list at each word.
  */
 import { useCallback, useState } from 'react';
-import type { Definition, Fields } from '../collections/index.ts';
+import type { CountOptions, Definition, Fields } from '../collections/index.ts';
 import { useCollection } from './hooks.ts';
 
 export interface SearchInput {
@@ -24,12 +24,17 @@ interface TypingEvent {
   readonly nativeEvent: object;
 }
 
-/** `search` is the text of the box. While an input method composes text that matches no row, it keeps its previous value. */
-export function useSearchInput<F extends Fields>(definition: Definition<F>): SearchInput {
+/**
+ * `search` is the text of the box. While an input method composes text that matches no row, it keeps its previous value.
+ * Pass the query's `where`, `range` and `locale` as `filter`, so that only the rows that the list can show count.
+ */
+export function useSearchInput<F extends Fields>(definition: Definition<F>, filter?: CountOptions<F>): SearchInput {
   const rows = useCollection(definition);
   const [{ value, search }, setState] = useState({ value: '', search: '' });
   const setSearch = useCallback((text: string) => setState({ value: text, search: text }), []);
-  const hasMatch = (text: string): boolean => rows.query({ search: text, orderBy: 'id', limit: 1 }).get().length > 0;
+  const { where, range, locale } = filter ?? {};
+  const hasMatch = (text: string): boolean =>
+    rows.query({ where, range, locale, search: text, orderBy: 'id', limit: 1 }).get().length > 0;
   return {
     search,
     setSearch,

@@ -1,4 +1,4 @@
-/** `useField` in Chromium, with real key presses, in a tab that follows another. */
+/** `useField` and `useSearchInput` in Chromium, with real key presses, in a tab that follows another. */
 import { build } from 'esbuild';
 import type { BrowserContext, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -212,6 +212,22 @@ describe.skipIf(command === undefined)('an input bound with useField', () => {
     await ime.send('Input.insertText', { text: '茶' });
     await shows('trimmed', 'Buy 茶');
     await stores('trimmed', 'Buy 茶');
+  });
+
+  test('a filtered search keeps its rows while the composed text matches only other rows', async () => {
+    const { page, node } = await start();
+    for (const [id, name] of Object.entries({ a: '北京', b: 'Beirut', c: 'Bern' }))
+      for (const [field, value] of Object.entries({ id, name, isOpen: id !== 'b' }))
+        void node.map(`places/${id}`).set(field, value);
+    await eventually(async () => expect(await page.textContent('#found')).toBe('a,c'));
+    const ime = await browser.newCDPSession(page);
+    await page.focus('#search');
+    for (const text of ['be', 'bei']) {
+      await ime.send('Input.imeSetComposition', { text, selectionStart: text.length, selectionEnd: text.length });
+      expect([await page.inputValue('#search'), await page.textContent('#found')]).toEqual([text, 'c']);
+    }
+    await ime.send('Input.insertText', { text: '北' });
+    await eventually(async () => expect(await page.textContent('#found')).toBe('a'));
   });
 
   test('does not take a draft to another row, and says when the row is gone', async () => {
