@@ -22,6 +22,7 @@ export const WARNING_CHECKS = {
   size: 'directory',
   backups: 'backups',
   member: 'members',
+  trash: 'members',
   voter: 'agreement',
   table: 'agreement',
   token: 'tokens',
@@ -51,6 +52,8 @@ export interface WarningFacts {
   readonly tokenExpiresMs?: number | undefined;
   /** The retried writes that count twice. */
   readonly duplicates?: readonly Duplicate[] | undefined;
+  /** For each space whose purge waits for another member: since when. */
+  readonly purgesWaitingSinceMs?: readonly number[] | undefined;
   /** The cluster's listed tokens that are not revoked. */
   readonly tokens?: readonly { readonly createdMs: number; readonly expiresMs: number | null }[] | undefined;
 }
@@ -77,6 +80,7 @@ export function findWarnings(facts: WarningFacts): Warning[] {
     size: largeStore(facts),
     backups: lateBackups(facts),
     member: absentMembers(facts),
+    trash: waitingPurges(facts),
     voter: missingVoters(facts),
     table: fullTable(facts),
     token: [...ownToken(facts), ...listedTokens(facts)],
@@ -247,6 +251,17 @@ function absentMembers({ status }: WarningFacts): Found[] {
       member.node,
     ),
   );
+}
+
+/** Longer than a reboot. */
+const PURGE_WAIT_MS = 600_000;
+
+/** Names no space, because the reader may have no right to it. */
+function waitingPurges({ purgesWaitingSinceMs = [], nowMs }: WarningFacts): Found[] {
+  const waitMs = purgesWaitingSinceMs.reduce((longest, sinceMs) => Math.max(longest, nowMs - sinceMs), 0);
+  if (waitMs < PURGE_WAIT_MS) return [];
+  const text = `The trash does not empty. A purge has waited ${spanText(waitMs)} for a member that is away or has a wrong wall clock.`;
+  return [warning(text, 'Start or remove that member, or set its clock. The purge is retried every 15 minutes.')];
 }
 
 function missingVoters({ status }: WarningFacts): Found[] {

@@ -22,6 +22,7 @@ export interface WarningSources {
   readonly status: () => Pick<Status, 'agreement' | 'backups' | 'oidc' | 'oidcProviders'>;
   /** Undefined while the store does not listen. */
   readonly port: () => PortFacts | undefined;
+  readonly purgesWaitingSinceMs: () => readonly number[];
 }
 
 /** Listing reads every token's records. A short list is therefore always fresh, and 10,000 tokens are read once a minute. */
@@ -62,7 +63,7 @@ export class NodeWarnings {
   }
 
   #find(): Warning[] {
-    const { space, home, status, port } = this.#sources;
+    const { space, home, status, port, purgesWaitingSinceMs } = this.#sources;
     return findWarnings({
       nowMs: Date.now(),
       status: { ...space.status(), ...status(), appServers: this.#appServers },
@@ -71,6 +72,7 @@ export class NodeWarnings {
       tokenExpiresMs: space.config.token?.claims.expiresMs ?? undefined,
       tokens: this.#tokens,
       duplicates: this.#duplicates,
+      purgesWaitingSinceMs: purgesWaitingSinceMs(),
     });
   }
 

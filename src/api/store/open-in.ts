@@ -175,6 +175,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
         space: defaultSpace,
         home,
         port: () => served?.facts?.(),
+        purgesWaitingSinceMs: () => [...trash.waiting.values()],
         status: () => ({
           ...exchange?.status,
           ...(member && { agreement: member.agreement.operator.status() }),
@@ -199,7 +200,11 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
   };
 
   let schema: KnownSchema | undefined;
-  const trash: TrashParts = { loadPurge: environment.loadPurge, known: () => schema?.collections() ?? [] };
+  const trash: TrashParts = {
+    loadPurge: environment.loadPurge,
+    known: () => schema?.collections() ?? [],
+    waiting: new Map(),
+  };
 
   const equip: StoreParts['equip'] = (space, signIn) => {
     defaultSpace = space;

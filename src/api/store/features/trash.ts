@@ -7,6 +7,7 @@
  *       └───────────────────────────no row is left─────────────────────────────────────┴─next due───┘
  */
 import { keysPrefix } from '../../../../crdts/encoding/path.ts';
+import type { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { LocalSpace } from '../space/local-space.ts';
@@ -19,10 +20,15 @@ const SLEEP_MS_MAX = 3_600_000;
 /** The pause after a failure doubles between these. A holder that is off for a week must not keep a space loaded. */
 const RETRY_MS = { min: 1_000, max: 900_000 } as const;
 
+/** The errors of a purge that lacks a holder, or one whose wall clock agrees. */
+const WAITING_CODES: readonly string[] = ['QuorumNotReached', 'NotReady'];
+
 export interface TrashParts {
   readonly loadPurge: () => Promise<typeof Purge>;
   /** Returns the collections of the member's rules, and the published ones. */
   readonly known: () => readonly KnownCollection[];
+  /** The loaded spaces whose purge waits for a holder, each with the wall clock time at which that began. */
+  readonly waiting: Map<LocalSpace, number>;
 }
 
 /** Call for each space of a member. */
@@ -82,6 +88,7 @@ class Trash implements TrashFeature {
   close(): undefined {
     this.#isClosed = true;
     clearTimeout(this.#timer);
+    this.#parts.waiting.delete(this.#space);
   }
 
   #wake(): void {
@@ -110,13 +117,17 @@ class Trash implements TrashFeature {
   /** Returns the time until the next run. */
   async #purgeOnce(): Promise<number> {
     const space = this.#space;
+    const { waiting } = this.#parts;
     try {
       this.#purge ??= new (await this.#parts.loadPurge())(space);
       const nextMs = await this.#purge.run([...this.#parts.known(), ...this.#used.values()], this.#withoutTrash);
       this.#retryMs = RETRY_MS.min;
+      waiting.delete(space);
       if (nextMs === undefined) return Number.POSITIVE_INFINITY;
       return Math.min(Math.max(nextMs - Date.now(), this.#purge.pauseMs), SLEEP_MS_MAX);
     } catch (cause) {
+      if (this.#isClosed || !WAITING_CODES.includes((cause as HearsayError).code)) waiting.delete(space);
+      else if (!waiting.has(space)) waiting.set(space, Date.now());
       if (space.isOver || space.node.failure !== undefined) return Number.POSITIVE_INFINITY;
       const delayMs = this.#retryMs;
       this.#retryMs = Math.min(2 * delayMs, RETRY_MS.max);

@@ -29,6 +29,7 @@ import { RewriteBudget } from '../../../../src/core/sync/rewrite-budget.ts';
 import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { openLeaf, openMember, openProxied } from '../../../support/files.ts';
 import { indexed, reading } from '../../../support/indexes.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
@@ -905,6 +906,26 @@ describe('after the retention', () => {
     proxy.mend();
     await until(() => !first.has('projects/p') && !second.has('projects/p'));
     expect([projects.query().ids.get(), comments.query().ids.get()]).toEqual([['q', 'r'], ['c0']]);
+  });
+
+  test('a member warns while a purge waits for another', async () => {
+    const { postponed, logger } = watchPostponement();
+    const { member, proxy } = await openProxied({ key, logger });
+    const other = await openStore({ storage: 'memory', key, join: [proxy.url], logger });
+    await fill(member);
+    await member.with({ w: 'all' }).map('projects/p').set('~trashed', 1);
+    await until(() => other.map('projects/p').has('~trashed') && member.status().members.length === 2);
+    proxy.cut();
+    const first = member.status().node < other.status().node ? member : other;
+    const isWarning = async (): Promise<boolean> =>
+      (await first.metrics()).includes('hearsay_warnings{kind="trash"} 1');
+    tablesOf(first, AT_ONCE);
+    await postponed;
+    expect(await isWarning()).toBe(false);
+    setClockAhead(DAY_MS);
+    expect(await isWarning()).toBe(true);
+    proxy.mend();
+    await eventually(async () => expect([isPurged(first), await isWarning()]).toEqual([true, false]));
   });
 
   test('a member that stops during a purge finishes it after its restart', async () => {

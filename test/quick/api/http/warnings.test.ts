@@ -65,6 +65,11 @@ test.each<[string, Facts, Facts]>([
   ['size warning: The store takes 300 B', size(200), size(300)],
   ['backups bad: A backup is overdue', backups(false), backups(true)],
   ['member warning: bob has been away for 2 hours', away(600), away(7_200)],
+  [
+    'trash warning: The trash does not empty. A purge has waited 2 days',
+    { purgesWaitingSinceMs: [-60_000] },
+    { purgesWaitingSinceMs: [-60_000, -2 * DAY] },
+  ],
   ['voter warning: The voter bob has long been away', away(600, VOTERS), away(7_200, VOTERS)],
   ["token warning: This node's token expires in 2 days", { tokenExpiresMs: 15 * DAY }, { tokenExpiresMs: 2 * DAY }],
   ['token warning: A token expires in 2 days', listed(-1, 2), listed(-300, 2)],
