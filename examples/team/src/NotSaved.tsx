@@ -114,6 +114,7 @@ function RowChange({ changes: [{ collection, id, kind, values }, ...later] }: { 
   const noun = collection.replace(/s$/, '');
   const name = stored === undefined ? `a ${noun}` : `${noun} ${textOf(stored)}`;
   if (kind === 'delete') return <p>{`Deleting ${name}`}</p>;
+  if (kind === 'purge') return <p>{`Deleting ${name} for good`}</p>;
   if (kind === 'restore') return <p>{`Restoring ${name}`}</p>;
 
   const isNew = kind === 'insert';

@@ -24,9 +24,12 @@ export interface UnsavedRow {
   /** What precedes that name in the row's key, as given to `under`. Otherwise ''. */
   readonly prefix: string;
   readonly id: string;
-  /** `move` changed only the row's place in the manual order. `restore` took it out of the trash. */
-  readonly kind: 'insert' | 'update' | 'delete' | 'move' | 'restore';
-  /** What the user entered, in the shape of the argument of `insert` or `update`. Empty for a delete and a move. */
+  /**
+   * `move` changed only the row's place in the manual order. `restore` took it out of the trash. `purge` erased a row that
+   * had been in the trash.
+   */
+  readonly kind: 'insert' | 'update' | 'delete' | 'move' | 'restore' | 'purge';
+  /** What the user entered, in the shape of the argument of `insert` or `update`. Empty for a delete, a purge and a move. */
   readonly values: { readonly [name: string]: unknown };
 }
 
@@ -82,6 +85,8 @@ interface Draft extends UnsavedRow {
   isMoved?: true;
   /** What the write did to the mark of the trash. */
   trashKind?: 'delete' | 'restore';
+  /** A delete that also removes that mark is a purge. */
+  isMarkRemoved?: true;
 }
 
 /** What the app has declared. */
@@ -201,7 +206,7 @@ function placeOf(
 /** Returns false if the record is not a field of the row. */
 function addTo(
   row: Draft,
-  { columns }: Definition,
+  { columns, trash }: Definition,
   { fields, type, element, value, isTooLarge }: UnsavedWrite,
 ): boolean {
   const [field, inner = ''] = fields;
@@ -215,6 +220,7 @@ function addTo(
   if (fields.length !== 1) return false;
   if (field === ORDER) return (row.isMoved = true);
   if (field === TRASHED) row.trashKind = isTrashMark(value) ? 'delete' : 'restore';
+  if (field === TRASHED && value === undefined && trash !== undefined) row.isMarkRemoved = true;
   if (field === TRASHED || field === PURGED) return true;
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
   if (column === undefined && field !== ID && field !== EDITED) return false;
@@ -241,7 +247,8 @@ class Change {
   }
 }
 
-function finished({ kind: written, trashKind, values, isMoved, ...row }: Draft): UnsavedRow {
+function finished({ kind: written, trashKind, isMarkRemoved, values, isMoved, ...row }: Draft): UnsavedRow {
+  if (written === 'delete' && isMarkRemoved === true) return { ...row, kind: 'purge', values: {} };
   const kind = written === 'update' && Object.keys(values).length === 0 ? (trashKind ?? written) : written;
   const entries = Object.entries(kind === 'delete' ? {} : values).map(([name, value]) => [
     name,

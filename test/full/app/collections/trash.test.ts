@@ -3,6 +3,7 @@ import 'fake-indexeddb/auto';
 import { writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import * as Y from 'yjs';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
@@ -21,6 +22,7 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import { OrphanRows } from '../../../../src/app/collections/orphans/orphan-rows.ts';
+import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
@@ -597,6 +599,26 @@ test('the delete rule judges the whole trash, and the hidden rows keep their own
   expect(asked).toEqual(['trash', 'restore', 'erase', 'restore']);
 });
 
+test('a refused purge is listed as one, with the documents of its row', async () => {
+  const rule = { delete: ({ action }: RowDelete<never>) => action !== 'erase' };
+  const { member, ann } = await setUp(rulesOf(SCHEMA, { projects: rule }));
+  const provider = new HearsayProvider(member, 'projects/p/body', new Y.Doc());
+  provider.doc.getText('text').insert(0, 'Tea');
+  await provider.saved();
+  provider.destroy();
+  await until(() => ann.has('projects/p/body'));
+  const { projects } = tablesOf(ann);
+  await verdictOn(projects.delete('p'));
+  await verdictOn(projects.purge('p'));
+  await ann.synced();
+  expect(refusedActions(ann, Object.values(SCHEMA)).get()).toMatchObject([
+    { rows: [{ id: 'p', kind: 'purge', values: {} }], documents: [], writes: [] },
+  ]);
+  await verdictOn(ann.delete('projects/q'));
+  await ann.synced();
+  expect(listedOn(ann)).toEqual(['purge p', 'delete q']);
+});
+
 test('a rule sees what the trash hides only if it asks for that', async () => {
   const seen: unknown[] = [];
   const insert = ({ reader }: RowDelete<never>) =>
@@ -639,13 +661,16 @@ test('a stale purge of a row without dependents is refused too', async () => {
   const theirs = collection(member, todos);
   await theirs.insert({ id: 't' });
   await theirs.delete('t');
-  const hers = collection(await openLeaf(proxy.url, { token: tokenOf('ann') }), todos);
+  const ann = await openLeaf(proxy.url, { token: tokenOf('ann') });
+  const hers = collection(ann, todos);
   proxy.cut();
   const late = verdictOn(hers.purge('t'));
   await theirs.restore('t');
   await theirs.delete('t');
   proxy.mend();
   expect([await late, theirs.trashed.get().length]).toEqual([expect.stringContaining('restored it'), 1]);
+  await ann.synced();
+  expect(refusedActions(ann, [todos]).get()).toMatchObject([{ rows: [{ id: 't', kind: 'purge' }] }]);
 });
 
 test('a delete that reaches a member before its row waits for that row', async () => {
