@@ -2,6 +2,9 @@
 import type { Duplicate } from '../../core/replica/retries/reports.ts';
 import type { Warning } from '../types/warnings.ts';
 
+/** The member that finds a duplicate logs it (src/core/replica/retries/duplicates.ts). */
+export const SEARCH_LOGS = 'Search the logs of all members for "applied twice".';
+
 export function duplicateWarnings(duplicates: readonly Duplicate[]): Omit<Warning, 'kind'>[] {
   const sums = new Map<string, Duplicate>();
   for (const duplicate of duplicates) {

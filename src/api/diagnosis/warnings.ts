@@ -11,7 +11,7 @@ import type { SpacesStatus } from '../types/status.ts';
 import type { PortFacts, TlsFacts, Warning } from '../types/warnings.ts';
 import { checkApp } from './app.ts';
 import { backupsProblemOf, spanText } from './backups.ts';
-import { duplicateWarnings } from './duplicates.ts';
+import { duplicateWarnings, SEARCH_LOGS } from './duplicates.ts';
 import { bytesText, counted } from './text.ts';
 
 /** Each kind of warning, and the check of `doctor` that lists it. */
@@ -91,8 +91,20 @@ export function findWarnings(facts: WarningFacts): Warning[] {
     duplicate: duplicateWarnings(facts.duplicates ?? []),
   };
   return Object.entries(found)
-    .flatMap(([kind, all]) => all.slice(0, PER_KIND_MAX).map((each) => ({ kind, ...each })))
-    .toSorted((a, b) => Number(b.state === 'bad') - Number(a.state === 'bad'));
+    .flatMap(([kind, all]) => shortened(kind, all).map((each) => ({ kind, ...each })))
+    .toSorted(worstFirst);
+}
+
+const worstFirst = (a: Found, b: Found): number => Number(b.state === 'bad') - Number(a.state === 'bad');
+
+/** Returns at most `PER_KIND_MAX` warnings. If there are more, the last one counts those that are left out. */
+function shortened(kind: string, all: readonly Found[]): readonly Found[] {
+  if (all.length <= PER_KIND_MAX) return all;
+  const shown = all.toSorted(worstFirst).slice(0, PER_KIND_MAX - 1);
+  const text = `${counted(all.length - shown.length, 'more warning')} of the kind "${kind}" are not shown.`;
+  // The warning about a duplicate stays after its correction, so it makes no room for another.
+  const todo = kind === 'duplicate' ? SEARCH_LOGS : 'Fix the others to see them.';
+  return [...shown, warning(text, todo, 'more')];
 }
 
 /** Returns the node's own list. For a stopped node or an earlier release, returns what can be seen from outside. */

@@ -86,6 +86,36 @@ test.each<[string, Facts, Facts]>([
   );
 });
 
+const duplicates = (count: number): Facts => ({
+  duplicates: Array.from({ length: count }, (_, at) => ({
+    reason: 'stock-addition',
+    key: `k${at}`,
+    amount: 1,
+    atMs: 0,
+  })),
+});
+
+test('of more than 10 warnings of a kind, the last says how many are not shown', () => {
+  expect(find(duplicates(10)).at(-1)?.text).toContain('"k9"');
+  const warnings = find(duplicates(25));
+  expect(warnings).toHaveLength(10);
+  expect(warnings.at(-1)).toMatchObject({
+    kind: 'duplicate',
+    text: '16 more warnings of the kind "duplicate" are not shown.',
+    todo: expect.stringContaining('logs'),
+  });
+});
+
+test('an expired certificate is shown although ten others expire soon', () => {
+  const appServers = [...Array<number>(10).fill(3), 0].map((days, at) => ({
+    node: `n${at}`,
+    url: 'https://shop.local/',
+    mdns: null,
+    certificate: { expiresMs: days * DAY, coversUrl: true, coversAddress: true },
+  }));
+  expect(find(status({ appServers }))[0]?.text).toBe('The certificate of n10 has expired.');
+});
+
 test('a warning is logged when it appears, daily, when it gets worse and when it ends', () => {
   const timers = new FakeTimers();
   const lines: string[] = [];
