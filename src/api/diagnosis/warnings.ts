@@ -54,6 +54,8 @@ export interface WarningFacts {
   readonly duplicates?: readonly Duplicate[] | undefined;
   /** For each space whose purge waits for another member: since when. */
   readonly purgesWaitingSinceMs?: readonly number[] | undefined;
+  /** Whether `duplicates` has reached its limit. */
+  readonly mayLackDuplicates?: boolean | undefined;
   /** The cluster's listed tokens that are not revoked. */
   readonly tokens?: readonly { readonly createdMs: number; readonly expiresMs: number | null }[] | undefined;
 }
@@ -88,7 +90,7 @@ export function findWarnings(facts: WarningFacts): Warning[] {
     actors: manyActors(facts),
     provider: failingProviders(facts),
     app: brokenApp(facts),
-    duplicate: duplicateWarnings(facts.duplicates ?? []),
+    duplicate: [...unreadDuplicates(facts), ...duplicateWarnings(facts.duplicates ?? [])],
   };
   return Object.entries(found)
     .flatMap(([kind, all]) => shortened(kind, all).map((each) => ({ kind, ...each })))
@@ -205,6 +207,12 @@ function largeStore({ size }: WarningFacts): Found[] {
   if (size === undefined || size.bytes < NEARLY_FULL * size.bytesMax) return [];
   const text = `The store takes ${bytesText(size.bytes)} of the ${bytesText(size.bytesMax)} that a 32-bit Node can hold.`;
   return [warning(text, 'Delete data and run "hearsay compact", or restore a backup with a 64-bit Node.')];
+}
+
+function unreadDuplicates({ mayLackDuplicates }: WarningFacts): Found[] {
+  if (mayLackDuplicates !== true) return [];
+  const text = 'Too many retried writes count twice to list them all. Keys may be missing, and amounts may be too low.';
+  return [warning(text, SEARCH_LOGS, 'unread')];
 }
 
 /** The same as in protocol/agreement.ts. */

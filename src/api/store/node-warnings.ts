@@ -2,7 +2,7 @@
 import { statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
-import { type Duplicate, reportsIn } from '../../core/replica/retries/reports.ts';
+import { type Duplicate, REPORTS_READ_MAX, reportsIn } from '../../core/replica/retries/reports.ts';
 import { WORD_BYTES } from '../../platform/storage/integrity/lmdb-file.ts';
 import { MAPPED_BYTES_MAX } from '../../platform/storage/storage-errors.ts';
 import type { Observed } from '../../platform/telemetry/metrics/observed.ts';
@@ -73,6 +73,7 @@ export class NodeWarnings {
       tokens: this.#tokens,
       duplicates: this.#duplicates,
       purgesWaitingSinceMs: purgesWaitingSinceMs(),
+      mayLackDuplicates: this.#duplicates.length === REPORTS_READ_MAX,
     });
   }
 

@@ -15,7 +15,7 @@ const REPORTS: Path = `${MOVE_NOTES}O`;
 const REPORT_TTL_MS = 7 * 86_400_000;
 
 /** The most reports that are read. The log has them all. */
-const REPORTS_READ_MAX = 1_000;
+export const REPORTS_READ_MAX = 1_000;
 
 export interface Duplicate {
   /** Why it stays: the addition may have been sold, somebody has edited the list item, or the batch was too large to note. */

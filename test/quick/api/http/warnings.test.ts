@@ -106,6 +106,11 @@ test('of more than 10 warnings of a kind, the last says how many are not shown',
   });
 });
 
+test('the first warning about duplicates says if their reports were too many to read', () => {
+  const [first] = find({ ...duplicates(25), mayLackDuplicates: true });
+  expect(first).toMatchObject({ kind: 'duplicate', text: expect.stringContaining('amounts may be too low') });
+});
+
 test('an expired certificate is shown although ten others expire soon', () => {
   const appServers = [...Array<number>(10).fill(3), 0].map((days, at) => ({
     node: `n${at}`,
