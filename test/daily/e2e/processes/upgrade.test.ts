@@ -11,7 +11,10 @@ import { build } from 'esbuild';
 import { open as openRoot } from 'lmdb';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { isThorough } from '../../../support/effort.ts';
-import { generateKey } from '../../../../src/index.ts';
+import { expiringKey } from '../../../../src/app/expiry/index.ts';
+import type * as Hearsay from '../../../../src/index.ts';
+import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { type Proxy, startProxy } from '../../../support/proxy.ts';
 import { buildRelease, hasCommit, lastRelease } from '../../../support/released.ts';
 import { findingsInDir } from '../../../support/findings.ts';
@@ -333,3 +336,46 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
     },
   );
 });
+
+/** The last released build that knows no deadlines. */
+const WITHOUT_DEADLINES = '6db202ae';
+
+test.runIf(isThorough && hasCommit(WITHOUT_DEADLINES))(
+  '[UPGRADE] an older member removes only the deadline of a key, and after its upgrade the key also ends on an older device',
+  async () => {
+    const older = (await import(buildRelease({ commit: WITHOUT_DEADLINES }, temporaryDir()))) as typeof Hearsay;
+    const start = async (openWith: typeof open, options: OpenOptions): Promise<Store> => {
+      const store = await openWith({ ...QUICK, ...options });
+      later(() => store.close());
+      return store;
+    };
+    const listen = { port: 0, host: '127.0.0.1', console: false } as const;
+    // This member leaves expired keys to the other one, so that the two do not race.
+    const pace = { ...QUICK.pace, expiryGraceMs: 86_400_000 };
+    const newer = await start(open, { storage: 'memory', listen, pace });
+    const join = [newer.address as string];
+    const other = { dir: temporaryDir(), listen, join };
+    const member = await start(older.open, other);
+    const device = await start(older.open, { storage: 'memory', role: 'leaf', join });
+    const [early, late] = [expiringKey(newer, 'early'), expiringKey(newer, 'late')];
+    for (const key of [early, late])
+      await newer.batch(() => [key.counter().add(2), key.map().set('name', 'Ann'), key.expire(3_600_000)]);
+    const expectShown = (stores: readonly Store[], key: string, values: unknown[]) =>
+      eventually(() => {
+        for (const store of stores) expect([store.counter(key).get(), store.map(key).toObject()]).toEqual(values);
+      });
+    await expectShown([member, device], 'late', [2, { name: 'Ann', '~key-ttl': true }]);
+
+    await early.expire(1);
+    await expectShown([member, device, newer], 'early', [2, { name: 'Ann' }]);
+    await eventually(() => expect([early.ttlMs(), early.counter().get()]).toEqual([undefined, 2]));
+
+    await member.close();
+    const upgraded = await start(open, other);
+    expect(expiringKey(upgraded, 'late').ttlMs()).toBeGreaterThan(0);
+    await late.expire(1);
+    await eventually(() => {
+      for (const store of [newer, upgraded, device]) expect([...store.keys()]).toEqual(['early']);
+    });
+  },
+);
