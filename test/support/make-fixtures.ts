@@ -1,11 +1,12 @@
 /**
  * Creates this version's folder in test/fixtures, with the contents that release.ts describes:
  *
- *     npx tsx test/support/make-fixtures.ts
+ *     npx tsx test/support/make-fixtures.ts [DIR]
  *
- * Run it once per release (docs/internals/RELEASING.md), with the code of that release. An existing folder is never
- * rewritten, because it records what that release wrote. Actors, times and randomness are fixed, so two runs give the
- * same bytes, except for the nonce of the challenge, the headers of backups and the LMDB file.
+ * With DIR, it writes there instead, for a trial. Otherwise run it once per release (docs/internals/RELEASING.md), with the
+ * code of that release. An existing folder is never rewritten, because it records what that release wrote. Actors, times
+ * and randomness are fixed, so two runs give the same bytes, except for the nonce of the challenge, the headers of backups
+ * and the LMDB file.
  */
 import { age } from './ageing.ts';
 import { hex, unhex } from '../../src/core/protocol/terms.ts';
@@ -63,6 +64,8 @@ import {
   toJson,
   valuesOf,
 } from './release.ts';
+import { textOf as textOfCursor } from '../../src/api/store/space/cursor.ts';
+import { makeFeaturesFixture } from './features-fixture.ts';
 import { makeSpacesFixture } from './spaces-fixture.ts';
 import { type WireNode, World } from './wire.ts';
 import { STAMP_KEY } from '../../src/core/replica/data/index-sets.ts';
@@ -205,6 +208,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['hello of a member', hello],
     ['hello of a store that is new and alone', { ...hello, cluster: none, actor: none, isLone: true }],
     ['hello of a leaf', leaf],
+    ['hello of a member that keeps stocks, after a merge', { ...hello, keepsStocks: true, generation: 37 }],
     ['ask for nothing', { type: 'ask', shard, clock: null, floors: null }],
     ['ask for everything', { type: 'ask', shard, clock: none, floors: none }],
     [
@@ -568,6 +572,14 @@ function conversation(name: string, from: StoreFixture, to: Opened): Conversatio
 
 function filesFixture(made: Made): FilesFixture {
   const { engine } = made.member.replica;
+  const user = {
+    mode: 'write',
+    prefixes: ['user:bob/'],
+    writable: ['user:bob/'],
+    user: 'bob',
+    issuedMs: Date.UTC(2025, 10, 30),
+    expiresMs: Date.UTC(2025, 11, 20),
+  } as const;
   const tokens = [
     createToken(KEY, { mode: 'write', prefixes: [...GRANT.prefixes], expiresMs: null }, GRANT.id),
     createToken(KEY, { mode: 'read', prefixes: [''], expiresMs: Date.UTC(2100, 0) }, '0123456789abcdef'),
@@ -585,6 +597,12 @@ function filesFixture(made: Made): FilesFixture {
       },
       '0123456789abcdef01234567',
     ),
+    createToken(KEY, { ...user, claims: { role: 'editor' } }, '0123456789abcdef00000003'),
+    createToken(
+      KEY,
+      { ...user, spaces: [{ name: 'team:7', mode: 'write', keys: ['tasks/'] }], spacesMax: 5 },
+      '0123456789abcdef00000004',
+    ),
   ];
   const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64url');
   const clocks = [new Clock(), clockFrom([ADA, 1, 4], [BEA, 300, 302], [BEA, 310, 310])];
@@ -596,6 +614,11 @@ function filesFixture(made: Made): FilesFixture {
     positions: [...clocks, engine.clock].map((clock) => ({
       text: text(encodePosition(clock)),
       clock: clockJson(clock),
+    })),
+    cursors: clocks.map((position) => ({
+      text: textOfCursor({ tag: '', position, evictionNumber: 2 }),
+      clock: clockJson(position),
+      evictionNumber: 2,
     })),
     changes: changesFixture(),
     seal: sealFixture(),
@@ -739,6 +762,7 @@ export function makeRelease(): Omit<Release, 'version' | 'storeDir'> {
       { name: 'a full one, and what has changed since', files: made.backups.map(hex), values: member.holds.values },
     ],
     spaces: [makeSpacesFixture(BEGIN_MS), makeSpacesFixture(BEGIN_MS, true)],
+    features: [makeFeaturesFixture(BEGIN_MS, (name) => ({ randomBytes: luck(name) }))],
     schedule: formatSchedule(randomSchedule(4711)),
   };
 }
@@ -757,7 +781,7 @@ async function main(): Promise<void> {
   const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as {
     version: string;
   };
-  const dir = join(FIXTURES, `v${version}`);
+  const dir = process.argv[2] ?? join(FIXTURES, `v${version}`);
   if (existsSync(join(dir, 'messages.json'))) {
     throw new Error(`${dir} is there: what a release has written stays as it is (is package.json still of the last?)`);
   }

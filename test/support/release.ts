@@ -8,6 +8,7 @@
  *     store/data.mdb       the first of them as a file of LMDB
  *     backups.json         backups of the first, a full one and an incremental one; from 0.2.0 on
  *     spaces.json          a member with spaces, and its backups; from 0.2.0 on
+ *     features.json        a member and a leaf with deadlines, stocks, a trash and more, and their export; from 0.4.0 on
  *     files.json           what users keep: keys, tokens, sessions, positions of feeds, changes of `hearsay/crdts`
  *     schedule.json        a schedule of the simulator
  *
@@ -31,6 +32,7 @@ import { decodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/encoding/value.ts';
 import type { Message } from '../../src/core/protocol/messages.ts';
 import type { Grant } from '../../src/core/cluster/grants.ts';
+import type { ExportedItem } from '../../src/core/replica/data/exported-item.ts';
 import type { Replica } from '../../src/core/replica/replica.ts';
 
 export interface MessageFixture {
@@ -87,6 +89,8 @@ export interface FilesFixture {
   readonly sessions: readonly { readonly token: string; readonly clock: unknown }[];
   /** `since` of change feeds. */
   readonly positions: readonly { readonly text: string; readonly clock: unknown }[];
+  /** Cursors of watches on a leaf that has evicted keys. From 0.4.0 on. */
+  readonly cursors?: readonly { readonly text: string; readonly clock: unknown; readonly evictionNumber: number }[];
   /** Changes of `hearsay/crdts`, in the order of their creation. */
   readonly changes: { readonly bytes: readonly string[]; readonly values: readonly unknown[] };
   /** A listener's challenge, and the unencrypted part of the dialer's answer. */
@@ -108,6 +112,16 @@ export interface SpacesFixture extends Pick<StoreFixture, 'entries'>, Pick<Backu
   readonly values: Readonly<Record<string, readonly unknown[] | null>>;
 }
 
+/** See features-fixture.ts. */
+export interface FeaturesFixture extends Pick<StoreFixture, 'atMs'> {
+  readonly member: StoreFixture['entries'];
+  readonly leaf: StoreFixture['entries'];
+  /** What the features read in them at `atMs`. */
+  readonly reads: object;
+  /** The lines of the member's export. */
+  readonly exported: readonly ExportedItem[];
+}
+
 /** One folder of a released version. */
 export interface Release {
   readonly version: string;
@@ -117,6 +131,7 @@ export interface Release {
   readonly files: FilesFixture;
   readonly backups: readonly BackupFixture[];
   readonly spaces: readonly SpacesFixture[];
+  readonly features: readonly FeaturesFixture[];
   /** The JSON of a schedule. */
   readonly schedule: string;
   /** The directory with a `data.mdb` of the first of the stores. */
@@ -146,6 +161,7 @@ function releaseOf(version: string): Release {
     files: JSON.parse(text('files.json')) as FilesFixture,
     backups: JSON.parse(version === '0.1.0' ? '[]' : text('backups.json')) as BackupFixture[],
     spaces: JSON.parse(version === '0.1.0' ? '[]' : text('spaces.json')) as SpacesFixture[],
+    features: JSON.parse(/^0\.[123]\./.test(version) ? '[]' : text('features.json')) as FeaturesFixture[],
     schedule: text('schedule.json'),
     storeDir: `${FIXTURES}/v${version}/store`,
   };

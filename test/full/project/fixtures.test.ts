@@ -30,11 +30,15 @@ import { openReadOnly } from '../../../src/api/store/read-only.ts';
 import { restore } from '../../../src/runtime/backup/restore.ts';
 import { openLmdb } from '../../../src/platform/storage/lmdb/lmdb.ts';
 import { parseSchedule, runSchedule } from '../../../src/testing/index.ts';
+import { cursorOf } from '../../../src/api/store/space/cursor.ts';
+import { collect } from '../../support/collect.ts';
+import { featuresIn } from '../../support/features-fixture.ts';
 import { makeRelease, packetOf, proofOf } from '../../support/make-fixtures.ts';
 import {
   type BackupFixture,
   clockJson,
   dump,
+  type FeaturesFixture,
   FIXTURES,
   holdingsOf,
   load,
@@ -122,6 +126,19 @@ async function expectSpaces({ entries, files, values }: SpacesFixture): Promise<
     for await (const { data } of store.inspect().verify()) last = data;
     expect(last).toMatchObject({ findings: [], spaces: 2 });
   }
+}
+
+/** Each feature reads what it read then, both stores pass verification, and an import of the export loses nothing. */
+async function expectFeatures(fixture: FeaturesFixture): Promise<void> {
+  expect(featuresIn(fixture)).toMatchObject(fixture.reads);
+  for (const entries of [fixture.member, fixture.leaf]) {
+    const stored = new StrictStore();
+    load(stored, entries);
+    expect(findingsIn(stored)).toEqual([]);
+  }
+  const store = await openStore();
+  await store.import(fixture.exported);
+  expect(await collect(store.export())).toMatchObject(fixture.exported);
 }
 
 async function restored(files: readonly string[]): Promise<string> {
@@ -246,13 +263,15 @@ describe.each(RELEASES)('files written by version $version', (release) => {
 
   test.each(release.spaces)('[BACKUP] a store with spaces is read, and its backups are restored', expectSpaces);
 
+  test.each(release.features)('[STORAGE] deadlines, stocks, the trash and other features are read', expectFeatures);
+
   test('[TRUST] the key still gives the same cluster', () => {
     const { key } = release.files;
     expect(hex(parseKey(key.text).discoveryTag)).toBe(key.discoveryTag);
   });
 
   test('[SESSION] session tokens and feed positions are read', () => {
-    const { cluster, sessions, positions } = release.files;
+    const { cluster, sessions, positions, cursors = [] } = release.files;
     const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'base64url');
     for (const { token, clock } of sessions)
       expect({
@@ -260,6 +279,10 @@ describe.each(RELEASES)('files written by version $version', (release) => {
         clock: clockJson(decodeSession(bytesOf(token)).clock),
       }).toEqual({ cluster, clock });
     for (const { text, clock } of positions) expect(clockJson(decodePosition(bytesOf(text)))).toEqual(clock);
+    for (const { text, ...expected } of cursors) {
+      const { position, evictionNumber } = cursorOf(text, '');
+      expect({ clock: clockJson(position), evictionNumber }).toEqual(expected);
+    }
   });
 
   test('[CRDTS] changes that an app has saved are merged', () => {
@@ -378,6 +401,42 @@ describe('the folders of released versions', () => {
     expect([...types].toSorted()).toEqual(MESSAGE_TYPES.toSorted());
     const kinds = new Set([...stores, ...spaces].flatMap(({ entries }) => spacesOf(entries)));
     expect([...kinds].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
+  });
+
+  test('get an example of each feature from that script', async () => {
+    const [fixture] = makeRelease().features as [FeaturesFixture];
+    await expectFeatures(fixture);
+    const [time, ids] = [expect.any(Number), [expect.any(String)]];
+    const lasting = { endMs: null, count: 2, fields: { name: 'Ann' } };
+    expect(fixture.reads).toMatchObject({
+      deadlines: {
+        coming: { ...lasting, endMs: Date.UTC(2100, 0) },
+        passed: { endMs: null, count: 0 },
+        persisted: lasting,
+        replaced: lasting,
+      },
+      redis: { text: '007', integer: '7' },
+      stocks: {
+        strict: { amount: 10 },
+        recounted: { amount: 4 },
+        again: { amount: 2 },
+        short: { allowsShortfall: true, shortfall: 2, takes: [{ amount: 3, keys: ['order:18'] }] },
+      },
+      schemas: {
+        rules: [{ name: 'projects', trash: { retentionMs: time }, uniques: [['name']] }, { name: 'tasks' }],
+        push: [{ spaces: 'team:' }],
+      },
+      rows: { trashedMs: time, notes: [{ seenMs: time }, { seenMs: time }], purge: { isLost: false }, isDefault: true },
+      retries: {
+        dots: expect.arrayContaining(ids),
+        attempts: [{ acceptsOtherRequest: false, additions: [{ amount: 2 }] }],
+        duplicates: [{ reason: 'stock-addition' }],
+      },
+      seeds: { generation: 2, reached: ids, listed: ids },
+      leaf: { reservation: { amount: 3, isStanding: true }, share: 3, evictionNumber: 1, contact: { savedOn: ids } },
+    });
+    for (const property of ['keyExpiresMs', 'allowsShortfall'])
+      expect(fixture.exported.filter((item) => property in item)).not.toEqual([]);
   });
 
   test('exist for each release, and each names its commit', () => {
