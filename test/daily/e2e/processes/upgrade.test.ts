@@ -196,6 +196,7 @@ const EARLIER = [
   { version: '0.1.0a', commit: 'd9b3941' },
   { version: '0.1.0b', commit: '5fd3495' },
   { version: '0.1.0c', commit: '40cd10a' },
+  { version: '0.2.0', commit: 'fb126d83' },
 ];
 const RELEASES = typeof release === 'string' ? [] : [release, ...EARLIER];
 /** The builds that have no write-ahead log. */
