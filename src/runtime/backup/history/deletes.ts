@@ -23,7 +23,7 @@ import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
 import { keyPrefixOf, type Path, PATH_BYTES_MAX, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, isExpired, ofKind } from '../../../../crdts/records/record.ts';
-import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
+import { isLedgerPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { shardOf } from '../../../core/cluster/placement.ts';
 import { sha256 } from '../../../platform/system/hash.ts';
@@ -59,6 +59,8 @@ export interface Delete {
   readonly untilMs: number;
   /** The keys that are lost in the next backup. After the last backup, all keys. */
   readonly lost: readonly Traced[];
+  /** Likewise for the stocks of rows. A row that was deleted and created again has its id, but has lost these. */
+  readonly lostStocks: readonly Traced[];
 }
 
 /** The most records that a replay holds. Each record takes about 1 kB of memory. */
@@ -75,11 +77,13 @@ export async function* deletesIn(shelf: Shelf, search: Search): AsyncGenerator<D
   let firstOfNewerChain: Snapshot | undefined;
   for (const chain of shelf.chains.toReversed()) {
     const deletes: Delete[] = [];
-    const collectDelete = async ({ backup, keys }: Snapshot, next: Snapshot | undefined): Promise<void> => {
+    const collectDelete = async ({ backup, keys, stocks }: Snapshot, next: Snapshot | undefined): Promise<void> => {
       // Two snapshots share one array of keys if nothing under the prefix changed between them.
       if (keys === next?.keys) return;
       const lost = await keysLostIn(next, keys, search);
-      if (lost.length > 0) deletes.unshift({ backup, lost, untilMs: next?.backup.createdMs ?? Infinity });
+      const lostStocks = await keysLostIn(next, stocks, search);
+      if (lost.length + lostStocks.length > 0)
+        deletes.unshift({ backup, lost, lostStocks, untilMs: next?.backup.createdMs ?? Infinity });
     };
     let first: Snapshot | undefined;
     let previous: Snapshot | undefined;
@@ -154,6 +158,8 @@ interface Snapshot {
   readonly records: ReadonlyMap<Path, readonly Entry[]>;
   /** The keys that an undelete could bring back from this backup. */
   readonly keys: readonly Traced[];
+  /** The flags of the stocks of rows. Empty `withParts`, because `keys` has them then. */
+  readonly stocks: readonly Traced[];
 }
 
 /**
@@ -168,7 +174,7 @@ async function* replayChain(shelf: Shelf, chain: Chain, search: Search): AsyncGe
       await replay.apply(file.path);
       if (!replay.isReliable) continue;
       if (contents === undefined || replay.isChanged)
-        contents = { records: new Map(replay.records), keys: await keysOf(replay.records, search) };
+        contents = { records: new Map(replay.records), ...(await keysOf(replay.records, search)) };
       replay.isChanged = false;
       yield { backup: file.backup, ...contents };
     } catch (error) {
@@ -295,8 +301,8 @@ class Replay {
 
 const sumsOf = (header: BackupHeader | undefined): SpaceSums => new SpaceSums(sha256, header?.spaces?.sums);
 
-/** Returns the keys that an undelete could bring back. */
-async function keysOf(records: Snapshot['records'], { withParts }: Search): Promise<Traced[]> {
+/** Returns the keys that an undelete could bring back, and the stocks of their rows. */
+async function keysOf(records: Snapshot['records'], { withParts }: Search): Promise<Pick<Snapshot, 'keys' | 'stocks'>> {
   const byKey = new Map<Path, PathRecord[]>();
   const isCopied = copyFilter((path) => records.get(path) ?? [], Date.now());
   let count = 0;
@@ -311,6 +317,7 @@ async function keysOf(records: Snapshot['records'], { withParts }: Search): Prom
     else group.push(record);
   }
   const keys: Traced[] = [];
+  const stocks: Traced[] = [];
   for (const [key, all] of byKey) {
     count += 1;
     if (count % TURN_RECORDS === 0) await nextTurn();
@@ -321,8 +328,10 @@ async function keysOf(records: Snapshot['records'], { withParts }: Search): Prom
     // The loss of its id shows that a collection's row was deleted. The row's other records matter only `withParts`.
     const traced = all.filter(([path]) => (kind === 'row' && !withParts ? path === idPathOf(key) : !isChunk(path)));
     keys.push(traced.length > 0 ? traced : all);
+    if (kind === 'row' && !withParts)
+      for (const record of all) if (stockRecordAt(record[0]) !== null) stocks.push([record]);
   }
-  return keys;
+  return { keys, stocks };
 }
 
 /** Whether the key has lost all its records or, `withParts`, any. */

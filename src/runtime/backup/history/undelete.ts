@@ -68,7 +68,10 @@ function liveOf({ node }: FileTransfer): RecordReader {
 const isMarked = (live: RecordReader, key: Path, { createdMs }: KeptBackup): boolean =>
   Number(registerValue(live.entries(markOf(key)), Date.now()) ?? -1) > createdMs;
 
-/** Finds the backup before the latest delete whose data is still missing, and those before the largest earlier ones. */
+/**
+ * Finds the backup before the latest delete whose data is still missing, and those before the largest earlier ones. If no key
+ * is missing, it takes the last backup with a stock that a row has lost, so that the plan lists that row.
+ */
 export async function chooseBackup(
   shelf: Shelf,
   target: FileTransfer,
@@ -78,9 +81,12 @@ export async function chooseBackup(
   const unfinished = shelf.chains.flat().find(({ backup }) => note?.isDone === false && backup.id === note.id);
   const afterMs = note !== undefined && note.createdMs <= Date.now() ? note.createdMs : -Infinity;
   let chosen: KeptBackup | null = null;
+  let withStock: KeptBackup | null = null;
   const earlier: Undeleted['earlier'][number][] = [];
   for await (const deletes of deletesIn(shelf, search)) {
-    for (const { backup, untilMs, lost } of deletes) {
+    for (const { backup, untilMs, lost, lostStocks } of deletes) {
+      if (chosen === null && withStock === null && untilMs > afterMs)
+        withStock = (await countMissing(target, { backup, lost: lostStocks }, false)) > 0 ? backup : null;
       const count = await countMissing(target, { backup, lost }, search.withParts);
       if (count === 0) continue;
       if (chosen === null && earlier.length === 0 && untilMs > afterMs) chosen = backup;
@@ -88,12 +94,12 @@ export async function chooseBackup(
     }
   }
   const largest = new Set(earlier.toSorted((a, b) => b.count - a.count).slice(0, EARLIER_LISTED));
-  return { backup: chosen ?? unfinished?.backup ?? null, earlier: earlier.filter((each) => largest.has(each)) };
+  return { backup: chosen ?? unfinished?.backup ?? withStock, earlier: earlier.filter((each) => largest.has(each)) };
 }
 
 async function countMissing(
   target: FileTransfer,
-  { backup, lost: keys }: Omit<Delete, 'untilMs'>,
+  { backup, lost: keys }: Pick<Delete, 'backup' | 'lost'>,
   withParts: boolean,
 ): Promise<number> {
   let count = 0;

@@ -148,6 +148,26 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     await expect(rows.stock('tea', 'left').take(1)).rejects.toMatchObject({ code: 'SoldOut' });
   });
 
+  test('a row that was created again is listed for its old stock, and does not hide a missing key', async () => {
+    const { data, take, undelete } = await shop();
+    const rows = collection(data, defineCollection('products', { left: stock() }));
+    for (const id of ['gone', 'tea']) await rows.insert({ id, left: 10 });
+    const first = await take();
+    await rows.stock('tea', 'left').take(3);
+    expect((await undelete('products/')).backup).toBeNull();
+    await rows.delete('gone');
+    const good = await take();
+    await rows.delete('tea');
+    await rows.insert({ id: 'tea', left: 2 });
+    await take();
+    expect(await undelete('products/')).toMatchObject({ backup: first, restored: { keys: ['products/gone'] } });
+    const listed = { backup: good, restored: { count: 0 }, kept: { keys: ['products/tea'] } };
+    expect(await undelete('products/')).toMatchObject(listed);
+    expect(rows.get('tea')?.left).toBe(2);
+    await undelete('products/', { parts: true, addAmounts: true });
+    expect([rows.get('tea')?.left, (await undelete('products/')).backup]).toEqual([9, null]);
+  });
+
   test('a backup shows what has expired since, and an undelete leaves it away', async () => {
     const { store, data, remote, take, undelete } = await shop();
     await data.register('brief').set(1, { ttlMs: 60_000 });
