@@ -10,6 +10,7 @@ import {
   converted,
   counter,
   defineCollection,
+  pushSchema,
   ref,
   schemaRule,
   set,
@@ -194,11 +195,27 @@ test('commands name an invalid stored value, a field that the schema lacks, and 
   expect((await hearsay(['get', 'jobs/a', '--field', 'finished'])).err).toContain('--field done');
 });
 
-test('a backfill does not refill a field that an import has cleared', async () => {
-  const definition = defineCollection('jobs', { title: '', note: clearable(z.string().optional()) });
-  const { store, load } = await member({ storage: 'memory', validate: [schemaRule(definition)] });
-  await load('id,title,note\na,Roof,Urgent\n');
-  await load('id,title,note\na,Roof,\n', '--empty', 'clear');
-  await backfill(store, definition, { note: () => 'Filled' });
-  expect(collection(store, definition).get('a')).toEqual({ id: 'a', title: 'Roof' });
+test.each(['rules', 'a push'])('with %s, a backfill does not refill what an import has cleared', async (source) => {
+  const definition = defineCollection('jobs', {
+    note: clearable(z.string().optional()),
+    rank: 3,
+    mail: z.email().default(''),
+    cents: z
+      .number()
+      .default(5)
+      .transform((euros) => euros * 100),
+  });
+  const hasRules = source === 'rules';
+  const { store, url, load } = await member({
+    storage: 'memory',
+    ...(hasRules && { validate: [schemaRule(definition)] }),
+  });
+  if (!hasRules) await pushSchema(new Client(url), [definition]);
+  const jobs = collection(store, definition);
+  await jobs.insert({ id: 'a', note: 'Urgent', rank: 1, mail: 'ann@example.com', cents: 7 });
+  await load('id,note,rank,mail,cents\na,,,,\n', '--empty', 'clear');
+  await backfill(store, definition, { note: () => 'Filled', rank: () => 9 });
+  // Only the app's code knows the input of a transformed default.
+  if (hasRules) await backfill(store, definition, { cents: () => 9 });
+  expect([jobs.get('a'), jobs.problems.get()]).toEqual([{ id: 'a', rank: 3, mail: '', cents: 500 }, []]);
 });

@@ -112,13 +112,7 @@ export class RowPlan implements ProposedRow {
     const isShown = (value: Value | undefined): boolean => isSameValue(field, value, shownValue(field, before));
     if (shown === undefined && storedForm === undefined) {
       if (before === undefined || isShown(shownValue(field, undefined))) return;
-      // As in the app, null keeps a backfill from filling the field again.
-      if (empty === 'clear')
-        this.#change(
-          field,
-          before,
-          field.description.isClearable && !field.description.hasVaryingDefault ? null : undefined,
-        );
+      if (empty === 'clear') this.#change(field, before, clearedValue(field));
       else this.keptValues++;
       return;
     }
@@ -158,6 +152,19 @@ export class RowPlan implements ProposedRow {
   #add(edit: RecordEdit): void {
     this.#edits.push(editOf(this.stored.map, edit));
   }
+}
+
+/** Returns what an emptied field stores. As in the app, a value keeps a backfill from filling the field again. */
+function clearedValue(field: DescribedField): Value | undefined {
+  const { type, shows, isPartial, isClearable, defaultValue, hasVaryingDefault } = field.description;
+  // `#complete` computes a varying default.
+  if (type !== 'register' || hasVaryingDefault) return undefined;
+  if (isClearable) return null;
+  if (defaultValue === undefined) return undefined;
+  if (field.hasCode) return field.storedDefault();
+  // The description has the default as it is shown, which need not be a valid input.
+  const isInput = shows === undefined && !isPartial && field.toShown(defaultValue).issue === undefined;
+  return isInput ? defaultValue : undefined;
 }
 
 /** At least one of the two forms is given. */
