@@ -282,8 +282,8 @@ export type ErrorCode =
    */
   | 'MirrorRefused'
   /**
-   * A table or column is not the mirror's own, the schema mirrors another feed, the database is not UTF-8, or
-   * options that match nothing would empty the tables.
+   * A table or column is not the mirror's own, the schema mirrors another feed or cluster, the database is not
+   * UTF-8, or options that match nothing would empty the tables.
    * Remedy: Rename it, use another schema, or correct the options.
    */
   | 'MirrorConflict'

@@ -16,6 +16,7 @@ import { Database } from './database.ts';
 import { NO_DATABASE, sqlStateOf } from './errors.ts';
 import { limitsOf, type MirrorLimits } from './limits.ts';
 import { type MirrorOptions, type MirrorSource, type Settings, settingsOf } from './options.ts';
+import { checkCluster } from './other-cluster.ts';
 import { type Plan, planOf } from './plan.ts';
 import { RestoreWatch } from './restores.ts';
 import { readState } from './state.ts';
@@ -142,6 +143,7 @@ class Mirror {
       tables: tables.all,
       catalog,
     });
+    writer.cluster = state.cluster;
     const canResume = !this.#mustReload && tables.isIntact && state.signature === this.#signature;
     let position = canResume ? state.position : null;
     let { progress } = state;
@@ -153,6 +155,9 @@ class Mirror {
       from: async () => {
         await writing;
         await writer.checkUnchanged();
+        // Check at each connection, because another cluster may have taken the member's address.
+        const recorded = this.#mustReload ? undefined : writer.cluster;
+        writer.cluster = await checkCluster(this.#source, this.#settings, recorded, signal);
         return position;
       },
       ifAvailable: true,

@@ -30,7 +30,7 @@ export interface MirrorOptions {
   readonly schema?: string | undefined;
   /** The name of the feed. Each database or schema needs its own. Default: 'mirror'. */
   readonly name?: string | undefined;
-  /** Copies all data again. Default: only if the collections or the tables have changed. */
+  /** Copies all data again, also from another cluster. Default: only if the collections or the tables have changed. */
   readonly reload?: boolean | undefined;
   /**
    * Deletes the rows that the options no longer cover, even if `spaces` or the name of a collection matches nothing.

@@ -19,6 +19,8 @@ const FORMAT = 1;
 export interface Details {
   /** Of the collections and the feed's scope. */
   readonly signature: string;
+  /** The cluster that has filled the tables. Earlier releases do not record it. */
+  readonly cluster?: string | undefined;
   readonly progress: Progress;
   readonly tables: readonly Table[];
 }

@@ -27,6 +27,8 @@ export interface Known {
 }
 
 export class Writer {
+  /** The id that each write records. See other-cluster.ts. */
+  cluster: string | undefined;
   readonly #database: Database;
   readonly #settings: Settings;
   readonly #collections: readonly Mirrored[];
@@ -130,7 +132,8 @@ export class Writer {
   async #commit(plan: Plan, isCareful: boolean, mustUnpark: boolean): Promise<Problem[]> {
     const { position, progress, statements } = plan;
     const tables = [...plan.work.keys()];
-    const state = { revision: this.#known.revision, position, signature: this.#signature, progress, tables };
+    const details = { signature: this.#signature, cluster: this.cluster, progress, tables };
+    const state = { ...details, revision: this.#known.revision, position };
     const { problems, ...known } = await withLocks(this.#database, this.#locksOf(plan), async () => {
       const revision = await writeState(this.#database, this.#settings, state);
       const isDefined = statements.length === 0 && this.#last !== undefined;

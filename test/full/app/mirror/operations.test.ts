@@ -99,6 +99,47 @@ describe.skipIf(!hasPostgres)('a running mirror', () => {
     await shows('aA! bB!', 'title, mine');
   });
 
+  test('refuses another cluster, at its start and after an outage, unless it reloads', async () => {
+    const { to, store, rows, copy } = await setUp();
+    const other = await openMember();
+    await other.map('tasks/x').set('title', 'X');
+    const refusal = { code: 'MirrorConflict', message: expect.stringContaining('--reload') };
+    await copy();
+    await expect(startMirror(other, { to, collections, once: true }).done).rejects.toMatchObject(refusal);
+    expect([await rows(), other.feeds.list()]).toEqual(['aA', []]);
+
+    let address = store.address as string;
+    const moving: Fetch = (url, init) => fetch(address + new URL(url).pathname, init as RequestInit);
+    const running = startMirror(new Client(address, { fetch: moving }), { to, collections });
+    await logs(running, 'caught up');
+    expect(running.hasLogged('copying all data')).toBe(false);
+    address = other.address as string;
+    await expect(running.done).rejects.toMatchObject(refusal);
+    expect(await rows()).toBe('aA');
+
+    for (const reload of [true, false]) await startMirror(other, { to, collections, reload, once: true }).done;
+    expect(await rows()).toBe('xX');
+  });
+
+  test('follows a lone member into its restored copy, and to a member that joins it', async () => {
+    const { to, store, rows, copy } = await setUp();
+    const [file, dir] = [join(temporaryDir(), 'backup'), temporaryDir()];
+    await copy();
+    await writeFile(file, store.backup());
+    await store.close();
+    await restore({ dir, files: [file] });
+    const restored = await openMember({ dir, alone: true });
+    await restored.remove(store.status().node);
+    await startMirror(restored, { to, collections, once: true }).done;
+
+    const joined = await openMember({}, [restored]);
+    await joined.ready();
+    await eventually(() => restored.agreement.init());
+    await joined.with({ w: 'all' }).map('tasks/b').set('title', 'B');
+    await logs(startMirror(joined, { to, collections }), 'caught up');
+    expect(await rows()).toBe('aA bB');
+  });
+
   test('makes a run with once wait as a standby, which logs that', async () => {
     const { to, store, start } = await setUp();
     const first = await start();
