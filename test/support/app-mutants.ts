@@ -96,7 +96,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { hasUndo: false },
     seed: 1,
     replay: [31, 32, 33, 34, 35, 36, 37, 38, 39, 40],
-    patches: [['core/replica/rules/rules', 'this.#notices.add(leaf, changes, refusal, token)', 'null']],
+    patches: [['core/replica/rules/corrections', 'this.#notices.add(leaf, changes, refusal, token)', 'null']],
   },
   {
     law: 'Law5',

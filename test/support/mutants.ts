@@ -1023,7 +1023,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/replica/rules/judge.ts',
-        'if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);\n    else {',
+        'if (refusal !== null) this.#corrections.revert(changed, refusal, this.#link);\n    else {',
         '{',
       ),
     ],
@@ -1034,7 +1034,11 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Diverged',
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
-      patch('src/core/replica/rules/rules.ts', 'this.#values.revert(path, removed,', 'this.#values.revert(path, [],'),
+      patch(
+        'src/core/replica/rules/corrections.ts',
+        'this.#values.revert(path, removed,',
+        'this.#values.revert(path, [],',
+      ),
     ],
   },
   {
@@ -1042,7 +1046,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a rule that throws refuses',
     failure: 'RefusedSeen',
     ruled: 'a refused write reverts, and nobody else holds it',
-    patches: [patch('src/core/replica/rules/rules.ts', 'return { path, key, reason: FAILED };', 'return null;')],
+    patches: [patch('src/core/replica/rules/rule-runner.ts', 'return { path, key, reason: FAILED };', 'return null;')],
   },
   {
     rule: 'refusal-whole',
@@ -1180,7 +1184,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a reset is judged with its effect on copies',
     failure: 'NotReverted',
     ruled: 'a reset of the original is judged by what it does to the copy',
-    patches: [patch('src/core/replica/rules/rules.ts', 'this.#counters.settled(each)', 'each')],
+    patches: [patch('src/core/replica/rules/rule-runner.ts', 'counters.settled(each)', 'each')],
   },
   {
     rule: 'refusal-once',

@@ -186,7 +186,7 @@ export class Source implements Observer {
   }
 
   get #isInRule(): boolean {
-    return this.#host.context?.observed?.rules?.isJudging === true;
+    return this.#host.context?.observed?.rules?.runner.isRunning === true;
   }
 
   /**

@@ -329,7 +329,7 @@ export class Components extends Inputs {
     liveness: this.liveness,
     name: this.options.name,
     nonce: this.#nonce,
-    appliesRules: (link) => this.roleHooks.rules?.applyTo(link.proven?.grant ?? null) === true,
+    appliesRules: (link) => this.roleHooks.rules?.evaluator.appliesTo(link.proven?.grant ?? null) === true,
     effect: this.effect,
     linkAccepted: (link, hello) => this.events.linkAccepted(link, hello),
     linkClosed: (link) => this.events.closed(link),

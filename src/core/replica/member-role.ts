@@ -227,7 +227,7 @@ export class MemberRole implements RoleHooks {
   }
 
   joined(link: Link, records: readonly SentRecord[]): void {
-    this.rules.repeatRemovals(link, records);
+    this.rules.corrections.repeatRemovals(link, records);
     this.trashNotes.clocks.joined(link);
     for (const context of this.#parts.links.get(link.id)?.traces?.arrived(records) ?? [])
       this.#parts.effect({ type: 'traced', node: link.info?.node ?? '', context });

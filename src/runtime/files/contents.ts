@@ -220,7 +220,7 @@ export class FileContents {
   /** Throws `WriteRefused`. */
   #checkRules(edit: Edit, asker: Asker): void {
     const read = (path: Path): readonly Entry[] => this.#engine.read(path).entries;
-    this.#node.change((replica, { wallMs }) => replica.rules?.check([edit], asker, read, wallMs));
+    this.#node.change((replica, { wallMs }) => replica.rules?.clientEdits.check([edit], asker, read, wallMs));
   }
 
   /** An upload that waited offline does not replace a file that was stored after it. */

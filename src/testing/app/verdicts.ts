@@ -57,11 +57,15 @@ export class Verdicts {
 
   /** Observes the calls of one member's replica to its rules. It changes none of their results. */
   watch(member: string, rules: Rules, engine: Engine): void {
-    const [judge, revert, changed] = [rules.evaluate.bind(rules), rules.revert.bind(rules), rules.changed.bind(rules)];
+    const { evaluator, corrections } = rules;
+    const judge = evaluator.evaluate.bind(evaluator);
+    const revert = corrections.revert.bind(corrections);
+    const discard = corrections.discard.bind(corrections);
+    const changed = rules.changed.bind(rules);
     this.#engines.set(member, engine);
     /** Whether this member's latest verdict allows the write. */
     const isAllowed = new Map<Write, boolean>();
-    rules.evaluate = (changes, ...rest) => {
+    evaluator.evaluate = (changes, ...rest) => {
       const writes = this.#writesOf(changes);
       this.#judging(member, writes);
       const refusal = judge(changes, ...rest);
@@ -70,7 +74,7 @@ export class Verdicts {
       for (const write of writes) isAllowed.set(write, refusal === null);
       return refusal;
     };
-    rules.revert = (changes, refusal, ...rest) => {
+    corrections.revert = (changes, refusal, ...rest) => {
       const writes = this.#writesOf(changes);
       const batches = new Set(writes.map(({ batch }) => batch));
       for (const batch of batches)
@@ -82,8 +86,7 @@ export class Verdicts {
       for (const batch of batches) batch.correction ??= engine.clock.clone();
       return result;
     };
-    const discard = rules.discard.bind(rules);
-    rules.discard = (changes) => {
+    corrections.discard = (changes) => {
       const paths = changes.map(({ path }) => path);
       const batch = this.#ledger.record(engine, `the rules of ${member}`, paths, () => discard(changes));
       if (batch === undefined) return;

@@ -48,7 +48,7 @@ export interface Observed {
   /** A leaf's own recent events. Absent for a mirror. */
   readonly history?: { readonly overwrites: Overwrites } | null;
   /** A member's write rules. */
-  readonly rules?: { readonly isJudging: boolean } | undefined;
+  readonly rules?: { readonly runner: { readonly isRunning: boolean } } | undefined;
 }
 
 /** The storage of a mirror. */

@@ -200,7 +200,7 @@ export class LocalSpace implements SpaceBackend {
     const indexes = this.#platform.indexes?.({ context: this.context, flush: () => node.flush() });
     if (indexes === undefined) return;
     this.attach(indexes);
-    this.context.indexes = this.replica.rules!.indexes = indexes;
+    this.context.indexes = this.replica.rules!.runner.indexes = indexes;
   }
 
   // ---------------------------------------------------------------- writing and reading

@@ -226,7 +226,7 @@ export class StoreHost implements Host<Write> {
   }
 
   #judge(edits: readonly Edit[], scope: Demand['scope']): void {
-    this.#rules?.check(edits, scope?.token, (path) => unhide(this.#read(path)), this.nowMs());
+    this.#rules?.clientEdits.check(edits, scope?.token, (path) => unhide(this.#read(path)), this.nowMs());
   }
 
   #write(edits: readonly Edit[], demand: Demand): Write {
@@ -238,7 +238,7 @@ export class StoreHost implements Host<Write> {
   /** Removes a few records in one batch. Removes many in slices, unless the removal has to be a single batch. */
   #removeUnder(prefix: Path, demand: Demand): Write {
     const isOneBatch =
-      this.#batch !== null || demand.operationId !== undefined || this.#rules?.applyTo(demand.scope?.token);
+      this.#batch !== null || demand.operationId !== undefined || this.#rules?.evaluator.appliesTo(demand.scope?.token);
     const edits: Edit[] = [];
     let hasSkipped = false;
     let count = 0;
@@ -331,7 +331,7 @@ export class StoreHost implements Host<Write> {
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
     if (
       operationId === undefined ||
-      (this.#rules?.applyTo(scope?.token) && !this.#operations.earlier(operationId, edits, this.nowMs()))
+      (this.#rules?.evaluator.appliesTo(scope?.token) && !this.#operations.earlier(operationId, edits, this.nowMs()))
     )
       this.#judge(edits, scope);
     const user = scope?.token ? userOf(scope.token) : undefined;

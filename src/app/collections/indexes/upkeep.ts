@@ -97,7 +97,7 @@ export class Upkeep {
   update(): void {
     const replica = this.#attach();
     // A write rule runs in the middle of the replica's work.
-    if (replica?.rules?.isJudging === true || this.#isClosed) return;
+    if (replica?.rules?.runner.isRunning === true || this.#isClosed) return;
     try {
       replica?.indexSets.update();
     } catch {

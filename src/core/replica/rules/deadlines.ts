@@ -32,6 +32,9 @@ import { chainNameOf } from './forwarded.ts';
 import { type Change, isCounter } from './rule.ts';
 import { except } from './values.ts';
 
+/** The reason for refusing a write whose revivals the member does not remove. */
+export const HAS_EXPIRED = 'The key has expired, and this write would bring back its values.';
+
 /** Stands for the dot of a reset that the member has yet to write. */
 const PLANNED = { actor: '\0'.repeat(8) as Actor, n: 1, time: 0 };
 

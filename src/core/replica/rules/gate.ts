@@ -18,8 +18,9 @@ import type { Apply, Gate } from '../../sync/receiver.ts';
 import type { Seen } from '../../sync/trust.ts';
 import type { Batch } from '../../sync/upload/format.ts';
 import { sendPostponed } from '../../sync/upload/receive.ts';
+import { DEPENDS_ON_REFUSED } from './evaluator.ts';
 import { HeldRecords, type HeldRecordsParts } from './held-records.ts';
-import { either, Judge, DEPENDS_ON_REFUSED } from './judge.ts';
+import { either, Judge } from './judge.ts';
 import { isNote } from './notes.ts';
 import { PreJoinStates } from './pre-join.ts';
 import type { Unsettled } from './unsettled.ts';
@@ -40,7 +41,6 @@ export interface GateParts extends HeldRecordsParts {
 export class LinkGate implements Gate {
   readonly #parts: GateParts;
   readonly #link: Link;
-  readonly #evaluator: GateParts['evaluator'];
   readonly #preJoinStates: PreJoinStates;
   readonly #judge: Judge;
   readonly #held: HeldRecords;
@@ -50,11 +50,10 @@ export class LinkGate implements Gate {
   #hasLedgerRecords = false;
 
   constructor(parts: GateParts) {
-    const { core, link, evaluator } = parts;
+    const { core, link, notes } = parts;
     this.#parts = parts;
     this.#link = link;
-    this.#evaluator = evaluator;
-    this.#preJoinStates = new PreJoinStates(core, link, (entry) => evaluator.originalOf(entry));
+    this.#preJoinStates = new PreJoinStates(core, link, (entry) => notes.originalOf(entry));
     this.#judge = new Judge(parts, this.#preJoinStates);
     this.#held = new HeldRecords(parts, this.#judge);
   }
@@ -65,7 +64,7 @@ export class LinkGate implements Gate {
 
   compared(): void {
     if (this.#link.rights === null || this.#link.peer.ahead.isEmpty) return;
-    if (this.hasRules || this.#evaluator.hasNotes) this.#preJoinStates.noteStart();
+    if (this.hasRules || this.#parts.notes.mayExist) this.#preJoinStates.noteStart();
   }
 
   batch(batch: Batch, seen: Seen, apply: Apply): boolean {
@@ -183,8 +182,9 @@ export class LinkGate implements Gate {
   // ---------------------------------------------------------------- corrections
 
   #joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void {
+    const { corrections } = this.#parts;
     const notes = this.#link.rights === null ? records.filter(({ path }) => path[0] === SYSTEM && isNote(path)) : [];
-    if (notes.length === 0 && !this.#evaluator.hasNotes) return apply(records);
+    if (notes.length === 0 && !this.#parts.notes.mayExist) return apply(records);
     // The notes come first, because they tell which of the other dots are reissues.
     if (notes.length > 0) apply(notes);
     const others = notes.length === 0 ? records : records.filter(({ path }) => !isNote(path));
@@ -194,7 +194,7 @@ export class LinkGate implements Gate {
     );
     const preJoinStates = arrivals.map(stateOf);
     apply(others);
-    for (const preJoinState of preJoinStates) if (preJoinState !== null) this.#evaluator.follow(preJoinState);
-    this.#evaluator.noted(notes.map(({ path }) => path));
+    for (const preJoinState of preJoinStates) if (preJoinState !== null) corrections.follow(preJoinState);
+    corrections.noted(notes.map(({ path }) => path));
   }
 }

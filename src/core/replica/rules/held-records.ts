@@ -113,7 +113,6 @@ export class HeldRecords {
   readonly #parts: HeldRecordsParts;
   readonly #core: Core;
   readonly #link: Link;
-  readonly #evaluator: JudgeParts['evaluator'];
   readonly #judge: Judge;
   /** The unacknowledged messages, oldest first. */
   #messages: Message[] = [];
@@ -138,7 +137,6 @@ export class HeldRecords {
     this.#parts = parts;
     this.#core = parts.core;
     this.#link = parts.link;
-    this.#evaluator = parts.evaluator;
     this.#judge = judge;
     this.#turns = new RefusalTurns(parts);
     this.#covers = new TakeCovers(parts, judge);
@@ -158,6 +156,7 @@ export class HeldRecords {
   add(records: readonly SentRecord[], number: number, bytes: number): void {
     const { peer } = this.#link;
     const { engine } = this.#core;
+    const { notes } = this.#parts;
     const message = { number, bytes, heldCount: 0, isRefused: false };
     const ahead = peer.ahead.clone();
     const wide = WideContext.of(records, ahead, engine.clock);
@@ -167,7 +166,7 @@ export class HeldRecords {
       if (path[0] === SYSTEM) continue;
       const covered = record.causalContext?.clone() ?? new Clock();
       for (const entry of isPartial ? [] : engine.read(path).entries) {
-        const original = this.#evaluator.hasNotes ? this.#evaluator.originalOf(entry) : undefined;
+        const original = notes.mayExist ? notes.originalOf(entry) : undefined;
         for (const { actor, n } of [entry, original ?? entry]) if (peer.has(actor, n)) covered.add(actor, n);
       }
       let event: Entry | undefined;
@@ -392,22 +391,23 @@ export class HeldRecords {
    */
   judgeRemovals(dead: Clock, isOwn: boolean): boolean {
     const { engine } = this.#core;
+    const { corrections, runner } = this.#parts;
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
     if (paths.size > 0 && this.#judge.admitToRules() === 'postpone') return false;
     // A retry would judge all keys again and get no further. So the keys share the limit of one batch.
-    const readsEnd = this.#evaluator.chargedReadCount + READS_MAX;
+    const readsEnd = runner.chargedReadCount + READS_MAX;
     const byKey = new Map<string, Path[]>();
     for (const path of paths) addToGroup(byKey, nameAt(path, 0), path);
     for (const ofKey of byKey.values()) {
       const verdict = this.#judge.reachVerdict(
         ofKey.map((path) => ({ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead })),
-        this.#evaluator.chargedReadCount < readsEnd ? undefined : UNREAD,
+        runner.chargedReadCount < readsEnd ? undefined : UNREAD,
       );
       if (verdict === null) return false;
       if (this.#scheduleVerdict(verdict) === 'postpone') return false;
-      if (verdict.refusal === null) this.#evaluator.preventRevivals(verdict.revivals);
+      if (verdict.refusal === null) corrections.preventRevivals(verdict.revivals);
       else this.#judge.carryOut({ ...verdict, refusal: { ...verdict.refusal, isForeign: !isOwn } });
     }
     return true;

@@ -13,66 +13,47 @@
  * if they meet a corrupt record or need an index that is being built.
  */
 import { Clock, type DotSet } from '../../../../crdts/causality/clock.ts';
-import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
-import { type Entry, join, type SentRecord } from '../../../../crdts/records/record.ts';
+import { join, type SentRecord } from '../../../../crdts/records/record.ts';
 import type { WideContext } from '../../../../crdts/engine/wide-context.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
+import type { Corrections } from './corrections.ts';
+import { HAS_EXPIRED } from './deadlines.ts';
+import type { Evaluator } from './evaluator.ts';
 import { lacksCause, partsOf } from './forwarded.ts';
 import { addRepeatedRemovals } from './late-removals.ts';
 import { namesFutureAdditions, resetsFutureAdditions, UNKNOWN_ADDITIONS } from './counter-tombstones.ts';
 import { MissingEvents, type MissingEventsParts, type NextStep } from './missing-events.ts';
+import type { Notes } from './notes.ts';
+import type { Notices } from './notices.ts';
 import type { PreJoinStates } from './pre-join.ts';
 import { awaitsIndex, READS_MAX } from './reader.ts';
 import type { HappenedTakes } from '../../inspect/happened-takes.ts';
 import type { Change, Refusal } from './rule.ts';
+import type { RuleRunner } from './rule-runner.ts';
 import type { Restores } from './restores.ts';
-import { CORRECTION_TIME, except, type PreJoinState } from './values.ts';
+import { CORRECTION_TIME, except } from './values.ts';
 import { checkLedgers } from './stocks.ts';
 
 const UNREAD = 'The write rules have read too many records for this batch.';
 
-/** The reason that a leaf is given for a write that depends on a refused write. */
-export const DEPENDS_ON_REFUSED = 'It depends on an earlier change, which was refused.';
-
-export const HAS_EXPIRED = 'The key has expired, and this write would bring back its values.';
-
 /** A member removes at most so many expired values for one batch (deadlines.ts). It refuses a batch that leaves more. */
 const REVIVALS_MAX = 10_000;
 
-/** What a judge needs of the write rules and their corrections. rules.ts implements it. */
-export interface RuleEvaluator {
-  readonly hasNotes: boolean;
+/** rules.ts creates these parts, and describes each. */
+export interface JudgeParts extends MissingEventsParts {
+  readonly evaluator: Evaluator;
+  readonly runner: RuleRunner;
+  readonly corrections: Corrections;
+  readonly notes: Pick<Notes, 'mayExist' | 'originalOf'>;
+  readonly notices: Pick<Notices, 'hasRoom'>;
   readonly restores: Pick<Restores, 'accepting'> | null;
   readonly happenedTakes: Pick<HappenedTakes, 'accepting'>;
-  readonly chargedReadCount: number;
-  applyTo(token: Grant | null): boolean;
-  evaluate(
-    changes: readonly Change[],
-    token: Grant | null,
-    leaf?: string,
-    earlier?: readonly Change[],
-    whole?: readonly Change[],
-  ): Refusal | null;
-  revivalsBy(changes: readonly Change[], limit: number): Edit[];
-  preventRevivals(removals: readonly Edit[]): void;
-  isDiscarded(change: Change): boolean;
-  discard(changes: readonly Change[]): void;
-  mayRefuse(link: Link): boolean;
-  mayBeEarly(changes: readonly Change[]): boolean;
-  revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
-  follow(preJoinState: PreJoinState): void;
-  followed(change: Change, preJoinState: PreJoinState): Change;
-  noted(notes: readonly Path[]): void;
-  originalOf(entry: Entry): Dot | undefined;
-}
-
-export interface JudgeParts extends MissingEventsParts {
-  readonly evaluator: RuleEvaluator;
   readonly receiveHooks: ReceiveHooks;
 }
 
@@ -108,7 +89,9 @@ export class Judge {
   readonly #parts: JudgeParts;
   readonly #core: Core;
   readonly #link: Link;
-  readonly #evaluator: RuleEvaluator;
+  readonly #evaluator: Evaluator;
+  readonly #runner: RuleRunner;
+  readonly #corrections: Corrections;
   /** Captures records before a join, so that corrections can follow what the join removes. */
   readonly #preJoinStates: PreJoinStates;
 
@@ -117,6 +100,8 @@ export class Judge {
     this.#core = parts.core;
     this.#link = parts.link;
     this.#evaluator = parts.evaluator;
+    this.#runner = parts.runner;
+    this.#corrections = parts.corrections;
     this.#preJoinStates = preJoinStates;
     this.missingEvents = new MissingEvents(parts);
   }
@@ -126,7 +111,7 @@ export class Judge {
   }
 
   get hasRules(): boolean {
-    return this.#link.rights !== null && this.#evaluator.applyTo(this.#token);
+    return this.#link.rights !== null && this.#evaluator.appliesTo(this.#token);
   }
 
   /** Postpones a batch, and counts that, if the rules have spent the leaf's budget of reads. */
@@ -147,10 +132,10 @@ export class Judge {
     const records = batch.map(({ record }) => record);
     addRepeatedRemovals(this.#core, this.#link.info?.node ?? '', records, changes);
     const changed = this.#withReissues([...changes.values()], batch);
-    const readsBefore = this.#evaluator.chargedReadCount;
+    const readsBefore = this.#runner.chargedReadCount;
     try {
       const refusal = this.#runChecks(changed, batch, reason);
-      const revivals = refusal === null ? this.#evaluator.revivalsBy(changed, REVIVALS_MAX + 1) : [];
+      const revivals = refusal === null ? this.#runner.revivalsBy(changed, REVIVALS_MAX + 1) : [];
       return { all, batch, changed, refusal: refusal ?? checkRevivals(revivals), revivals };
     } catch (error) {
       if (!isCorruptionError(error) && !awaitsIndex(error)) throw error;
@@ -159,7 +144,7 @@ export class Judge {
       this.uncheckedCount++;
       return null;
     } finally {
-      this.#link.rewrites?.chargeReads(this.#evaluator.chargedReadCount - readsBefore);
+      this.#link.rewrites?.chargeReads(this.#runner.chargedReadCount - readsBefore);
     }
   }
 
@@ -191,11 +176,11 @@ export class Judge {
    */
   scheduleVerdict({ changed, refusal, revivals }: Verdict, lacking: Clock): NextStep {
     const isUnclear = (change: Change): boolean =>
-      this.mayBeCorrection(change) || this.#evaluator.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
+      this.mayBeCorrection(change) || this.#runner.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
     // The leaf may know of an extension, by which those values have not expired.
     const mayWait =
-      refusal !== null || revivals.length > 0 || this.#evaluator.mayBeEarly(changed) || changed.some(isUnclear);
-    const lacksRoomForNotice = refusal !== null && !this.#evaluator.mayRefuse(this.#link);
+      refusal !== null || revivals.length > 0 || this.#runner.mayBeEarly(changed) || changed.some(isUnclear);
+    const lacksRoomForNotice = refusal !== null && !this.#parts.notices.hasRoom(this.#link);
     // The wait advances even if the lack of room postpones the batch anyway.
     const step = mayWait ? this.missingEvents.advance(changed, lacking) : 'proceed';
     return lacksRoomForNotice ? 'postpone' : step;
@@ -204,21 +189,21 @@ export class Judge {
   /** Joins or reverts the batch. */
   carryOut({ all, batch, changed, refusal, revivals }: Verdict): void {
     const { engine } = this.#core;
-    const { receiveHooks } = this.#parts;
-    if (refusal !== null) this.#evaluator.revert(changed, refusal, this.#link);
+    const { happenedTakes, notes, receiveHooks, restores } = this.#parts;
+    if (refusal !== null) this.#corrections.revert(changed, refusal, this.#link);
     else {
-      const kept = changed.filter((change) => !this.#evaluator.isDiscarded(change));
-      this.#evaluator.restores?.accepting(kept, this.#token);
-      this.#evaluator.happenedTakes.accepting(kept);
-      this.#evaluator.preventRevivals(revivals);
-      const stateOf = this.#evaluator.hasNotes ? this.#preJoinStates.among(batch, coverageOf) : null;
+      const kept = changed.filter((change) => !this.#runner.isDiscarded(change));
+      restores?.accepting(kept, this.#token);
+      happenedTakes.accepting(kept);
+      this.#corrections.preventRevivals(revivals);
+      const stateOf = notes.mayExist ? this.#preJoinStates.among(batch, coverageOf) : null;
       for (const arrival of batch) {
         const preJoinState = stateOf?.(arrival) ?? null;
         engine.receive([arrival.record], coverageOf(arrival), arrival.ahead, arrival.wide);
-        if (preJoinState !== null) this.#evaluator.follow(preJoinState);
+        if (preJoinState !== null) this.#corrections.follow(preJoinState);
       }
       if (kept.length < changed.length)
-        this.#evaluator.discard(changed.filter((change) => this.#evaluator.isDiscarded(change)));
+        this.#corrections.discard(changed.filter((change) => this.#runner.isDiscarded(change)));
     }
     // The leaf counts every dot of an acknowledged message as held here, also one that was already replaced.
     const replaced = new Clock();
@@ -241,7 +226,7 @@ export class Judge {
     if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
     const overreach = checkLedgers(this.#core, this.#link.info?.node ?? '', changes);
     if (overreach !== null) return overreach;
-    return this.#evaluateParts(changes, this.#evaluator.chargedReadCount + READS_MAX);
+    return this.#evaluateParts(changes, this.#runner.chargedReadCount + READS_MAX);
   }
 
   /** Returns a change that names or resets additions to a counter that the leaf cannot have seen. */
@@ -264,7 +249,7 @@ export class Judge {
     let earlier: readonly Change[] = [];
     for (const part of partsOf(changes, (actor) => this.#core.identity.nodeOf(actor) === info?.node)) {
       for (const { path, before } of earlier.length === 0 ? [] : part) {
-        if (this.#evaluator.chargedReadCount >= readsEnd) return { path, key: nameAt(path, 0), reason: UNREAD };
+        if (this.#runner.chargedReadCount >= readsEnd) return { path, key: nameAt(path, 0), reason: UNREAD };
         rewrites?.charge(path, before.length);
       }
       const refusal = this.#evaluator.evaluate(part, this.#token, info?.node, earlier, changes);
@@ -276,12 +261,12 @@ export class Judge {
 
   /** Adds to each change the reissues that it would remove. If it is refused, they are reissued again, in its name. */
   #withReissues(changes: Change[], batch: readonly Arrival[]): Change[] {
-    if (!this.#evaluator.hasNotes) return changes;
+    if (!this.#parts.notes.mayExist) return changes;
     const stateOf = this.#preJoinStates.among(batch, coverageOf);
     const preJoinStates = new Map(batch.map((arrival) => [arrival.record.path, stateOf(arrival)]));
     return changes.map((change) => {
       const preJoinState = preJoinStates.get(change.path);
-      return preJoinState ? this.#evaluator.followed(change, preJoinState) : change;
+      return preJoinState ? this.#corrections.followed(change, preJoinState) : change;
     });
   }
 

@@ -64,6 +64,8 @@ export class Notes {
   readonly #wallMs: () => number;
   /** Where the next sweep resumes. */
   #sweptMs = 0;
+  /** Caches `mayExist`. Undefined until that is first read, or a note changes. */
+  #mayExist: boolean | undefined;
 
   constructor(engine: Engine, write: Write, wallMs: () => number) {
     this.#engine = engine;
@@ -71,12 +73,20 @@ export class Notes {
     this.#wallMs = wallMs;
   }
 
-  get isEmpty(): boolean {
-    return [REISSUES, SEGMENTS].every((prefix) => !this.#engine.hasRecords(prefix, endOfPrefix(prefix)));
+  /** Whether any member has made a correction that a concurrent write could affect. Once true, it stays so in this run. */
+  get mayExist(): boolean {
+    this.#mayExist ??= [REISSUES, SEGMENTS].some((prefix) => this.#engine.hasRecords(prefix, endOfPrefix(prefix)));
+    return this.#mayExist;
+  }
+
+  /** Call when a note has changed. */
+  changed(): void {
+    this.#mayExist = true;
   }
 
   /** Removes some expired notes. */
   sweep(): void {
+    if (this.#mayExist !== true) return;
     const page = this.#engine.expiring(this.#sweptMs, Math.floor(this.#wallMs()), NOTES_A_SWEEP);
     this.#sweptMs = page.length < NOTES_A_SWEEP ? 0 : (page.at(-1)?.expires ?? 0);
     for (const { path } of page) if (isNote(path)) this.#write(removeRecord(path));
@@ -89,6 +99,11 @@ export class Notes {
 
   reissueAt(dot: Dot): Reissue | undefined {
     return reissueAt(this.#engine, dot);
+  }
+
+  /** Returns the dot that first held the value. Undefined unless `dot` is a reissue. */
+  originalOf(dot: Dot): Dot | undefined {
+    return this.reissueAt(dot)?.original;
   }
 
   /** Describes the next events of this member, which follow their notes. */

@@ -67,7 +67,10 @@ const MARK_BYTES_MAX = 9;
  * Leaves out the mark with which a row enters or leaves the trash, and the flag beside it. At a full quota, a user must be able to
  * delete a row in order to purge it. Each stored row has at most one small mark, so the excess is bounded.
  */
-export function withoutTrashMarks(changes: readonly Change[], stored: RecordSource): readonly Change[] {
+export function withoutTrashMarks(
+  changes: readonly Change[],
+  stored: Pick<RecordSource, 'entries'>,
+): readonly Change[] {
   const free = new Set<Path>();
   const isSmall = ({ after }: Change): boolean =>
     ofKind(after, 'live').length <= 2 && after.every(({ body }) => body.length <= MARK_BYTES_MAX);

@@ -39,7 +39,7 @@ export class Keyspace {
 
   /** Rules and quotas judge whole batches, so they rule out a delete in slices. */
   get isJudged(): boolean {
-    return this.parts.replica.rules?.applyTo(this.parts.caller.token) === true;
+    return this.parts.replica.rules?.evaluator.appliesTo(this.parts.caller.token) === true;
   }
 
   begin(): Transaction {
@@ -58,7 +58,12 @@ export class Keyspace {
     return new Key(transaction, prefix, ({ cell }) => {
       const removals = cell.removals();
       transaction.spend(JUDGING_WORK * removals.length);
-      replica.rules?.check(removals, caller.token, (path) => transaction.entries(path), transaction.nowMs());
+      replica.rules?.clientEdits.check(
+        removals,
+        caller.token,
+        (path) => transaction.entries(path),
+        transaction.nowMs(),
+      );
       transaction.retimed.set(
         deadlinePath(prefix),
         removals.map(({ path }) => path),
@@ -80,7 +85,7 @@ export class Keyspace {
     const { edits, largeRemoval, retimed } = transaction;
     beforeWrite();
     const deadlines = this.isJudged ? edits.filter(({ path }) => isDeadlinePath(path)) : [];
-    for (const edit of deadlines) replica.rules?.allowDeadline(edit, retimed.get(edit.path) ?? []);
+    for (const edit of deadlines) replica.rules?.clientEdits.allowDeadline(edit, retimed.get(edit.path) ?? []);
     return largeRemoval === undefined ? host.write(edits, this.#demand) : host.removeUnder(largeRemoval, this.#demand);
   }
 
