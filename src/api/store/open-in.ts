@@ -42,6 +42,7 @@ import type { MemberBackups } from './features/backups.ts';
 import { diskSpaces } from './features/disk-spaces.ts';
 import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
+import { handOverShares } from './features/hand-over.ts';
 import { lastSync } from './features/last-sync.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
 import type { runAgreement } from './features/running-agreement.ts';
@@ -210,6 +211,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     defaultSpace = space;
     let features: StoreFeatures;
     if (leafCode === undefined) {
+      space.attach({ returnShares: () => handOverShares(space) });
       space.attach(lastSync(space));
       attachTrash(space, trash);
       const files = memberFiles(space);

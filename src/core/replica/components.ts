@@ -230,6 +230,7 @@ export class Components extends Inputs {
     hash: this.options.hash,
     links: this.links,
     shares: this.#shares,
+    keeper: this.stocks,
     tombstones: this.tombstones,
     writing: this.writing,
     history: this.history,

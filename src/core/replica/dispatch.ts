@@ -164,7 +164,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return parts.stocks.peerStops(link);
     case 'staying':
       checkIsMember(link);
-      return parts.stocks.peerStays(link);
+      return parts.stocks.stopping?.peerStays(link);
     case 'part-ack':
       return link.queue.partArrived(link.lastReceivedMs);
     case 'bye':

@@ -50,6 +50,7 @@ import { Rules } from './rules/rules.ts';
 import { StockAudits } from './stock/audits.ts';
 import type { MemberStocks } from './stock/keeper.ts';
 import { Reclaims } from './stock/reclaims.ts';
+import { Stopping } from './stock/stopping.ts';
 import { TableFetch } from './members/table-fetch.ts';
 import { TrashNotes } from './data/trash-notes.ts';
 import { Vouching } from './leaves/vouching.ts';
@@ -105,7 +106,12 @@ export class MemberRole implements RoleHooks {
       replica: parts.replica,
       areHoldersPresent: () => this.trashNotes.areHoldersPresent,
     });
-    this.stocks = { audits: new StockAudits(parts.shares), reclaims: new Reclaims(parts.shares) };
+    const { shares, keeper } = parts;
+    this.stocks = {
+      audits: new StockAudits(shares),
+      reclaims: new Reclaims(shares),
+      stopping: new Stopping(shares, keeper.reviews),
+    };
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#authors = new Authors(core.engine, core.identity, (edit) => writing.applyWhole([edit]));

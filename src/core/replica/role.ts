@@ -33,7 +33,7 @@ import type { TrashNotes } from './data/trash-notes.ts';
 import type { Duplicates } from './retries/duplicates.ts';
 import type { Roster } from './members/roster.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
-import type { MemberStocks } from './stock/keeper.ts';
+import type { MemberStocks, ShareKeeper } from './stock/keeper.ts';
 import type { Shares } from './stock/shares.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 import type { WriterIds } from './leaves/writer-ids.ts';
@@ -46,6 +46,7 @@ export interface RoleParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly links: Links;
   readonly shares: Shares;
+  readonly keeper: Pick<ShareKeeper, 'reviews'>;
   readonly tombstones: Tombstones;
   readonly writing: Writing;
   /** Null on a member. */

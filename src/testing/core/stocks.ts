@@ -1,6 +1,7 @@
 /**
  * Simulated clients of stocks. They use the real handle, and wait for the real keeper as a store does
- * (src/api/store/space/local-stocks.ts). These checks apply during a run, and stock-checks.ts has those for its end:
+ * (src/api/store/space/local-stocks.ts, and features/hand-over.ts). These checks apply during a run, and stock-checks.ts
+ * has those for its end:
  *
  * - A strict stock is never oversold, unless a disk was rolled back or cloned.
  * - A take that has already happened succeeds at once, on every node that knows that the stock allows it.
@@ -16,6 +17,7 @@ import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import type { ShareKeeper } from '../../core/replica/stock/keeper.ts';
+import type { Stopping } from '../../core/replica/stock/stopping.ts';
 import { failure } from '../kit/failure.ts';
 import type { Disasters } from './disasters.ts';
 import { hasDurable } from './disk-clocks.ts';
@@ -49,6 +51,7 @@ interface Wait {
 
 const mapOf = (at: string): Path => typed(prefixOf(at), 'map');
 const keeperOf = ({ core }: SimulatedNode): ShareKeeper => (core as Replica).stocks;
+const stoppingOf = (member: SimulatedNode): Stopping => keeperOf(member).stopping as Stopping;
 
 export class Stocks {
   readonly counts = new Map<string, number>();
@@ -230,15 +233,15 @@ export class Stocks {
   handOver(node: SimulatedNode): boolean {
     if (!this.#isServing(node) || node.role !== 'member') return false;
     for (const [id, wait] of this.#waits) if (wait.node === node) this.#endWait(id, node);
-    if (keeperOf(node).canHandOver) {
+    if (stoppingOf(node).canHandOver) {
       this.#closing.set(node, this.#processes.nowMs);
-      this.#withKeeper(node, (keeper) => keeper.beginStop());
+      this.#withKeeper(node, () => stoppingOf(node).begin());
     } else this.#processes.stop(node);
     return true;
   }
 
   #pollClosing(node: SimulatedNode, sinceMs: number): void {
-    const { stopState } = keeperOf(node);
+    const stopState = stoppingOf(node).state;
     const isLate = this.#processes.nowMs - sinceMs >= (stopState === 'asking' ? ANSWER_MS : HAND_OVER_MS);
     const isDone = stopState === 'given' && this.#isReplicated(node);
     if (isDone) this.#checkHandedOver(node);

@@ -19,6 +19,7 @@ import { leavingError, MemberSpaces } from '../../../runtime/spaces/member-space
 import type { RightsSettings } from '../../../runtime/spaces/rights/space-rights.ts';
 import type { ApiSpace } from '../../types/api-spaces.ts';
 import type { MemberStockStatus } from '../../types/status.ts';
+import { handOverShares } from './hand-over.ts';
 import { StockTally } from './stock-tally.ts';
 import { isComposing } from '../space/drafting.ts';
 import type { LocalSpace } from '../space/local-space.ts';
@@ -187,7 +188,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     },
     returnShares: () => {
       const copies = Array.from(member.running.loaded) as SpaceCopy[];
-      const returns = copies.flatMap((copy) => copy.space.host.stocks.handOver() ?? []);
+      const returns = copies.flatMap((copy) => handOverShares(copy.space) ?? []);
       return returns.length > 0 ? Promise.all(returns) : undefined;
     },
     close: () => {

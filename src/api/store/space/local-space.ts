@@ -413,7 +413,7 @@ export class LocalSpace implements SpaceBackend {
     // A member's copy of a space also closes when it is idle.
     if (isLeaf ? this.config.storage !== 'memory' : this.replica.spaceName !== undefined) return undefined;
     const returns = [
-      isLeaf ? stocks.returnAll() : stocks.handOver(),
+      isLeaf ? stocks.returnAll() : undefined,
       ...this.#features.map((feature) => feature.returnShares?.()),
     ];
     return returns.some(Boolean) ? Promise.all(returns.flatMap((each) => each ?? [])) : undefined;

@@ -6,7 +6,7 @@
  * its state into promises: `until` registers a check, and `moved` runs the checks again. taking.ts has the contract of
  * `fetch` and `done`.
  *
- * A store that ends gives its shares away: a leaf with `returnAll`, and a member with `handOver`.
+ * A store that ends gives its shares away: a leaf with `returnAll`, and a member with features/hand-over.ts.
  */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
@@ -24,9 +24,7 @@ import { type Node, now } from '../../../runtime/node/node.ts';
 import { type FetchOptions, keepsAddition, type SpaceStocks } from './taking.ts';
 
 /** How long a store that ends waits for a member to take its shares. */
-const RETURN_MS = 3_000;
-/** How much of `RETURN_MS` a closing member waits for a `staying` message. Earlier releases never send one. */
-const ANSWER_MS = 1_500;
+export const RETURN_MS = 3_000;
 
 export interface LocalStocksParts {
   readonly node: Node;
@@ -245,39 +243,6 @@ export class LocalStocks implements SpaceStocks {
     // The caller is about to throw the error that has made the leaf stay.
     await this.fetch(id, needs, { sinceMs: Date.now(), timeoutMs: RETURN_MS, isReserving: true }).catch(() => {});
     this.done(id);
-  }
-
-  /**
-   * On a member that closes: gives its shares to the connected members, and waits a moment until one has them. Returns
-   * undefined if there is nothing to do. Never rejects.
-   */
-  handOver(): Promise<void> | undefined {
-    if (this.#node.state !== 'open' || !this.keeper.canHandOver) return undefined;
-    return this.#handOver(AbortSignal.timeout(RETURN_MS)).catch(() => {
-      if (this.#node.state === 'open')
-        this.#node.change((replica, at) => replica.withStocks(at, () => this.keeper.abandonStop()));
-    });
-  }
-
-  async #handOver(signal: AbortSignal): Promise<void> {
-    const [node, { keeper }] = [this.#node, this];
-    const { engine } = node.subject();
-    const before = engine.clock.clone();
-    node.change((replica, at) => replica.withStocks(at, () => keeper.beginStop()));
-    await this.until(() => keeper.stopState !== 'asking', AbortSignal.timeout(ANSWER_MS));
-    // A peer may have given this member a share before it received `stopping`. That share leads back to `giving`.
-    do {
-      await this.until(() => keeper.stopState !== 'giving', signal);
-      const { actor } = engine;
-      if (actor === null) return;
-      // These are all events that this member has written since the hand-over began. They include its gifts.
-      const first = before.max(actor) + 1;
-      const dots = Array.from({ length: engine.clock.max(actor) - first + 1 }, (_, at) => ({ actor, n: first + at }));
-      if (dots.length === 0) return;
-      const isAlone = this.until(() => keeper.stopState === 'alone', signal);
-      // This member counts as one of the two copies. Stop waiting if no other member is left.
-      await Promise.race([node.quorum.replicate(dots, { copies: 2, signal }), isAlone]);
-    } while (keeper.stopState === 'giving');
   }
 
   async #send(returns: readonly (readonly Edit[])[]): Promise<void> {

@@ -4,10 +4,8 @@
  *     wants.ts      fetches shares for takes, and gives them to peers that ask
  *     refills.ts    fetches shares for the standing reserves of a leaf
  *     reviews.ts    evens out, returns and hands over shares in the background
- *     audits.ts     finds overdrafts and stranded shares, and pays debts
- *     reclaims.ts   takes over the shares of a lost holder
  *
- * Only a member has the last two. Its role (role.ts) creates them, so that a web page does not load them.
+ * Only a member has the parts in `MemberStocks`. Its role (role.ts) creates them, so that a web page does not load them.
  *
  * The keeper itself decides when all stocks must be reviewed, and when a stock is *fenced*.
  *
@@ -40,12 +38,17 @@ import { Refills } from './refills.ts';
 import { Reviews } from './reviews.ts';
 import { nodeOf, poorestOf, type Shares } from './shares.ts';
 import { EVERY_STOCK } from './stock-index.ts';
+import type { Stopping } from './stopping.ts';
 import { Wants } from './wants.ts';
 
 /** The parts of the keeper that only a member has. */
 export interface MemberStocks {
+  /** Finds overdrafts and stranded shares, and pays debts. */
   readonly audits: StockAudits;
+  /** Takes over the shares of a lost holder. */
   readonly reclaims: Reclaims;
+  /** Finds members that take the shares when this member closes. */
+  readonly stopping: Stopping;
 }
 
 export interface KeeperParts {
@@ -57,25 +60,15 @@ export interface KeeperParts {
   readonly ensureActor: () => void;
 }
 
-/**
- * How far a member that closes has got with giving its shares away.
- *
- * - `alone`: no other member is linked and running, so nobody can take the shares.
- * - `asking`: no member that may take the shares has answered `stopping` with `staying` yet.
- * - `giving`: such a member has answered, and stocks are waiting for their review, which gives the share away.
- * - `given`: no review is due. A gift that arrives late leads back to `giving`.
- */
-export type StopState = 'alone' | 'asking' | 'giving' | 'given';
-
 export class ShareKeeper {
   readonly asks: Asks;
   readonly wants: Wants;
+  readonly reviews: Reviews;
   readonly #parts: KeeperParts;
   readonly #core: Core;
   readonly #shares: Shares;
   readonly #pursuit: Pursuit;
   readonly #refills: Refills;
-  readonly #reviews: Reviews;
   /** The members with which this replica has caught up since it started or last lost events. See `#caughtUpFallCount`. */
   readonly #caughtUp = new Set<string>();
   /** `Engine.fallCount` when `#caughtUp` was last added to. If the clock has shrunk since then, that set is void. */
@@ -99,12 +92,17 @@ export class ShareKeeper {
     this.#pursuit = new Pursuit(this.#shares, this.asks, parts.now().monoMs);
     this.#refills = new Refills(this.#shares, this.asks);
     this.wants = new Wants(this.#shares, this.#pursuit, (map) => this.#schedule(map));
-    this.#reviews = new Reviews(this.#shares, this.wants, this.#refills, () => parts.ofMember()?.audits);
+    this.reviews = new Reviews(this.#shares, this.wants, this.#refills, () => parts.ofMember()?.audits);
   }
 
   /** Undefined on a leaf. */
   get reclaims(): Reclaims | undefined {
     return this.#parts.ofMember()?.reclaims;
+  }
+
+  /** Undefined on a leaf. */
+  get stopping(): Stopping | undefined {
+    return this.#parts.ofMember()?.stopping;
   }
 
   // ---------------------------------------------------------------- for handles
@@ -204,7 +202,7 @@ export class ShareKeeper {
   resumeRefills(): void {
     if (!this.#refills.isPaused) return;
     this.#refills.isPaused = false;
-    this.#reviews.scheduleAll();
+    this.reviews.scheduleAll();
   }
 
   /** Whether a share for a standing reserve may be on its way here. */
@@ -234,64 +232,21 @@ export class ShareKeeper {
 
   // ---------------------------------------------------------------- closing and leaving
 
-  /** Whether a member that closes now could give shares to another one. */
-  get canHandOver(): boolean {
-    const shares = this.#shares;
-    return shares.index.isUsed && shares.isResident && shares.receivers.length > 0;
-  }
-
-  /**
-   * Call on a member that closes. Sends `stopping` to all peers that know stocks. The members that answer with `staying`
-   * get what this member has not reserved, including gifts that arrive later.
-   */
-  beginStop(): void {
-    const shares = this.#shares;
-    shares.isStopping = true;
-    for (const link of shares.links) shares.send(link, { type: 'stopping', shard: this.#core.engine.shard });
-  }
-
-  /** Call if the time for the hand-over has run out. */
-  abandonStop(): void {
-    this.#core.log(
-      'warn',
-      'the hand-over of stocks has timed out; other members cannot sell the shares that stay here',
-      {},
-    );
-  }
-
-  /** Handles a member's `stopping`. This replica offers to take the shares if it is resident and is not closing too. */
+  /** Handles a member's `stopping`. That member is given no more shares unasked, and is not asked for refills. */
   peerStops(link: Link): void {
-    const shares = this.#shares;
-    shares.stoppingLinks.add(link);
-    if (shares.isResident && !shares.isStopping) shares.send(link, { type: 'staying', shard: this.#core.engine.shard });
-  }
-
-  /** Handles a member's `staying`. The first member that can take the shares starts the hand-over. */
-  peerStays(link: Link): void {
-    const shares = this.#shares;
-    if (!shares.isStopping) return;
-    const hadNoReceiver = shares.receivers.length === 0;
-    shares.stayingLinks.add(link);
-    if (hadNoReceiver) this.#reviews.scheduleAll();
-  }
-
-  /** It has a meaning only after `beginStop`. */
-  get stopState(): StopState {
-    const shares = this.#shares;
-    if (shares.runningLinks.length === 0) return 'alone';
-    if (shares.receivers.length === 0) return 'asking';
-    return this.#reviews.isIdle ? 'given' : 'giving';
+    this.#shares.stoppingLinks.add(link);
+    this.stopping?.answer(link);
   }
 
   /** Whether a review of all stocks is under way or may be due. A member that is leaving waits for that review. */
   get isHandingOver(): boolean {
-    return this.#shares.index.isUsed && (this.#isTableChanged || this.#reviews.isPassing);
+    return this.#shares.index.isUsed && (this.#isTableChanged || this.reviews.isPassing);
   }
 
   /** Whether a copy of a space must stay loaded. A guest copy must not be erased with a share in it. */
   get isWaiting(): boolean {
     if (!this.wants.isIdle || this.reclaims?.isIdle === false) return true;
-    return !this.isResident && (this.isHandingOver || !this.#reviews.isIdle || this.#reviews.isOwing);
+    return !this.isResident && (this.isHandingOver || !this.reviews.isIdle || this.reviews.isOwing);
   }
 
   // ---------------------------------------------------------------- events
@@ -322,7 +277,7 @@ export class ShareKeeper {
     this.#schedule(map);
     // A leaving member waits only for reviews of all stocks, so a late gift must schedule one of those.
     const isLateGift = role === 'member' && space === undefined && line.other === this.holder && !shares.isResident;
-    if (isLateGift) this.#reviews.scheduleAll();
+    if (isLateGift) this.reviews.scheduleAll();
     if (before.entries.length === 0) this.#lineAppeared(map, after);
   }
 
@@ -337,14 +292,14 @@ export class ShareKeeper {
 
   #schedule(map: Path): void {
     this.#changeCount++;
-    this.#reviews.schedule(map, this.#parts.now().monoMs);
+    this.reviews.schedule(map, this.#parts.now().monoMs);
   }
 
   /** Call when a link has become ready. A member on the other side may need shares, or can take those that are owed. */
   ready(link: Link): void {
     if (link.info?.role !== 'member') return;
     const isUnchanged = this.#changeCountAtClose.get(nodeOf(link)) === this.#changeCount;
-    if (!isUnchanged) this.#reviews.scheduleAll();
+    if (!isUnchanged) this.reviews.scheduleAll();
   }
 
   /**
@@ -354,7 +309,7 @@ export class ShareKeeper {
   closed(link: Link): void {
     if (link.info?.role !== 'member') return;
     this.#pursuit.unlinked(this.#parts.now().monoMs);
-    const isReviewed = link.isAsked && link.info.keepsStocks && this.#reviews.isIdle;
+    const isReviewed = link.isAsked && link.info.keepsStocks && this.reviews.isIdle;
     if (isReviewed) this.#changeCountAtClose.set(nodeOf(link), this.#changeCount);
     else this.#changeCountAtClose.delete(nodeOf(link));
   }
@@ -420,7 +375,7 @@ export class ShareKeeper {
     if (!this.#hasAllOwnEvents()) return;
     this.#shares.index.liftFences();
     // The reviews of fenced stocks have moved no shares.
-    this.#reviews.scheduleAll();
+    this.reviews.scheduleAll();
   }
 
   // ---------------------------------------------------------------- progress
@@ -435,7 +390,7 @@ export class ShareKeeper {
   /** Does a slice of the background work. */
   tick(now: Now): void {
     if (this.#isTableChanged && this.#shares.index.isUsed) this.#reviewIfMembersChanged();
-    this.#reviews.tick(now);
+    this.reviews.tick(now);
   }
 
   /** The table also changes for reasons that move no share, such as a new leaf. Those leave the fingerprint as it is. */
@@ -443,7 +398,7 @@ export class ShareKeeper {
     const shares = this.#shares;
     const statuses = [...this.#core.holders.listed()].sort().map((node) => node + shares.entryOf(node)?.status);
     const fingerprint = [this.holder, shares.isResident, this.#core.identity.isReturning, ...statuses].join();
-    if (fingerprint !== this.#reviewedMembers) this.#reviews.scheduleAll();
+    if (fingerprint !== this.#reviewedMembers) this.reviews.scheduleAll();
     this.#reviewedMembers = fingerprint;
     this.#isTableChanged = false;
   }
@@ -452,6 +407,6 @@ export class ShareKeeper {
   nextMs({ monoMs }: Now): number {
     if (this.#isTableChanged && this.#shares.index.isUsed) return monoMs;
     const reclaimsMs = this.reclaims?.nextMs() ?? Number.POSITIVE_INFINITY;
-    return Math.min(this.#reviews.nextMs(monoMs), this.wants.nextMs(), reclaimsMs);
+    return Math.min(this.reviews.nextMs(monoMs), this.wants.nextMs(), reclaimsMs);
   }
 }

@@ -234,7 +234,7 @@ describe('in the background', () => {
     const shop = new Shop().stocked(30);
     const [stopper, other] = [shop.at(0), shop.at(1)];
     stockOf(other).give(stopper.replica.node, 4);
-    stopper.replica.withStocks(shop.now(), () => stopper.replica.stocks.beginStop());
+    stopper.replica.withStocks(shop.now(), () => stopper.replica.stocks.stopping!.begin());
     shop.run(2_000);
     const written = stopper.replica.stocks.ledgerOf(TEAPOT).volume;
     shop.run(2_000);
@@ -249,7 +249,7 @@ describe('in the background', () => {
     stockOf(stopper, 'cup').add(1);
     stockOf(stopper, 'cup').allowShortfall();
     shop.run(2_000);
-    replica.withStocks(shop.now(), () => replica.stocks.beginStop());
+    replica.withStocks(shop.now(), () => replica.stocks.stopping!.begin());
     shop.run(2_000);
     const gifts = [...replica.subject(shop.now()).engine.records('0', '1')].filter(([path]) => path.includes('>'));
     const [cup, teapot] = gifts.map(([, { entries }]) => Math.max(...entries.map(({ n }) => n)));
@@ -261,9 +261,9 @@ describe('in the background', () => {
     const shop = new Shop(2).stocked(20);
     const { replica } = shop.at(0);
     shop.tap = () => null;
-    replica.withStocks(shop.now(), () => replica.stocks.beginStop());
+    replica.withStocks(shop.now(), () => replica.stocks.stopping!.begin());
     shop.run(1_000);
-    expect([replica.stocks.stopState, shop.shares]).toEqual(['asking', [10, 10]]);
+    expect([replica.stocks.stopping!.state, shop.shares]).toEqual(['asking', [10, 10]]);
   });
 
   test('standing reserves that want more than is left come to rest, and do not keep a take from the last items', () => {
