@@ -48,6 +48,7 @@ import type { AnyRule } from './rules/rule.ts';
 import { INQUIRY_REQUEST } from './rules/inquiries.ts';
 import { Rules } from './rules/rules.ts';
 import { StockAudits } from './stock/audits.ts';
+import { Balancer } from './stock/balancer.ts';
 import type { MemberStocks } from './stock/keeper.ts';
 import { Reclaims } from './stock/reclaims.ts';
 import { Stopping } from './stock/stopping.ts';
@@ -109,6 +110,7 @@ export class MemberRole implements RoleHooks {
     const { shares, keeper } = parts;
     this.stocks = {
       audits: new StockAudits(shares),
+      balancer: new Balancer(shares),
       reclaims: new Reclaims(shares),
       stopping: new Stopping(shares, keeper.reviews),
     };

@@ -31,20 +31,18 @@ import type { Now } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { Asks } from './asks.ts';
-import type { StockAudits, StockStatus } from './audits.ts';
+import type { StockStatus } from './audits.ts';
 import { Pursuit } from './pursuit.ts';
 import type { Reclaims } from './reclaims.ts';
 import { Refills } from './refills.ts';
-import { Reviews } from './reviews.ts';
+import { type MemberReviews, Reviews } from './reviews.ts';
 import { nodeOf, poorestOf, type Shares } from './shares.ts';
 import { EVERY_STOCK } from './stock-index.ts';
 import type { Stopping } from './stopping.ts';
 import { Wants } from './wants.ts';
 
 /** The parts of the keeper that only a member has. */
-export interface MemberStocks {
-  /** Finds overdrafts and stranded shares, and pays debts. */
-  readonly audits: StockAudits;
+export interface MemberStocks extends MemberReviews {
   /** Takes over the shares of a lost holder. */
   readonly reclaims: Reclaims;
   /** Finds members that take the shares when this member closes. */
@@ -92,7 +90,7 @@ export class ShareKeeper {
     this.#pursuit = new Pursuit(this.#shares, this.asks, parts.now().monoMs);
     this.#refills = new Refills(this.#shares, this.asks);
     this.wants = new Wants(this.#shares, this.#pursuit, (map) => this.#schedule(map));
-    this.reviews = new Reviews(this.#shares, this.wants, this.#refills, () => parts.ofMember()?.audits);
+    this.reviews = new Reviews(this.#shares, this.wants, this.#refills, parts.ofMember);
   }
 
   /** Undefined on a leaf. */
@@ -246,7 +244,8 @@ export class ShareKeeper {
   /** Whether a copy of a space must stay loaded. A guest copy must not be erased with a share in it. */
   get isWaiting(): boolean {
     if (!this.wants.isIdle || this.reclaims?.isIdle === false) return true;
-    return !this.isResident && (this.isHandingOver || !this.reviews.isIdle || this.reviews.isOwing);
+    if (this.isResident) return false;
+    return this.isHandingOver || !this.reviews.isIdle || this.#parts.ofMember()?.balancer.isOwing === true;
   }
 
   // ---------------------------------------------------------------- events

@@ -5,21 +5,20 @@
  *
  * What a review does with the share depends on the replica:
  *
- * - A resident member evens out the shares. If a member has less than half of an even share, the richest member fills
- *   it up, and keeps an even share itself. So each gift makes the shares more even, and no gift comes back.
+ * - A resident member evens out the shares (balancer.ts).
  * - A leaf returns what it has not reserved, and so does a resident member that closes. A leaf also asks for what its
  *   standing reserve lacks.
- * - A *guest*, which is a member that leaves or does not hold the space, returns everything.
+ * - A *guest*, which is a member that leaves or does not hold the space, returns everything (balancer.ts).
  *
  * Before that, every member audits the stock (audits.ts).
  */
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import type { Now } from '../../protocol/terms.ts';
 import type { StockAudits } from './audits.ts';
+import type { Balancer } from './balancer.ts';
 import type { Refills } from './refills.ts';
-import { clamped, poorestOf, richestOf, type Shares } from './shares.ts';
+import { poorestOf, type Shares } from './shares.ts';
 import type { Wants } from './wants.ts';
 
 /** Changes within this time share one review. Longer: an empty share stays empty longer. Shorter: more gifts. */
@@ -40,12 +39,20 @@ interface Slice {
   readonly isOfPass: boolean;
 }
 
+/** The parts of a review that only a member has. */
+export interface MemberReviews {
+  /** Finds overdrafts and stranded shares, and pays debts. */
+  readonly audits: StockAudits;
+  /** Evens out the shares, and returns those of a guest. */
+  readonly balancer: Balancer;
+}
+
 export class Reviews {
   readonly #shares: Shares;
   readonly #wants: Wants;
   readonly #refills: Refills;
   /** Returns undefined on a leaf. */
-  readonly #audits: () => StockAudits | undefined;
+  readonly #ofMember: () => MemberReviews | undefined;
   /** The stocks that wait for a review of their own, in the order of scheduling. They wait while a pass is under way. */
   readonly #changed = new Set<Path>();
   /** The monotonic time at which all of `#changed` is due. The first stock that enters the empty set decides it. */
@@ -56,14 +63,12 @@ export class Reviews {
   #postponedDueMs = Number.POSITIVE_INFINITY;
   /** The last stock that the current pass has taken. Empty at the start of a pass, and null if there is no pass. */
   #passPosition: Path | null = null;
-  /** The stocks whose share a guest could not return at the last review, for lack of a member or because of a fence. */
-  readonly #owed = new Set<Path>();
 
-  constructor(shares: Shares, wants: Wants, refills: Refills, audits: () => StockAudits | undefined) {
+  constructor(shares: Shares, wants: Wants, refills: Refills, ofMember: () => MemberReviews | undefined) {
     this.#shares = shares;
     this.#wants = wants;
     this.#refills = refills;
-    this.#audits = audits;
+    this.#ofMember = ofMember;
   }
 
   /** Whether a pass over all stocks is under way. */
@@ -74,11 +79,6 @@ export class Reviews {
   /** Whether no review is scheduled. Postponed audits do not count. */
   get isIdle(): boolean {
     return !this.isPassing && this.#changed.size === 0;
-  }
-
-  /** Whether this guest still has a share that it could not return. */
-  get isOwing(): boolean {
-    return this.#owed.size > 0;
   }
 
   // ---------------------------------------------------------------- scheduling
@@ -155,17 +155,15 @@ export class Reviews {
 
   #review(map: Path, { receivers, now, isOfPass }: Slice): void {
     const shares = this.#shares;
-    this.#owed.delete(map);
+    const member = this.#ofMember();
     shares.core.count('stock: reviewed');
-    if (this.#audits()?.audit(map) === 'postponed') this.#postpone(map, now.monoMs);
+    member?.balancer.beginReview(map);
+    if (member?.audits.audit(map) === 'postponed') this.#postpone(map, now.monoMs);
 
-    const isGuest = shares.core.role === 'member' && !shares.isResident;
-    // A fenced guest cannot return its share yet. It owes the share, so that its copy is not erased with the share in it.
-    if (isGuest && shares.index.isFenced(map) && shares.ledgerOf(map).isHeldBy(shares.holder)) this.#owed.add(map);
     if (!shares.mayWrite(map)) return;
     // The wants need the share. When the last want ends, the stock is scheduled again.
     if (this.#wants.has(map)) return;
-    if (shares.isResident && !shares.isStopping) return this.#evenOut(map, receivers);
+    if (shares.isResident && !shares.isStopping) return member?.balancer.evenOut(map, receivers);
 
     const ledger = shares.ledgerOf(map);
     // A member that closes has little time. In a stock that allows a shortfall, the other members can record sales
@@ -173,15 +171,9 @@ export class Reviews {
     const goesLast = shares.isStopping && isOfPass && ledger.allowsShortfall;
     if (goesLast && this.#changed.size < REMEMBERED_MAX) return this.schedule(map, now.monoMs);
     const receiver = poorestOf(receivers, ledger);
-    if (isGuest) this.#returnEverything(map, ledger, receiver);
+    const isGuest = member !== undefined && !shares.isResident;
+    if (isGuest) member.balancer.returnEverything(map, ledger, receiver);
     else this.#keepOnlyReserved(map, receiver, now);
-  }
-
-  /** On a guest: gives the whole share to `receiver`, or owes the share if no member can take it. */
-  #returnEverything(map: Path, ledger: Ledger, receiver: string | undefined): void {
-    const shares = this.#shares;
-    if (receiver !== undefined) shares.write(ledger.handOver(shares.holder, receiver), 'given');
-    else if (ledger.isHeldBy(shares.holder)) this.#owed.add(map);
   }
 
   /** On a leaf or a member that closes: returns what exceeds the reservation, or asks for what a standing reserve lacks. */
@@ -191,28 +183,5 @@ export class Reviews {
     const surplus = shares.spendableOf(map) - reservation.amount;
     if (surplus > 0 && receiver !== undefined) shares.give(map, receiver, surplus);
     if (surplus < 0 && reservation.isStanding) this.#refills.ask(map, -surplus, now);
-  }
-
-  /**
-   * On the richest of the connected members: fills up those that have less than half of an even share. With the shares
-   * 10, 4 and 1, an even share is 5. The first member gives 4 to the third, and nothing to the second.
-   */
-  #evenOut(map: Path, receivers: readonly string[]): void {
-    const shares = this.#shares;
-    const ledger = shares.ledgerOf(map);
-    const members = [shares.holder, ...receivers];
-    if (receivers.length === 0 || richestOf(members, ledger) !== shares.holder) return;
-    // Each gift changes the ledger, so the shares are read before the first gift.
-    const sharesBefore = new Map(members.map((member) => [member, clamped(ledger.shareOf(member))]));
-    const shareBefore = (member: string): number => sharesBefore.get(member) ?? 0;
-    const total = [...sharesBefore.values()].reduce((sum, share) => sum + share);
-    const evenShare = Math.floor(total / members.length);
-    const needy = receivers.filter((member) => 2 * shareBefore(member) < evenShare);
-    if (needy.length === 0) return;
-    const kept = Math.max(evenShare, shares.index.reservationOf(map).amount);
-    for (const member of needy) {
-      const gift = Math.min(evenShare - shareBefore(member), shares.spendableOf(map) - kept);
-      if (gift > 0) shares.give(map, member, gift);
-    }
   }
 }
