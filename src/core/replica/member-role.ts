@@ -49,6 +49,7 @@ import { INQUIRY_REQUEST } from './rules/inquiries.ts';
 import { Rules } from './rules/rules.ts';
 import { StockAudits } from './stock/audits.ts';
 import { Balancer } from './stock/balancer.ts';
+import { HolderAsks } from './stock/holder-asks.ts';
 import type { MemberStocks } from './stock/keeper.ts';
 import { Reclaims } from './stock/reclaims.ts';
 import { Stopping } from './stock/stopping.ts';
@@ -111,6 +112,7 @@ export class MemberRole implements RoleHooks {
     this.stocks = {
       audits: new StockAudits(shares),
       balancer: new Balancer(shares),
+      holderAsks: new HolderAsks(shares, keeper.asks),
       reclaims: new Reclaims(shares),
       stopping: new Stopping(shares, keeper.reviews),
     };

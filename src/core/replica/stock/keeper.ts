@@ -32,6 +32,7 @@ import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { Asks } from './asks.ts';
 import type { StockStatus } from './audits.ts';
+import type { HolderAsks } from './holder-asks.ts';
 import { Pursuit } from './pursuit.ts';
 import type { Reclaims } from './reclaims.ts';
 import { Refills } from './refills.ts';
@@ -43,6 +44,8 @@ import { Wants } from './wants.ts';
 
 /** The parts of the keeper that only a member has. */
 export interface MemberStocks extends MemberReviews {
+  /** Asks holders directly for the share that a want lacks. */
+  readonly holderAsks: HolderAsks;
   /** Takes over the shares of a lost holder. */
   readonly reclaims: Reclaims;
   /** Finds members that take the shares when this member closes. */
@@ -87,7 +90,7 @@ export class ShareKeeper {
     this.#core = parts.shares.core;
     this.#shares = parts.shares;
     this.asks = new Asks(this.#shares);
-    this.#pursuit = new Pursuit(this.#shares, this.asks, parts.now().monoMs);
+    this.#pursuit = new Pursuit(this.#shares, this.asks, () => parts.ofMember()?.holderAsks, parts.now().monoMs);
     this.#refills = new Refills(this.#shares, this.asks);
     this.wants = new Wants(this.#shares, this.#pursuit, (map) => this.#schedule(map));
     this.reviews = new Reviews(this.#shares, this.wants, this.#refills, parts.ofMember);

@@ -1,12 +1,12 @@
 /**
  * Decides which peers are asked for the share that a want (wants.ts) lacks, and when to give up. A leaf asks its members. A
- * member asks the holders that it is linked to, and then the other members.
+ * member asks the holders that it is linked to (holder-asks.ts), and then the other members.
  */
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
-import type { Link } from '../../sync/link.ts';
-import { type Asks, HOPS_MAX, isComplete, type LinkOrder, richestFirst } from './asks.ts';
-import { clamped, nodeOf, type Shares } from './shares.ts';
-import type { Want } from './want-state.ts';
+import { type Asks, HOPS_MAX, isComplete, richestFirst } from './asks.ts';
+import type { HolderAsks } from './holder-asks.ts';
+import { nodeOf, type Shares } from './shares.ts';
+import { hasComeFrom, type Want, wasAsked } from './want-state.ts';
 
 /** A peer that takes longer to answer may be cut off, so the next peer is asked too. */
 const PATIENCE_MS = 500;
@@ -21,12 +21,15 @@ type NextStep = 'wait' | 'giveUp';
 export class Pursuit {
   readonly #shares: Shares;
   readonly #asks: Asks;
+  /** Returns undefined on a leaf. */
+  readonly #holderAsks: () => HolderAsks | undefined;
   /** The monotonic time at which a link to a member last closed, or else at which the replica started. */
   #unlinkedMs: number;
 
-  constructor(shares: Shares, asks: Asks, nowMs: number) {
+  constructor(shares: Shares, asks: Asks, holderAsks: () => HolderAsks | undefined, nowMs: number) {
     this.#shares = shares;
     this.#asks = asks;
+    this.#holderAsks = holderAsks;
     this.#unlinkedMs = nowMs;
   }
 
@@ -76,42 +79,20 @@ export class Pursuit {
 
   /** Sends the next asks of the current attempt. Returns false if nobody is left to ask. */
   #askNext(want: Want, ledger: Ledger, lacking: number, nowMs: number): boolean {
-    const shares = this.#shares;
+    const holderAsks = this.#holderAsks();
     // A leaf asks its members one after another, and leaves it to them to find the holders.
-    if (shares.core.role === 'leaf') return this.#askMember(want, ledger, HOPS_MAX, lacking, nowMs);
-    const holders = ledger.holders.filter(
-      (holder) => holder !== shares.holder && !hasComeFrom(want, holder) && ledger.shareOf(holder) > 0n,
-    );
-    const hasAsked = this.#askLinkedHolders(want, ledger, holders, lacking, nowMs);
+    if (holderAsks === undefined) return this.#askMember(want, ledger, HOPS_MAX, lacking, nowMs);
+    const hasAsked = holderAsks.askLinked(want, ledger, lacking, nowMs);
     if (hasAsked) return true;
-    // Another member may be linked to a holder that this member cannot reach. Only the first member of a want tries that.
-    const isFirstMember = want.hops >= HOPS_MAX;
-    if (!isFirstMember || holders.every((holder) => shares.isLinked(holder))) return false;
+    if (!holderAsks.needsRelay(want, ledger)) return false;
     return this.#askMember(want, ledger, HOPS_MAX - 1, lacking, nowMs);
-  }
-
-  /**
-   * Asks `holders` until their shares add up to `lacking`. These asks have no hops, so a holder gives only what it has.
-   * Returns false if it asks nobody.
-   */
-  #askLinkedHolders(want: Want, ledger: Ledger, holders: readonly string[], lacking: number, nowMs: number): boolean {
-    const links = holders.flatMap((holder) => this.#shares.linkTo(holder) ?? []).sort(inAskingOrder(ledger));
-    let uncovered = lacking;
-    for (const link of links) {
-      if (uncovered <= 0) break;
-      if (wasAsked(want, link, 0) || (want.isReserving && isToLeaf(link))) continue;
-      const ask = this.#asks.send(link, want, 0, uncovered, nowMs);
-      want.asks.push(ask);
-      uncovered -= clamped(ledger.shareOf(nodeOf(link)));
-    }
-    return uncovered < lacking;
   }
 
   /** Asks the richest member that has not been asked with these `hops` yet. Returns false if there is none. */
   #askMember(want: Want, ledger: Ledger, hops: number, lacking: number, nowMs: number): boolean {
     const [link] = this.#shares.memberLinks
       .filter((each) => !hasComeFrom(want, nodeOf(each)) && !wasAsked(want, each, hops))
-      .sort(inAskingOrder(ledger));
+      .sort(richestFirst(ledger));
     if (link === undefined) return false;
     const ask = this.#asks.send(link, want, hops, lacking, nowMs);
     want.asks.push(ask);
@@ -147,20 +128,4 @@ export class Pursuit {
       node !== shares.holder && !shares.isLinked(node) && space.isTrusted(node);
     return [...space.listed()].some(isExpected) ? 'wait' : 'giveUp';
   }
-}
-
-/** Whether the node has started the want, or has passed it to this replica. */
-const hasComeFrom = ({ origin, asker }: Want, node: string): boolean =>
-  node === origin || node === asker?.link.info?.node;
-
-/** Whether the current attempt has asked on this link, with this number of hops. */
-const wasAsked = ({ asks }: Want, link: Link, hops: number): boolean =>
-  asks.some((ask) => ask.link === link && ask.hops === hops);
-
-const isToLeaf = (link: Link): boolean => link.info?.role === 'leaf';
-
-/** Members come before leaves, which may have reserved their shares. Within each role, the richest comes first. */
-function inAskingOrder(ledger: Ledger): LinkOrder {
-  const byShare = richestFirst(ledger);
-  return (a, b) => Number(isToLeaf(a)) - Number(isToLeaf(b)) || byShare(a, b);
 }

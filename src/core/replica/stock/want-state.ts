@@ -52,3 +52,11 @@ export interface Want extends NewWant {
 export function newWant(fields: NewWant, deadlineMs: number): Want {
   return { ...fields, state: 'lacking', deadlineMs, asks: [], retryMs: 0, volumeBefore: 0n };
 }
+
+/** Whether the node has started the want, or has passed it to this replica. */
+export const hasComeFrom = ({ origin, asker }: Want, node: string): boolean =>
+  node === origin || node === asker?.link.info?.node;
+
+/** Whether the current attempt has asked on this link, with this number of hops. */
+export const wasAsked = ({ asks }: Want, link: Link, hops: number): boolean =>
+  asks.some((ask) => ask.link === link && ask.hops === hops);
