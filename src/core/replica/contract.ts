@@ -236,11 +236,6 @@ export interface ReplicaInput {
 /** What the platform must do for a replica. Check it after every input. */
 export interface ReplicaOutput {
   takeEffects(): Effect[];
-  /**
-   * Describes each invariant of invariants.ts that is broken. Anything but an empty list is a bug. It visits every link.
-   * Another implementation, which the simulator's option `create` makes, need not have it.
-   */
-  brokenInvariants?(): string[];
   /** Whether the store was written to since the last `closeBatch`. */
   readonly isDirty: boolean;
   /** Closes the current batch and returns its number, for `durable`. Call it right before `storage.commit()`. */

@@ -8,16 +8,12 @@
 import { prefixesOf } from '../cluster/grants.ts';
 import { holdsAll } from '../cluster/prefixes.ts';
 import type { Components } from './components.ts';
+import type { Replica } from './replica.ts';
 
-/** Yields a sentence for each invariant that is broken. It changes nothing. */
-export function* brokenInvariants({
-  batches,
-  engine,
-  holding,
-  identity,
-  links,
-  options,
-}: Components): Generator<string> {
+/** Returns a sentence for each invariant that is broken. Anything but an empty list is a bug. It changes nothing. */
+export const brokenInvariants = ({ components }: Replica): string[] => [...brokenAmong(components)];
+
+function* brokenAmong({ batches, engine, holding, identity, links, options }: Components): Generator<string> {
   if (batches.aheadCount < 0) yield 'A batch is durable before it was closed.';
 
   for (const link of links.all.values()) {

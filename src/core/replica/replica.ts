@@ -35,7 +35,6 @@ import { Components } from './components.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from './contract.ts';
 import { dispatch } from './dispatch.ts';
 import { Events } from './events.ts';
-import { brokenInvariants } from './invariants.ts';
 import type { Expected } from './links/hello-exchange.ts';
 import type { IndexSets } from './data/index-sets.ts';
 import { NodeOperations } from './members/node-operations.ts';
@@ -116,6 +115,11 @@ export class Replica implements ReplicaCore {
       run: (now, work) => progress.run(now, work),
     });
     if (options.role === 'leaf') this.#regrant(options.grant, options.interests);
+  }
+
+  /** Only for invariants.ts. That file is not imported here, so that a node and a web page do not load it. */
+  get components(): Components {
+    return this.#parts;
   }
 
   // ---------------------------------------------------------------- ReplicaInput
@@ -310,10 +314,6 @@ export class Replica implements ReplicaCore {
 
   get interests(): Prefixes {
     return this.#parts.holding.wanted;
-  }
-
-  brokenInvariants(): string[] {
-    return [...brokenInvariants(this.#parts)];
   }
 
   get isLettingGo(): boolean {

@@ -7,6 +7,8 @@
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
+import { brokenInvariants } from '../../core/replica/invariants.ts';
+import { Replica } from '../../core/replica/replica.ts';
 import type { Cluster } from './cluster.ts';
 import { clockOn } from './disk-clocks.ts';
 import { failure } from '../kit/failure.ts';
@@ -38,7 +40,8 @@ const isBatchClosed = (node: SimulatedNode): boolean => node.core !== null && !n
 /** Checks the invariants that each running replica states about its own components. */
 export function checkReplicas(cluster: Cluster): void {
   for (const { name, core } of cluster.nodes) {
-    const [broken] = core?.brokenInvariants?.() ?? [];
+    // The option `create` may have made another implementation.
+    const [broken] = core instanceof Replica ? brokenInvariants(core) : [];
     if (broken !== undefined) failure('BrokenInvariant', `${name}: ${broken}`);
   }
 }

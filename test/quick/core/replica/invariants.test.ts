@@ -1,5 +1,6 @@
 /** The simulator relies on these checks, so they must notice a broken state. */
 import { expect, test } from 'vitest';
+import { brokenInvariants } from '../../../../src/core/replica/invariants.ts';
 import { World } from '../../../support/wire.ts';
 
 function leafInSync() {
@@ -8,14 +9,14 @@ function leafInSync() {
   world.connect(leaf, member);
   leaf.data.register('x').set(1);
   world.run(1_000);
-  expect([member, leaf].flatMap(({ replica }) => replica.brokenInvariants())).toEqual([]);
+  expect([member, leaf].flatMap(({ replica }) => brokenInvariants(replica))).toEqual([]);
   return { world, leaf, replica: leaf.replica };
 }
 
 test('a batch that is durable before it was closed is reported', () => {
   const { world, replica } = leafInSync();
   replica.durable(1_000, world.now());
-  expect(replica.brokenInvariants()).toEqual([expect.stringContaining('durable before')]);
+  expect(brokenInvariants(replica)).toEqual([expect.stringContaining('durable before')]);
 });
 
 test('a clock that loses a dot which its peer lacks is reported', () => {
@@ -23,11 +24,11 @@ test('a clock that loses a dot which its peer lacks is reported', () => {
   leaf.data.register('x').set(2);
   const { actor, clock } = replica.engine;
   clock.remove(actor!, clock.max(actor!));
-  expect(replica.brokenInvariants()).toEqual([expect.stringContaining('is behind by dots that the local clock lacks')]);
+  expect(brokenInvariants(replica)).toEqual([expect.stringContaining('is behind by dots that the local clock lacks')]);
 });
 
 test('a leaf that does not hold a wanted prefix is reported', () => {
   const { replica } = leafInSync();
   replica.identity.hold(['y']);
-  expect(replica.brokenInvariants()).toEqual(['A wanted prefix is not held.']);
+  expect(brokenInvariants(replica)).toEqual(['A wanted prefix is not held.']);
 });
