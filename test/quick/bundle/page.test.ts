@@ -1,10 +1,14 @@
-/** The minified page bundle behaves like the library in Node, and its source maps make its stack traces readable. */
+/**
+ * The minified page bundle behaves like the library in Node, and has none of the files that only members run. Its source maps
+ * make its stack traces readable.
+ */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import * as inNode from '../../../src/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { sourcesIn } from '../../support/loaded.ts';
 
 const BUILD = fileURLToPath(new URL('../../../dist/browser/', import.meta.url));
 const inPage = (await import(`${BUILD}index.js`)) as typeof inNode;
@@ -51,6 +55,33 @@ test('public objects and reports have the same names as in Node', async () => {
 test('every chunk finds its imports and runs', async () => {
   const chunks = await Promise.all(scripts.map((name): Promise<object> => import(BUILD + name)));
   expect(chunks.filter((chunk) => Object.keys(chunk).length === 0)).toEqual([]);
+});
+
+/** A page is always a leaf. A member's role (src/core/replica/role.ts) or features bring these files. */
+const NOT_IN_PAGES = [
+  'src/api/store/features/hand-over.ts',
+  'src/core/replica/invariants.ts',
+  'src/core/replica/member-role.ts',
+  'src/core/replica/members/leaving.ts',
+  'src/core/replica/members/monitor.ts',
+  'src/core/replica/rules/client-edits.ts',
+  'src/core/replica/rules/corrections.ts',
+  'src/core/replica/rules/evaluator.ts',
+  'src/core/replica/rules/gate.ts',
+  'src/core/replica/rules/rule-runner.ts',
+  'src/core/replica/stock/audits.ts',
+  'src/core/replica/stock/balancer.ts',
+  'src/core/replica/stock/holder-asks.ts',
+  'src/core/replica/stock/stopping.ts',
+  'src/core/sync/second-hop.ts',
+];
+
+test('no chunk has code that only members or the simulator run', () => {
+  const sources = new Set(scripts.flatMap((name) => sourcesIn(BUILD + name)));
+  expect(sources).toContain('src/core/replica/leaf-role.ts');
+  // A file that was renamed would pass unnoticed.
+  expect(NOT_IN_PAGES.filter((path) => !existsSync(new URL(`../../../${path}`, import.meta.url)))).toEqual([]);
+  expect(NOT_IN_PAGES.filter((path) => sources.has(path))).toEqual([]);
 });
 
 test('a stack trace leads to the line in the source', () => {
