@@ -39,7 +39,7 @@ export class WireNode {
   readonly identified: Extract<Effect, { type: 'identified' }>[] = [];
   readonly traced: Extract<Effect, { type: 'traced' }>[] = [];
   /** Every change of a peer's liveness state, as `node state`. */
-  readonly verdicts: string[] = [];
+  readonly livenessChanges: string[] = [];
 
   constructor(world: World, name: string, options: Partial<ReplicaOptions> = {}) {
     this.name = name;
@@ -170,7 +170,7 @@ export class World {
   #carryOut(node: WireNode, effect: Effect): void {
     if (effect.type === 'identified') node.identified.push(effect);
     if (effect.type === 'traced') node.traced.push(effect);
-    if (effect.type === 'liveness') node.verdicts.push(`${this.nameOf(effect.node)} ${effect.state}`);
+    if (effect.type === 'liveness') node.livenessChanges.push(`${this.nameOf(effect.node)} ${effect.state}`);
     if (effect.type === 'outcome') node.outcomes.push(effect.outcome);
     if (effect.type !== 'send' && effect.type !== 'close') return;
     if (effect.type === 'send') node.strangers.get(effect.link)?.(effect.bytes);

@@ -164,7 +164,7 @@ describe('takes', () => {
     const state = () => holderOf(here.replica.subject(shop.now()), silent).state;
     expect(state()).toBe('reachable');
     shop.tap = ({ from, bytes }) => (from === 'm1' ? null : bytes);
-    while (!here.verdicts.includes('m1 suspect') && shop.monoMs < 60_000) shop.run(100);
+    while (!here.livenessChanges.includes('m1 suspect') && shop.monoMs < 60_000) shop.run(100);
     expect([here.links.size, state()]).toEqual([2, 'unreachable']);
   });
 

@@ -33,12 +33,16 @@ describe('a member that falls silent', () => {
     const [a, b, c, d] = nodes as [WireNode, WireNode, WireNode, WireNode];
     mute(world, 'd');
     world.run(6_000);
-    expect([a, b, c].map(({ verdicts }) => verdicts)).toEqual([['d suspect'], ['d suspect'], ['d suspect']]);
-    expect(d.verdicts).toEqual([]);
+    expect([a, b, c].map(({ livenessChanges }) => livenessChanges)).toEqual([
+      ['d suspect'],
+      ['d suspect'],
+      ['d suspect'],
+    ]);
+    expect(d.livenessChanges).toEqual([]);
     expect(reportOf(world, a, d).peer).toMatchObject({ state: 'suspect', link: 'equal' });
     expect(a.closed).toEqual([]);
     world.run(9_000);
-    expect(a.verdicts).toEqual(['d suspect', 'd down']);
+    expect(a.livenessChanges).toEqual(['d suspect', 'd down']);
     const { peer } = reportOf(world, a, d);
     expect(peer).toMatchObject({ state: 'down', link: null });
     expect(peer?.reason).toContain('2 of 2 others confirm');
@@ -55,8 +59,8 @@ describe('a member that falls silent', () => {
       world.run(3_000);
       a.replica.admin.dialFailed((nodes[2] as WireNode).replica.node, world.now());
     }
-    expect(a.verdicts).toEqual(['c suspect']);
-    expect(b.verdicts).toEqual([]);
+    expect(a.livenessChanges).toEqual(['c suspect']);
+    expect(b.livenessChanges).toEqual([]);
     expect(a.count('verdict: down')).toBe(0);
   });
 
@@ -65,10 +69,10 @@ describe('a member that falls silent', () => {
     const [a, b] = nodes as [WireNode, WireNode];
     mute(world, 'b');
     world.run(14_900);
-    expect(a.verdicts).toEqual(['b suspect']);
+    expect(a.livenessChanges).toEqual(['b suspect']);
     for (let i = 0; i < 3; i++) a.replica.admin.dialFailed(b.replica.node, world.now());
     world.run(1_000);
-    expect(a.verdicts).toEqual(['b suspect', 'b down']);
+    expect(a.livenessChanges).toEqual(['b suspect', 'b down']);
   });
 
   it('[DETECT] is alive again with its first message on a new link', () => {
@@ -76,11 +80,11 @@ describe('a member that falls silent', () => {
     const [a, , , d] = nodes as [WireNode, WireNode, WireNode, WireNode];
     mute(world, 'd');
     world.run(20_000);
-    expect(a.verdicts.at(-1)).toBe('d down');
+    expect(a.livenessChanges.at(-1)).toBe('d down');
     world.tap = ({ bytes }) => bytes;
     world.connect(a, d);
     world.run(1_000);
-    expect(a.verdicts.at(-1)).toBe('d alive');
+    expect(a.livenessChanges.at(-1)).toBe('d alive');
     expect(reportOf(world, a, d).peer).toMatchObject({ state: 'alive', link: 'equal', secondsSinceEqual: 0 });
   });
 
@@ -89,11 +93,11 @@ describe('a member that falls silent', () => {
     const [a, b, c] = nodes as [WireNode, WireNode, WireNode];
     mute(world, 'c');
     world.run(6_000);
-    expect(a.verdicts).toEqual(['c suspect']);
+    expect(a.livenessChanges).toEqual(['c suspect']);
     const before = c.replica.node;
     b.replica.admin.remove(before, true, world.now());
     world.run(20_000);
-    expect(a.verdicts).toEqual(['c suspect']);
+    expect(a.livenessChanges).toEqual(['c suspect']);
     expect(statusOf(world, a).members.find(({ node }) => node === before)?.peer).toBeNull();
     world.tap = ({ bytes }) => bytes;
     world.connect(a, c);
@@ -157,7 +161,7 @@ describe('status', () => {
     for (const link of [...d.links.keys()]) world.cut(link);
     expect(statusOf(world, a).sync).toBe('catching up');
     world.run(20_000);
-    expect(a.verdicts.at(-1)).toBe('d down');
+    expect(a.livenessChanges.at(-1)).toBe('d down');
     expect(statusOf(world, a).sync).toBe('in sync');
     expect(statusOf(world, d).sync).toBe('cut off');
   });
@@ -183,7 +187,7 @@ describe('two links between the same processes', () => {
       expect([...lesser.links.keys()]).toEqual([link]);
       expect([...greater.links.keys()]).toEqual([link]);
       expect(old).not.toBe(link);
-      expect(lesser.verdicts).toEqual([`${greater.name} suspect`, `${greater.name} alive`]);
+      expect(lesser.livenessChanges).toEqual([`${greater.name} suspect`, `${greater.name} alive`]);
     }
   });
 });
