@@ -45,9 +45,13 @@ export interface Written {
   readonly warnings?: readonly string[];
 }
 
-/** The value of one type at a place. */
+/**
+ * One value at a _place_, which is a key or a field of a map. A place can hold a value of each type at once, such as a
+ * register and a counter. So `things()` returns one `Thing` for each type that has data there.
+ */
 export interface Thing {
   readonly type: TypeName;
+  /** The whole value: a set as an array, a map as an object. */
   readonly value: Value;
   /** All concurrent values of a register, winner first. Present only if there are several. */
   readonly conflicts?: readonly Value[];
@@ -128,7 +132,9 @@ export interface Peer extends Omit<PeerReport, 'state'> {
 /** What the connected members report about their own links. A member that is not listed has reported nothing. */
 export type Topology = Pick<StoreTopology, 'items'>;
 
+/** A node that the responding node has discovered on its local network. The two need not be connected. */
 export interface Sighting extends Pick<NodeSighting, 'node' | 'name' | 'urls'> {
+  /** Whether it announces the same cluster as the responding node's. This is only its claim: a connection proves the key. */
   readonly isOurs: boolean;
 }
 

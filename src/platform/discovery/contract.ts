@@ -72,6 +72,7 @@ export interface DiscoveryStatus {
   readonly warning: string | null;
   /** The local addresses on which discovery listens and announces. */
   readonly interfaces: readonly string[];
+  /** The discovered nodes. `isOurs` is true for those that announce this node's cluster. */
   readonly sightings: readonly (Sighting & { readonly isOurs: boolean })[];
   /** The number of announcements ignored because they were malformed or over a limit. */
   readonly refused: number;
