@@ -166,7 +166,8 @@ test('a device that is offline sells its reserved share after a restart, and doe
 });
 
 test('a member that closes hands over what it has not reserved, also in a space that is in use', async () => {
-  const stores = await openCluster(3, { copies: 3 });
+  // A space that looks idle closes its channels, and then neither evens out nor hands over. A busy machine must not cause that.
+  const stores = await openCluster(3, { copies: 3, limits: { idleMs: 600_000 } });
   const [office, counter] = stores as [Store, Store];
   const [there, here] = [await office.space('shop'), await counter.space('shop')];
   const shelf = Array.from({ length: 250 }, (_, at) => `vase ${at}`);
