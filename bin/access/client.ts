@@ -51,7 +51,10 @@ function tokenOf(file: string | undefined, env = process.env): string | undefine
 /** For members' IP addresses, by origin: the name that the certificate there may have instead. */
 const sharedNames = new Map<string, string>();
 
-/** Lets later requests to a member's address accept a certificate for `name`, because the address may be newer. */
+/**
+ * Lets later requests to a member's IP address also accept a certificate for `name`, the members' shared multicast DNS
+ * name. The member may have got that address after its certificate was issued, so the certificate may not list it.
+ */
 export function acceptSharedName(url: string, name: string): void {
   sharedNames.set(parseNodeUrl(url).origin, name);
 }

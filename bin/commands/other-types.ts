@@ -45,7 +45,8 @@ const stepsTo = (fields: readonly string[], type: string): { fieldPath: readonly
 /** Throws `TypeMismatch` if the write would give a list its first ordinary field, or a map its first list item. */
 export async function refuseMixing(key: string, type: string, options: PlaceOptions): Promise<void> {
   for (const { fieldPath, expected } of stepsTo(options.field ?? [], type)) {
-    // A field that is named like an item may be one, or an ordinary field.
+    // `isField` means that this step writes a named field of an enclosing map. If the name looks like a list item's,
+    // such as `|a`, it may be an item or an ordinary field. The step then suits both types, and is not checked.
     const isField = fieldPath.length < (options.field?.length ?? 0);
     if (expected !== 'map' && (isField || expected !== 'list')) continue;
     const other = expected === 'map' ? 'list' : 'map';

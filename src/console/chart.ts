@@ -25,16 +25,20 @@ export interface ChartProps {
   readonly isSparkline?: boolean;
 }
 
+/** Reads a CSS variable. uPlot gets colours as functions that call this, so a redraw picks up a new colour scheme. */
 const token = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
 export function Chart(props: ChartProps): VNode {
   const { label, times, series, format = formatCount, height = 160, isSparkline = false } = props;
   const host = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
+  // The plot outlives a render, so it reads `format` through a ref. A new function then needs no new plot.
   const formatter = useRef(format);
   formatter.current = format;
   const data = [times, ...series.map(({ values }) => values)] as uPlot.AlignedData;
 
+  // `series` may be a new array in every render, so this effect compares the labels instead. New values keep the plot,
+  // and reach it through the next effect.
   useEffect(() => {
     const element = host.current as HTMLDivElement;
     const options = optionsOf(series, (value) => formatter.current(value), isSparkline);
@@ -81,6 +85,7 @@ function optionsOf(series: readonly Series[], format: (value: number) => string,
           label,
           width: 1.5,
           stroke: colour,
+          // The suffix `1f` is an opacity of 12%. It requires colours of the form #rrggbb in base.css.
           ...(series.length === 1 && { fill: () => `${colour()}1f` }),
           points: { show: false },
           // Away from the pointer, the legend shows the latest value.

@@ -24,20 +24,25 @@ type Operation =
   /** Removes the record, or resets a counter. */
   | { readonly path: Path };
 
+/** A placeholder for the dot that `decide` needs in `operationOf`. It is never the dot of an event. */
 const PROBE = { actor: '\0\0\0\0\0\0\0\0' as Actor, n: 1 };
 
 export function intentOf(edit: Edit): Intent {
   const { path: _path, decide: _decide, row: _row, isOwnOnly: _isOwnOnly, replaces: _replaces, ...attributes } = edit;
   const operation = operationOf(edit);
   if (Object.keys(attributes).length === 0) return operation;
-  // A dependency may be a whole entry.
+  // A dependency may be a whole entry, with its payload. Only its dot is sent to the other tab.
   return withDependencies({ ...operation, attributes }, ({ actor, n }) => [{ actor, n }]);
 }
 
 export const editOf = (intent: Intent): Edit =>
   intent.attributes === undefined ? plainEditOf(intent) : { ...intent.attributes, ...plainEditOf(intent) };
 
-/** Makes the intent also replace its dots under their other names. */
+/**
+ * A follower tab's edit has a provisional dot until the leader gives it a final one (api/store/space/provisional.ts). A
+ * later intent may name the chunk under one dot while the record has it under the other, so the result replaces both.
+ * `otherOf` returns the other dot, if it is known. A name in `replaces` is the actor's 8 characters followed by `n`.
+ */
 export function withReplaced(intent: Intent, otherOf: (dot: Dot) => Dot | undefined): Intent {
   if (!('replaces' in intent)) return intent;
   const replaces = new Set(intent.replaces);

@@ -1,4 +1,9 @@
-/** Describes where slots are and which moves are unfinished, as far as this member knows. */
+/**
+ * Describes where slots are and which moves are unfinished, as far as this member knows.
+ *
+ * An *owner* is a member that a slot should be on (owners.ts). A *holder* has declared that it keeps the slot
+ * (holder-list.ts). A move is unfinished while an owner is not ready, or a holder is not an owner.
+ */
 import type { CopyCount, HolderEntry, HolderState } from '../protocol/spaces.ts';
 import type { CopiesParts } from './copies.ts';
 import { countsOf, sizeOf } from './copy-counts.ts';
@@ -113,7 +118,10 @@ const changingOf = (parts: CopiesParts, slot: Slot, holders: readonly SlotHolder
     ({ node, state }) => state !== 'released' && countsIn(parts, slot, node).join() !== `${parts.owners.copies}`,
   );
 
-/** A greater number waits for the new owners, and catching up waits for a read quorum. */
+/**
+ * Describes a ready owner that has not finished adopting the wanted number of copies (copy-counts.ts). From 3 to 5
+ * copies, it waits until the new owners are ready. From 3 to 1, it must first fetch the slot from a read quorum.
+ */
 function changeOf(parts: CopiesParts, slot: Slot, holder: SlotHolder, holders: readonly SlotHolder[]): Move {
   const { node, state } = holder;
   const [adopted] = countsIn(parts, slot, node) as [CopyCount];
@@ -126,6 +134,11 @@ function changeOf(parts: CopiesParts, slot: Slot, holder: SlotHolder, holders: r
   return { slot: slot.number, node, direction: 'copies', state, waitsFor: awaited.length > 0 ? awaited : [node] };
 }
 
+/**
+ * Describes a member that gains or gives up the slot, and finds the members that it waits for. A pending owner waits
+ * for the other holders. A draining holder waits for the owners that are not ready, then for the holders that are
+ * changing the number of copies, and then for the owners to confirm.
+ */
 function moveOf(parts: CopiesParts, slot: Slot, holder: SlotHolder, holders: readonly SlotHolder[]): Move {
   const { owners } = parts;
   const { node, state, isOwner } = holder;
@@ -150,6 +163,7 @@ function moveOf(parts: CopiesParts, slot: Slot, holder: SlotHolder, holders: rea
       ? slot.quorums?.isRead('quorum', reachable)
       : direction === 'out' && slot.quorums?.isHandedOver(reachable);
   const unreachable = awaited.filter(({ isReachable }) => !isReachable);
+  // An unreachable member does not block the move if the reachable ones are enough to finish it.
   const isStuck = unreachable.length > 0 && !(holder.isReachable && canFinish === true);
   const next = isStuck ? unreachable : awaited.filter(({ isReachable }) => isReachable);
   const waitsFor = next.length > 0 ? next.map((each) => each.node) : [node];

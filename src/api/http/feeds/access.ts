@@ -25,7 +25,10 @@ export function feedsOf({ store, caller }: Call): FeedGateway & FeedsOperator {
 
 const isUser = ({ token }: Caller): boolean => token?.user !== undefined;
 
-/** Throws `NotPermitted`. */
+/**
+ * Throws `NotPermitted` unless the caller may read every key under the feed's prefix. A feed of named spaces also needs
+ * mode admin. Any string in `spaces` selects named spaces, and '' selects all of them.
+ */
 export function checkScope(caller: Caller, { spaces, prefix = '' }: FeedScope | FeedStatus): void {
   checkKey(caller, prefix, false, true);
   if (typeof spaces !== 'string' || caller.mode === 'admin') return;
@@ -39,6 +42,7 @@ export function visibleFeeds({ store, caller }: Call): FeedStatus[] {
   return all.filter(({ prefix }) => caller.prefixes?.some((each) => prefix.startsWith(each)) ?? true);
 }
 
+/** Returns a check that a session repeats, because its token may expire or be revoked after this request. */
 export function tokenRefusalOf({ store, caller: { token } }: Call): TokenRefusal {
   const isRevoked = runningNodeOf(store)?.isRevoked;
   return () => (token && isRevoked ? refusalOf(token, { isRevoked, nowMs: Date.now() }) : undefined);

@@ -56,6 +56,7 @@ export async function leafSpaceOf(name: string | undefined, storage: Storage): P
     signInChanged: () => leaf.signInChanged(),
     attachTo: (space) => {
       space.attach({ status: () => ({ space: leaf.status }) });
+      // A store without the space's name is a new copy, so this must read the key before the next line stores it.
       space.attach(hasSynced(space, storage.get(LEAF_SPACE_KEY) === undefined, () => leaf.rights.isLost));
       space.node.keep(LEAF_SPACE_KEY, encodeUtf8(name));
     },
@@ -80,6 +81,10 @@ function tallying(space: LocalSpace): Feature {
   return { status, moved };
 }
 
+/**
+ * Throws `SpaceMismatch` unless the store may be opened as `wanted`, which is undefined for the default space. A store
+ * with neither a space name nor an identity is new, and may become any space. `attachTo` stores the name later.
+ */
 function bind(storage: Storage, wanted: string | undefined): void {
   const saved = storage.get(LEAF_SPACE_KEY);
   const space = saved && decodeUtf8(saved);

@@ -22,7 +22,10 @@ import {
 /** A leaf of an earlier release gets notices for this many records of a batch. */
 export const BATCH_NOTICES_MAX = 20;
 
-/** Stands for a notice that cannot be read. Its `user` tells it from a summary. */
+/**
+ * Stands for a notice that cannot be read. It has a `user`, because a member treats a part without one as a summary of
+ * dropped batches, which does not count towards the limit on notices (rules/notices.ts).
+ */
 const CORRUPT: StoredNotice = {
   ...{ key: '', fields: [], type: 'register', isTooLarge: true, user: '' },
   ...{ reason: 'The notice of a refused write is corrupt.', atMs: 0, batchSize: 1 },
@@ -61,6 +64,8 @@ export function refusedAt(engine: Engine, path: Path): RefusedBatch | null {
   const notice = notices.find((each) => each !== CORRUPT) ?? CORRUPT;
   if (paths === null) return batchOfOne(idAt(path), notice);
   const bytes = concat(notices.map(({ part }) => part ?? NO_BYTES));
+  // A corrupt part adds no bytes, so the checksum fails. Every part also describes the batch's first record, so any
+  // intact part can still say what was refused.
   return crc32(bytes) === crcAt(path) ? decodeBatch(bytes) : outlineOf(path, notice);
 }
 

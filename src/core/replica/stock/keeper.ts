@@ -7,6 +7,9 @@
  *
  * Only a member has the parts in `MemberStocks`. Its role (role.ts) creates them, so that a web page does not load them.
  *
+ * A stock is identified by `map`, the path of the map that stores it. A *line* is one counter of its ledger, such as
+ * "what A has given to B" (crdts/stocks/stock-path.ts). There, A is the line's `writer`, and B is its `other`.
+ *
  * The keeper itself decides when all stocks must be reviewed, and when a stock is *fenced*.
  *
  * ⚑ stock-fence: a replica spends nothing while it may lack lines that it has written itself. Suppose that a leaf is

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
 const MARKER_FILE = 'closed';
-/** File system timestamps may take up to 10 ms to advance. */
+/** File system timestamps may take up to 10 ms to advance, and the tries are at least 1 ms apart. */
 const TRIES_MAX = 20;
 
 /** Writes the marker file. Errors are ignored: without the marker, the next start simply checks the file first. */
@@ -24,7 +24,8 @@ export async function noteLeft(dir: string, dataPath: string): Promise<void> {
     const left = await stat(dataPath, { bigint: true });
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       await writeFile(note, textOf(left), { mode: 0o664 });
-      // Any later change must get a different ctime from the recorded one.
+      // A write to the data file within the same tick of the file system's clock would keep the recorded ctime, and go
+      // unnoticed. The marker's own ctime shows whether that tick is over. If it never does, the marker is removed.
       if ((await stat(note, { bigint: true })).ctimeNs > left.ctimeNs) return;
       await pause(1);
     }
