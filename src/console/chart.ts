@@ -19,17 +19,16 @@ export interface ChartProps {
   /** Coloured `--series-1` to `--series-6`, in order. */
   readonly series: readonly Series[];
   readonly format?: (value: number) => string;
-  /** In pixels. Default: 160. */
-  readonly height?: number;
-  /** A sparkline, without axes and legend. */
-  readonly isSparkline?: boolean;
 }
+
+/** In pixels. */
+const HEIGHT = 160;
 
 /** Reads a CSS variable. uPlot gets colours as functions that call this, so a redraw picks up a new colour scheme. */
 const token = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
 export function Chart(props: ChartProps): VNode {
-  const { label, times, series, format = formatCount, height = 160, isSparkline = false } = props;
+  const { label, times, series, format = formatCount } = props;
   const host = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
   // The plot outlives a render, so it reads `format` through a ref. A new function then needs no new plot.
@@ -41,10 +40,10 @@ export function Chart(props: ChartProps): VNode {
   // and reach it through the next effect.
   useEffect(() => {
     const element = host.current as HTMLDivElement;
-    const options = optionsOf(series, (value) => formatter.current(value), isSparkline);
-    const made = new uPlot({ ...options, width: element.clientWidth, height }, data, element);
+    const options = optionsOf(series, (value) => formatter.current(value));
+    const made = new uPlot({ ...options, width: element.clientWidth, height: HEIGHT }, data, element);
     plot.current = made;
-    const resizes = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height }));
+    const resizes = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
     resizes.observe(element);
     const scheme = matchMedia('(prefers-color-scheme: dark)');
     scheme.onchange = () => made.redraw(true, true);
@@ -53,20 +52,19 @@ export function Chart(props: ChartProps): VNode {
       resizes.disconnect();
       made.destroy();
     };
-  }, [JSON.stringify(series.map((each) => each.label)), height, isSparkline]);
+  }, [JSON.stringify(series.map((each) => each.label))]);
   useEffect(() => plot.current?.setData(data));
 
-  return html`<div class="chart" role=${isSparkline ? 'img' : 'group'} aria-label=${label} ref=${host} />`;
+  return html`<div class="chart" role="group" aria-label=${label} ref=${host} />`;
 }
 
-function optionsOf(series: readonly Series[], format: (value: number) => string, isSparkline: boolean) {
-  const axis = { show: !isSparkline, stroke: () => token('--muted'), font: '11px system-ui', ticks: { show: false } };
+function optionsOf(series: readonly Series[], format: (value: number) => string) {
+  const axis = { stroke: () => token('--muted'), font: '11px system-ui', ticks: { show: false } };
   const clock = (ms: number): string => new Date(ms).toLocaleTimeString(undefined, { hourCycle: 'h23' });
   return {
     ms: 1,
-    padding: isSparkline ? [2, 0, 2, 0] : [10, 24, 0, 0],
-    legend: { show: !isSparkline },
-    cursor: { show: !isSparkline, y: false, drag: { x: false } },
+    padding: [10, 24, 0, 0],
+    cursor: { y: false, drag: { x: false } },
     scales: { y: { range: (_, __, max) => [0, max > 0 ? max * 1.1 : 1] } },
     axes: [
       { ...axis, size: 26, space: 90, grid: { show: false }, values: (_, ticks) => ticks.map(clock) },
