@@ -42,7 +42,7 @@ export interface LeafSpace {
 export async function leafSpaceOf(name: string | undefined, storage: Storage): Promise<LeafSpace | null> {
   try {
     if (name !== undefined) checkSpaceName(name);
-    bind(storage, name);
+    checkStoredSpace(storage, name);
   } catch (error) {
     await storage.close();
     throw error;
@@ -85,7 +85,7 @@ function tallying(space: LocalSpace): Feature {
  * Throws `SpaceMismatch` unless the store may be opened as `wanted`, which is undefined for the default space. A store
  * with neither a space name nor an identity is new, and may become any space. `attachTo` stores the name later.
  */
-function bind(storage: Storage, wanted: string | undefined): void {
+function checkStoredSpace(storage: Storage, wanted: string | undefined): void {
   const saved = storage.get(LEAF_SPACE_KEY);
   const space = saved && decodeUtf8(saved);
   if (space === wanted || (space === undefined && storage.get(IDENTITY_KEY) === undefined)) return;

@@ -17,8 +17,8 @@ const MARKER_FILE = 'closed';
 const TRIES_MAX = 20;
 
 /** Writes the marker file. Errors are ignored: without the marker, the next start simply checks the file first. */
-export async function noteLeft(dir: string, dataPath: string): Promise<void> {
-  if (isAsLeft(dir, dataPath)) return;
+export async function markCleanShutdown(dir: string, dataPath: string): Promise<void> {
+  if (wasShutDownCleanly(dir, dataPath)) return;
   const note = join(dir, MARKER_FILE);
   try {
     const left = await stat(dataPath, { bigint: true });
@@ -30,13 +30,14 @@ export async function noteLeft(dir: string, dataPath: string): Promise<void> {
       await pause(1);
     }
   } catch {}
-  await forgetLeft(dir);
+  await removeShutdownMarker(dir);
 }
 
-export const forgetLeft = (dir: string): Promise<void> => rm(join(dir, MARKER_FILE), { force: true }).catch(() => {});
+export const removeShutdownMarker = (dir: string): Promise<void> =>
+  rm(join(dir, MARKER_FILE), { force: true }).catch(() => {});
 
 /** Whether the file is unchanged since a clean shutdown. Always false if it is larger than `bytesMax`. */
-export function isAsLeft(dir: string, dataPath: string, bytesMax = Infinity): boolean {
+export function wasShutDownCleanly(dir: string, dataPath: string, bytesMax = Infinity): boolean {
   try {
     const found = statSync(dataPath, { bigint: true });
     return found.size <= bytesMax && readFileSync(join(dir, MARKER_FILE), 'utf8') === textOf(found);

@@ -18,7 +18,7 @@ import { chmod, mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
-import { noteLeft } from '../integrity/clean-shutdown.ts';
+import { markCleanShutdown } from '../integrity/clean-shutdown.ts';
 import type { Storage } from '../contract.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { removeCompaction, WORK_DIR } from './abandoned-work.ts';
@@ -88,7 +88,7 @@ export async function compactLmdb(
     await syncDirectory(dir);
     // Everything readable in the write-ahead log is in the copy.
     await new LogFilesOfDirectory(dir).remove();
-    await noteLeft(dir, data);
+    await markCleanShutdown(dir, data);
     return { bytesBefore, bytesAfter };
   } catch (cause) {
     if (cause === signal?.reason) throw cause;

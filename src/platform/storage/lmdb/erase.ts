@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { syncDirectory } from '../fsync.ts';
 import { removePath } from '../held-files.ts';
-import { forgetLeft } from '../integrity/clean-shutdown.ts';
+import { removeShutdownMarker } from '../integrity/clean-shutdown.ts';
 import { storageFailed } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { removeCompaction } from './abandoned-work.ts';
@@ -43,7 +43,7 @@ async function eraseAll(dir: string): Promise<void> {
   // The data file goes before its log: without it, the directory opens as a new store.
   for (const name of [DATA_FILE, LOCK_FILE]) await removePath(join(dir, name));
   await new LogFilesOfDirectory(dir).remove();
-  await forgetLeft(dir);
+  await removeShutdownMarker(dir);
   await syncDirectory(dir);
   if (isMarked) {
     for (const space of spaces) await removePath(space);

@@ -26,7 +26,7 @@ import { join } from 'node:path';
 import type { Durability, Storage } from '../contract.ts';
 import { DiskRoom } from '../disk-room.ts';
 import { syncStoreDirectory } from '../fsync.ts';
-import { forgetLeft, noteLeft } from '../integrity/clean-shutdown.ts';
+import { markCleanShutdown, removeShutdownMarker } from '../integrity/clean-shutdown.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { corruptPageError } from '../storage-errors.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
@@ -106,7 +106,7 @@ async function openLogged(
     room: options.waitsForRoom === true ? new DiskRoom(dir) : undefined,
     pace: platform.logPace,
     afterClose: async (isWhole) => {
-      await (isWhole ? noteLeft(dir, join(dir, DATA_FILE)) : forgetLeft(dir));
+      await (isWhole ? markCleanShutdown(dir, join(dir, DATA_FILE)) : removeShutdownMarker(dir));
       await lock.release();
     },
   });

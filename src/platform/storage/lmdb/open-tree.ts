@@ -10,7 +10,7 @@ import type { RootDatabaseOptionsWithPath } from 'lmdb';
 import { copyOf } from '../../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { PageLookahead } from '../integrity/checked-reads.ts';
-import { isAsLeft } from '../integrity/clean-shutdown.ts';
+import { wasShutDownCleanly } from '../integrity/clean-shutdown.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { isSound, isSoundWhileWritten } from '../integrity/soundness.ts';
@@ -65,7 +65,7 @@ export async function openTree(
     // ⚑ reader-seen: if the writer reuses pages under an unregistered reader, LMDB may return garbage or crash this
     // process.
     if (isUnseen && (await isLocked(dir, platform.os))) throw readerUnseen(dir);
-    if (lock?.isAfterCrash === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
+    if (lock?.isAfterCrash === false && wasShutDownCleanly(dir, dataPath, platform.checkedFirstBytes)) {
       ahead = new PageLookahead(dataPath, RECORDS);
       if (ahead.isDamaged) throw corruptPageError(dir);
     } else if (await isCorrupt(dir, dataPath, lock, platform)) {

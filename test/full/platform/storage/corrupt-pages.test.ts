@@ -6,7 +6,7 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, wr
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
-import { noteLeft } from '../../../../src/platform/storage/integrity/clean-shutdown.ts';
+import { markCleanShutdown } from '../../../../src/platform/storage/integrity/clean-shutdown.ts';
 import { compactLmdb } from '../../../../src/platform/storage/lmdb/compact.ts';
 import type { Storage } from '../../../../src/platform/storage/contract.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
@@ -158,7 +158,7 @@ describe('a corrupt page', () => {
       const damaged = Buffer.from(whole).fill(page % 2 === 0 ? 0xff : 0, page * PAGE_BYTES, (page + 1) * PAGE_BYTES);
       writeFileSync(data, damaged);
       // As if the disk had done it, and no program.
-      await noteLeft(dir, data);
+      await markCleanShutdown(dir, data);
       const looked = await lookInto(dir);
 
       const opened = await openLmdb({ dir }).catch(codeOf);
