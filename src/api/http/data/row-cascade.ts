@@ -6,7 +6,7 @@
  * it may read but not write.
  */
 import { overLimit } from '../../../../crdts/errors/error.ts';
-import { removeUnder } from '../../../../crdts/handles/host.ts';
+import { type Host, removeUnder } from '../../../../crdts/handles/host.ts';
 import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { ID, ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { removeRecord, writeTombstone } from '../../../../crdts/types/register.ts';
@@ -90,9 +90,14 @@ export function writeCascade(host: RowHost, { deleted, cleared }: Cascade): void
     const { documents, files } = belongingsOf(row);
     // In a row that is gone already, documents, files and edits stay until their devices have got them back.
     for (const prefix of exists(host, key) ? [...files, ...documents] : []) removeUnder(host, prefix);
-    if (unclaimedIn(host, mapOf(key)).length > 0) host.write([writeTombstone(mapOf(key) + ID_SUFFIX)]);
-    else removeUnder(host, mapOf(key));
+    deleteMap(host, key);
   }
+}
+
+/** If the map is a row that is gone already, its edits stay until their devices have got them back. */
+export function deleteMap<Written>(host: Host<Written>, key: string): Written {
+  const map = mapOf(key);
+  return unclaimedIn(host, map).length > 0 ? host.write([writeTombstone(map + ID_SUFFIX)]) : removeUnder(host, map);
 }
 
 /** Returns the paths under which a row has its documents and its files. */

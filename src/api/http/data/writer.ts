@@ -32,7 +32,7 @@ import { catalogForWrites } from './catalog.ts';
 import { ColumnTypes } from './column-types.ts';
 import type { AskedType } from './kinds.ts';
 import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
-import { cascadeOf, writeCascade } from './row-cascade.ts';
+import { cascadeOf, deleteMap, writeCascade } from './row-cascade.ts';
 import { CheckedRow, checkRows } from './row-check.ts';
 import { RowRelations } from './row-relations.ts';
 import { type Dependents, isMarked, purgeRow, restoreRow, takenIdIssue, trashRow } from './row-trash.ts';
@@ -230,7 +230,9 @@ export class Writer {
     const row = fields.length === 1 && (type ?? 'register') === 'register' ? this.#rowAt(key) : undefined;
     if (row?.exists || row?.registers.has(fields[0]!)) row.registers.set(fields[0]!, undefined);
     const place = placeAt(this.places, stored);
-    return () => ({ place, type, written: remove(place, type) });
+    // This is how a client's collection deletes a row.
+    const isWholeMap = fields.length === 0 && type === 'map';
+    return () => ({ place, type, written: isWholeMap ? deleteMap(this.host, key) : remove(place, type) });
   }
 
   /** What a row stores under a field's name in the app, such as the value of an earlier version, is removed first. */

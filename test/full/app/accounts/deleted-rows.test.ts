@@ -226,7 +226,7 @@ describe.each(['a member', 'Node', 'a follower tab', 'HTTP'])('before its writer
     return { ann, rows, openOnline };
   }
 
-  test.skipIf(place === 'HTTP')('a second delete leaves the edit to be handed back', async () => {
+  test('a second delete leaves the edit to be handed back', async () => {
     const { ann, rows, openOnline } = await hideEdit();
     await rows.delete('a');
     await ann.synced();
