@@ -8,6 +8,7 @@
 import { type Actor, type Dot, formatActor } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Totals } from '../../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
@@ -53,8 +54,12 @@ export const isSameDot = (a: Dot, b: Dot | null): boolean => a.actor === b?.acto
 const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.`;
 
 /** Returns what the dot is a reissue of, if it is one. Throws `RecordDamaged`. */
-export const reissueAt = (engine: Engine, { actor, n }: Dot): Reissue | undefined =>
-  registerValue(engine.read(REISSUES + nameOf(actor, n)).entries, 0) as Reissue | undefined;
+export const reissueAt = (engine: Engine, dot: Dot): Reissue | undefined =>
+  reissueIn((path) => engine.read(path).entries, dot);
+
+/** Like `reissueAt`, for any reader of records. */
+export const reissueIn = (read: (path: Path) => readonly Entry[], { actor, n }: Dot): Reissue | undefined =>
+  registerValue(read(REISSUES + nameOf(actor, n)), 0) as Reissue | undefined;
 
 export const hasReissues = (engine: Engine): boolean => engine.hasRecords(REISSUES, endOfPrefix(REISSUES));
 

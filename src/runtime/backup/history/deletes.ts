@@ -336,6 +336,6 @@ async function keysOf(records: Snapshot['records'], { withParts }: Search): Prom
 
 /** Whether the key has lost all its records or, `withParts`, any. */
 export function isLost(key: Traced, read: (path: Path) => readonly Entry[], withParts: boolean): boolean {
-  const isGone = ([path, before]: PathRecord): boolean => !survives(path, before, read(path));
+  const isGone = ([path, before]: PathRecord): boolean => !survives(path, before, read);
   return withParts ? key.some(isGone) : key.every(isGone);
 }

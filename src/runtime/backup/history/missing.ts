@@ -22,7 +22,10 @@ import { type Span, spansOf } from '../../../../crdts/types/counter-undo.ts';
 import { registerValue, rivals } from '../../../../crdts/types/register.ts';
 import { turnOff } from '../../../../crdts/types/toggle.ts';
 import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
+import { reissueIn } from '../../../core/replica/rules/notes.ts';
 import type { RecordReader } from '../../files/stored-contents.ts';
+
+type Read = RecordReader['entries'];
 
 /** Reads whole records, and hides what a large delete has yet to remove. Use it within one turn. */
 export function recordsOf(
@@ -40,7 +43,7 @@ export function recordsOf(
 export const idPathOf = (key: Path): Path => key + TYPE_BYTES.map + ID_SUFFIX;
 
 /** `leftover` is what a write has left of a row that was deleted, or what a purge has. */
-export function kindOf(key: Path, read: RecordReader['entries']): 'row' | 'leftover' | 'plain' {
+export function kindOf(key: Path, read: Read): 'row' | 'leftover' | 'plain' {
   const id = registerValue(read(idPathOf(key)), 0);
   if (typeof id === 'string' && nameAt(key, 0).endsWith(`/${id}`)) return 'row';
   const remains = REMAINS_SUFFIXES.map((suffix) => key + TYPE_BYTES.map + suffix);
@@ -60,11 +63,12 @@ function purgeEndOf(path: Path, live: RecordReader): Edit[] {
 }
 
 /** Whether a record had data and still has. A counter must still have some of the same additions. */
-export function survives(path: Path, before: readonly Entry[], now: readonly Entry[]): boolean {
+export function survives(path: Path, before: readonly Entry[], read: Read): boolean {
+  const now = read(path);
   if (!isPresent(path, before, 0) || !isPresent(path, now, 0)) return false;
   if (before === now || typeOf(path) !== 'counter') return true;
   const { counted } = spansOf(before);
-  return counted.length === 0 || counted.some(holderOf(now));
+  return counted.length === 0 || counted.some(holderOf(now, read));
 }
 
 /** Whether the counter or stock that `before` belongs to has begun again, so that restoring it adds two amounts. */
@@ -72,8 +76,7 @@ export function hasBegunAgain(path: Path, before: readonly Entry[], live: Record
   const stock = stockRecordAt(path);
   if (stock !== null) return new Ledger(live, stock.map).amount > 0n;
   if (typeOf(path) !== 'counter') return false;
-  const now = live.entries(path);
-  return spansOf(now).counted.length > 0 && !survives(path, before, now);
+  return spansOf(live.entries(path)).counted.length > 0 && !survives(path, before, (each) => live.entries(each));
 }
 
 /** Whether the record is the flag of a stock that exists in `live`. */
@@ -92,7 +95,7 @@ export function wasDeleted(path: Path, backup: RecordReader, live: RecordReader)
   if (isRetyped(live, path)) return false;
   if (kindOf(key, (each) => backup.entries(each)) === 'row') return !hasData(live, idPathOf(key));
   for (const [each, now] of live.scan(key, endOfPrefix(key)))
-    if (isPresent(each, now, 0) && survives(each, backup.entries(each), now)) return false;
+    if (isPresent(each, now, 0) && survives(each, backup.entries(each), (at) => live.entries(at))) return false;
   return true;
 }
 
@@ -109,7 +112,7 @@ export function hasData(records: RecordReader, prefix: Path): boolean {
 export function editsFor(path: Path, before: readonly Entry[], live: RecordReader, isMissing: boolean): Edit[] {
   const now = live.entries(path);
   const type = typeOf(path);
-  if (type === 'counter') return counterEdits(path, before, now);
+  if (type === 'counter') return counterEdits(path, before, (each) => live.entries(each));
   const document = documentOf(path);
   if (document !== null) {
     if (!isMissing && hasData(live, markerPath(document, 'root'))) return [];
@@ -126,18 +129,33 @@ export function editsFor(path: Path, before: readonly Entry[], live: RecordReade
   return [...edits, ...purgeEndOf(path, live)];
 }
 
-function counterEdits(path: Path, before: readonly Entry[], now: readonly Entry[]): Edit[] {
+function counterEdits(path: Path, before: readonly Entry[], read: Read): Edit[] {
+  const now = read(path);
   const { counted, cancelled } = spansOf(before);
   if (counted.length === 0) return isPresent(path, now, 0) ? [] : restoreCounter(path, before);
-  const isHeld = holderOf(now);
+  const isHeld = holderOf(now, read);
   return restoreSpans(path, { counted: counted.filter((span) => !isHeld(span)), cancelled });
 }
 
 /** Returns a function that tells whether the counter has all additions of a span. */
-function holderOf(counter: readonly Entry[]): (span: Span) => boolean {
+function holderOf(counter: readonly Entry[], read: Read): (span: Span) => boolean {
   const totalOf = ([actor, begin, total]: Span): string => `${actor} ${begin} ${total}`;
   const byTotal = new Map<string, Span[]>();
-  for (const span of spansOf(counter).counted)
+  for (const span of spansOf(counter).counted.flatMap((each) => [each, ...originalOf(each, read)]))
     byTotal.set(totalOf(span), [...(byTotal.get(totalOf(span)) ?? []), span]);
   return (span) => byTotal.get(totalOf(span))?.some(([, , , from, to]) => from <= span[3] && span[4] <= to) === true;
+}
+
+/**
+ * If rules refuse a reset, a member adds the amount again in a chain of its own (src/core/replica/rules/counters.ts).
+ * Returns the additions that a span of such a chain stands for, or none for any other span.
+ */
+function originalOf([actor, begin, total, from, to]: Span, read: Read): Span[] {
+  const side = (['plus', 'minus'] as const)[total];
+  const reissue = reissueIn(read, { actor, n: begin });
+  if (side === undefined || !reissue?.stretch) return [];
+  const { original, stretch } = reissue;
+  const start = stretch.from[side];
+  // The member may have made further additions in that chain.
+  return [[original.actor, original.n, total, start + from, Math.min(start + to, stretch.to[side])]];
 }

@@ -7,6 +7,7 @@ import { collection, counter, defineCollection, stock } from '../../../../src/ap
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { generateKey, type Space, type Store } from '../../../../src/index.ts';
 import { Node } from '../../../../src/runtime/node/node.ts';
+import { openLeaf } from '../../../support/files.ts';
 import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -205,6 +206,28 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
     const unknown = remote.request('GET', '/v1/keys/a', { query: { backup: '0'.repeat(32) } });
     await expect(unknown).rejects.toMatchObject({ code: 'NotFound' });
   });
+});
+
+test('a counter whose reset was refused is not missing, until it is deleted', async () => {
+  const store = await openMember({ ...backedUp(), validate: () => 'Only the server writes.' });
+  const { take, undelete } = operatorOf(store);
+  const counters = [store.counter('p/views'), store.map('p/tea').field('views').counter()];
+  await store.map('p/tea').set('name', 'Tea');
+  for (const each of counters) await each.add(10);
+  const first = await take();
+  for (const each of counters) await each.add(-3);
+  const leaf = await openLeaf(`ws://127.0.0.1:${store.port}`);
+  await deleteAll(leaf, 'p/');
+  await leaf.synced();
+  await take();
+  for (const more of [{}, { parts: true }, { parts: true, backup: first.id }])
+    expect(await undelete('p/', more)).toMatchObject({ restored: { count: 0 }, kept: { count: 0 } });
+  expect(counters.map((each) => each.get())).toEqual([7, 7]);
+
+  await deleteAll(store, 'p/');
+  expect((await undelete('p/')).restored.keys).toEqual(['p/tea', 'p/views']);
+  expect((await undelete('p/', { parts: true, backup: first.id })).restored.count).toBe(0);
+  expect(counters.map((each) => each.get())).toEqual([7, 7]);
 });
 
 test('the delete is found in an older chain', async () => {
