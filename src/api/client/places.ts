@@ -126,7 +126,7 @@ function read<Answer extends object>(
   });
 }
 
-async function write<Answer extends Written>(
+export async function write<Answer extends Written>(
   requests: Requests,
   { key, fields }: Address,
   method: string,

@@ -10,7 +10,7 @@ import { insertOnAnyRelease } from './earlier-rows.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
-import { keySegment, type DeleteOptions, type ReadOptions, RemotePlace, type WriteOptions } from './places.ts';
+import { keySegment, type DeleteOptions, type ReadOptions, RemotePlace, write, type WriteOptions } from './places.ts';
 import { itemsOf, type Requests } from './requests.ts';
 
 export interface ListedRow {
@@ -187,8 +187,15 @@ export class RemoteRows {
     return this.#write('update', key, edits, options);
   }
 
-  /** Deletes a row with all its fields. */
-  delete(key: string, options?: DeleteOptions): Promise<Written> {
+  /** Deletes a row with all its fields. If it is gone already, the edits that a device has yet to get back stay. */
+  async delete(key: string, options?: DeleteOptions): Promise<Written> {
+    try {
+      if (!options?.cascade)
+        return await write(this.#requests, { key, fields: [] }, 'DELETE', options, { type: 'map', row: true });
+    } catch (error) {
+      // A node of an earlier release refuses the parameter.
+      if (!hasCode(error, ['InvalidRequest'])) throw error;
+    }
     return new RemotePlace(this.#requests, key).map().clear(options);
   }
 

@@ -67,7 +67,7 @@ export function stepOf(operation: Body, { caller }: Pick<Call, 'caller'>): Step 
   const address = { key, fields };
   if (type === 'row') {
     if (fields.length > 0) throw invalidRequest("A row takes 'edits', not 'fields'.");
-    return body['op'] === 'delete' ? stepOf({ key, type: 'map', ...body }, { caller }) : rowStep(key, body, caller);
+    return rowStep(key, body, caller);
   }
   switch (body['op']) {
     case 'set': {
@@ -109,6 +109,11 @@ type Operation = Body & {
 
 function rowStep(key: string, body: Body, caller: Call['caller']): Step {
   const { op } = body;
+  if (op === 'delete') {
+    checkFields(body, ['op', 'cascade']);
+    const plan = body['cascade'] === true ? 'cascade' : 'removeRow';
+    return { isBlind: () => false, apply: (writer) => writer[plan]({ key, fields: [] }, 'map')() };
+  }
   if (op === 'trash' || op === 'restore' || op === 'purge') {
     checkFields(body, op === 'purge' ? ['op', 'dependents'] : ['op']);
     splitRowKey(key);

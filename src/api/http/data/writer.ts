@@ -230,9 +230,16 @@ export class Writer {
     const row = fields.length === 1 && (type ?? 'register') === 'register' ? this.#rowAt(key) : undefined;
     if (row?.exists || row?.registers.has(fields[0]!)) row.registers.set(fields[0]!, undefined);
     const place = placeAt(this.places, stored);
-    // This is how a client's collection deletes a row.
-    const isWholeMap = fields.length === 0 && type === 'map';
-    return () => ({ place, type, written: isWholeMap ? deleteMap(this.host, key) : remove(place, type) });
+    return () => ({ place, type, written: remove(place, type) });
+  }
+
+  /** Deletes a map as a collection deletes a row without dependents. Throws `InvalidRequest`. */
+  removeRow({ key, fields }: Address, type: AskedType | undefined): () => Change {
+    if (fields.length > 0 || (type ?? 'map') !== 'map')
+      throw invalidRequest("'row' deletes a whole row. Omit the field and the type.");
+    this.#rows.delete(key);
+    const place = this.places.key(key);
+    return () => ({ place, type, written: deleteMap(this.host, key) });
   }
 
   /** What a row stores under a field's name in the app, such as the value of an earlier version, is removed first. */

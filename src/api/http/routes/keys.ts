@@ -314,6 +314,10 @@ export const KEY_ROUTES: readonly Route[] = [
         description:
           'For a row: also delete its children, documents and files, and clear the references to it. With a trash: move it there.',
       },
+      row: {
+        schema: BOOLEAN,
+        description: 'For a row that is gone already: keep the edits that a device has yet to get back.',
+      },
     },
     codes: WRITE_CODES,
     handle: (call) => change(call, planDelete),
@@ -560,7 +564,8 @@ function planOperation(writer: Writer, call: Call): () => Change {
 
 function planDelete(writer: Writer, call: Call): () => Change {
   const type = call.query.text<AskedType>('type');
-  return call.query.flag('cascade') ? writer.cascade(addressOf(call), type) : writer.remove(addressOf(call), type);
+  if (call.query.flag('cascade')) return writer.cascade(addressOf(call), type);
+  return call.query.flag('row') ? writer.removeRow(addressOf(call), type) : writer.remove(addressOf(call), type);
 }
 
 function watch({ store, query, headers, signal }: Call): Answer {

@@ -223,7 +223,7 @@ describe.each(['a member', 'Node', 'a follower tab', 'HTTP'])('before its writer
     await until(() => ann.map('tasks/a').get('title') === EDIT.title);
     const client = new Client(`http://127.0.0.1:${hub.port}`, { token: issueToken(key, { user: 'cat', write: [''] }) });
     const rows = place === 'HTTP' ? collection(client, tasks) : rowsOf(place === 'a member' ? hub : ann);
-    return { ann, rows, openOnline };
+    return { hub, ann, client, rows, openOnline };
   }
 
   test('a second delete leaves the edit to be handed back', async () => {
@@ -233,6 +233,15 @@ describe.each(['a member', 'Node', 'a follower tab', 'HTTP'])('before its writer
     const bob = await openOnline();
     await expect.poll(() => listedOn(bob)).toEqual([{ ...EDIT, project: 'roof' }]);
   });
+
+  if (place === 'HTTP')
+    test('so does a delete in a batch, but not one of the map', async () => {
+      const { hub, client } = await hideEdit();
+      await client.batch([collection(client, tasks).toDelete('a')]);
+      expect(hub.map('tasks/a').get('title')).toBe(EDIT.title);
+      await client.map('tasks/a').clear();
+      expect(isCleared(hub)).toBe(true);
+    });
 
   test('an insert of the id is concurrent with the edit', async () => {
     const { ann, rows, openOnline } = await hideEdit();
