@@ -32,6 +32,12 @@ export class StockImport {
     this.#newStocks = withoutQuorum === true ? 'alone' : undefined;
   }
 
+  /** As `send`, for a dry run. It needs no quorum, and adds nothing to the counts. */
+  check<Answer>(post: (fields: object) => Promise<Answer>): Promise<Answer> {
+    const fields = { restartsStocks: this.#restartsStocks };
+    return post(fields).catch((error: unknown) => Promise.reject(withRestartHint(error)));
+  }
+
   /** `post` sends one request with these further fields. Once a quorum has failed, all but the amounts of stocks is imported. */
   async send<Answer extends object>(post: (fields: object) => Promise<Answer>): Promise<Answer> {
     const attempt = (): Promise<Answer> =>

@@ -144,11 +144,11 @@ class RowUpload {
     this.#post = (rows, isDryRun) => {
       const body = { isDryRun, empty, otherIds: parents.of(rows), lastPosition: this.#lastPosition };
       const post = (fields: object): Promise<ImportAnswer> => postRows(source, name, rows, { ...body, ...fields });
-      return isDryRun ? post({}) : stocks.send(post);
+      return isDryRun ? stocks.check(post) : stocks.send(post);
     };
   }
 
-  /** Throws `InvalidRow`, with a line for each problem. */
+  /** Throws `InvalidRow`, with a line for each problem, or `ShareUnreachable`. */
   async check(): Promise<ImportCounts> {
     const counts = noCounts();
     const problems: string[] = [];

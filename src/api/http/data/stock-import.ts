@@ -69,7 +69,7 @@ export async function importingStocks(
   const work = async (): Promise<object> => {
     const host = batchingHostOf(store);
     const skipped = new Set(newStocks === 'skip' ? absent() : []);
-    if (newStocks !== 'skip' && body['restartsStocks'] !== true) refuseRestarts(call, host, stocks);
+    refuseRestarts(call, host, stocks);
     const isStrict = (stock: StockHandle<unknown>): boolean => stock.exists && !stock.allowsShortfall;
     const loosening = body['allowsShortfall'] === true ? stocks : [];
     const loosenedStocks = loosening.filter((item) => isStrict(new StockHandle(host, mapOf(item)))).length;
@@ -98,8 +98,9 @@ export async function importingStocks(
   return result;
 }
 
-/** Throws `ShareUnreachable` if a device has a share of one of these stocks, and that stock is deleted. */
-function refuseRestarts({ context }: Call, host: Host<unknown>, items: readonly ExportedItem[]): void {
+/** Throws `ShareUnreachable` if the request would restart a deleted stock of which a device has a share, and may not. */
+export function refuseRestarts({ context, body }: Call, host: Host<unknown>, items: readonly ExportedItem[]): void {
+  if (body['newStocks'] === 'skip' || body['restartsStocks'] === true) return;
   let replicas: ReadonlySet<string> | undefined;
   const isDevice = (holder: string): boolean => {
     if (replicas === undefined) {

@@ -241,3 +241,22 @@ test('an import does not start a deleted stock again while a device has a share,
   const again = await hearsay(...imports);
   expect([again.code, [...store.keys()]], again.err).toEqual([0, ['pot', 'products/a']]);
 });
+
+test('import --collection refuses a deleted stock with a device share before the first write', async () => {
+  const store = await openMember({ validate: schemaRule(defineCollection('products', { left: stock() })) });
+  const device = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
+  const hearsay = commandOn(store);
+  await store.map('products/green').field('left').stock().add(10);
+  await device.synced();
+  await device.map('products/green').field('left').stock().reserve(5);
+  await hearsay('del products/green');
+  // The file takes several requests.
+  const file = `id,left\n${Array.from({ length: 500 }, (_, at) => `r${at},\n`).join('')}green,30\n`;
+  const load = (flags: string) => hearsay(`import - --format csv --collection products${flags}`, file);
+  for (const flags of [' --dry-run', ''])
+    expect(await load(flags)).toMatchObject({ code: 1, err: expect.stringMatching(/green.*add --restart-stocks/s) });
+  expect((await load(' --dry-run --restart-stocks')).err).toContain('501 new');
+  expect([...store.keys()]).toEqual([]);
+  expect((await load(' --restart-stocks')).err).toContain('501 new');
+  expect(leftOn(store, 'green')).toBe(30);
+});

@@ -21,7 +21,7 @@ import { checkKey } from '../../server/callers.ts';
 import { catalogOf } from '../catalog.ts';
 import { signatureOf } from '../row-lookups.ts';
 import { prepareUniques, RowRelations } from '../row-relations.ts';
-import { importingStocks } from '../stock-import.ts';
+import { importingStocks, refuseRestarts } from '../stock-import.ts';
 import { batchingHostOf } from '../store-host.ts';
 import { allColumns, collectionNamed } from './columns.ts';
 import { type EmptyCells, type GivenRow, RowPlan } from './row-plan.ts';
@@ -152,8 +152,10 @@ async function endOfOrder({ call: { store, body, signal }, collection }: Request
 
 async function checkRows(request: Request): Promise<ImportAnswer> {
   const { call, collection, rows } = request;
-  await prepareUniques(batchingHostOf(call.store), collection);
+  const host = batchingHostOf(call.store);
+  await prepareUniques(host, collection);
   const plans = plansOf(request);
+  refuseRestarts(call, host, [...stocksIn(request).keys()]);
   const reports = plans
     .map((plan, at) => ({
       id: plan.id,
