@@ -219,3 +219,14 @@ test.each(['rules', 'a push'])('with %s, a backfill does not refill what an impo
   if (hasRules) await backfill(store, definition, { cents: () => 9 });
   expect([jobs.get('a'), jobs.problems.get()]).toEqual([{ id: 'a', rank: 3, mail: '', cents: 500 }, []]);
 });
+
+test('an empty stock cell leaves the stock unchanged, and the command suggests no flag', async () => {
+  const { jobs, load } = await member();
+  await jobs.insert({ id: 'a', title: 'A', left: 10 });
+  for (const flags of [[], ['--empty', 'clear'], ['--empty', 'clear', '--stocktake']]) {
+    const { err } = await load('id,left\na,\n', ...flags);
+    expect(err).toContain('0 changed, 1 unchanged');
+    expect(err).not.toContain('Left alone');
+  }
+  expect(jobs.get('a')?.left).toBe(10);
+});

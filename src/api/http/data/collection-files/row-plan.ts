@@ -104,14 +104,15 @@ export class RowPlan implements ProposedRow {
   }
 
   #planField(field: DescribedField, cells: GivenRow['cells'], empty: EmptyCells): void {
-    const { name } = field.description;
+    const { name, type } = field.description;
     if (!cells.has(name) && !cells.has(name + STORED_SUFFIX)) return;
     const shown = cells.get(name);
     const storedForm = hasTwoForms(field) ? cells.get(name + STORED_SUFFIX) : undefined;
     const before = this.stored.value(field);
     const isShown = (value: Value | undefined): boolean => isSameValue(field, value, shownValue(field, before));
     if (shown === undefined && storedForm === undefined) {
-      if (before === undefined || isShown(shownValue(field, undefined))) return;
+      // A stock cannot be cleared, and an empty cell is not a count of 0.
+      if (type === 'stock' || before === undefined || isShown(shownValue(field, undefined))) return;
       if (empty === 'clear') this.#change(field, before, clearedValue(field));
       else this.keptValues++;
       return;
