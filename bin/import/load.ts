@@ -79,10 +79,26 @@ export async function importTable(file: string, bytes: Buffer, options: LoadOpti
   note(`${rows}: ${count(written)} values written, ${count(unchanged)} unchanged`);
 }
 
+interface PreviewRow {
+  readonly key: string;
+  readonly value: Json;
+  /** The fields that `--empty clear` returns to their defaults. Omitted if there are none. */
+  readonly clears?: readonly string[];
+}
+
 /** Prints the result of `--dry-run`. */
-export async function preview(table: CheckedTable, summary: object, { json, prefix = '' }: LoadOptions): Promise<void> {
-  const first: { key: string; value: Json }[] = [];
-  for (const row of table.rows()) if (first.push({ key: prefix + row.key, value: shown(row) }) === ROWS_SHOWN) break;
+export async function preview(
+  table: CheckedTable,
+  summary: object,
+  { json, prefix = '' }: LoadOptions,
+  clearedIn?: (row: Row) => string[],
+): Promise<void> {
+  const first: PreviewRow[] = [];
+  for (const row of table.rows()) {
+    const clears = clearedIn?.(row) ?? [];
+    first.push({ key: prefix + row.key, value: shown(row), ...(clears.length > 0 && { clears }) });
+    if (first.length === ROWS_SHOWN) break;
+  }
   await (json ? printJson({ ...summary, first }) : printPreview(table, first));
 }
 
@@ -98,7 +114,7 @@ function shown({ cells }: Row): Json {
   return toJson(values.has(undefined) ? (values.get(undefined) as Value) : (Object.fromEntries(values) as Value));
 }
 
-async function printPreview(table: CheckedTable, first: readonly { key: string; value: Json }[]): Promise<void> {
+async function printPreview(table: CheckedTable, first: readonly PreviewRow[]): Promise<void> {
   const { format, delimiter, headerLine, keyColumn, columns } = table.detected;
   const facts = {
     format,
@@ -112,7 +128,9 @@ async function printPreview(table: CheckedTable, first: readonly { key: string; 
   for (const [name, fact] of Object.entries(facts))
     if (fact !== undefined) await print(harmless(`${name.padEnd(10)} ${fact}`));
   await print('');
-  for (const { key, value } of first)
-    await print(`${oneLine(key)}  ${cutLine(jsonText(value).slice(0, 4 * SHOWN_COLUMNS), SHOWN_COLUMNS)}`);
+  for (const { key, value, clears } of first) {
+    const cleared = clears === undefined ? '' : `  clears ${clears.map((name) => oneLine(name)).join(', ')}`;
+    await print(`${oneLine(key)}  ${cutLine(jsonText(value).slice(0, 4 * SHOWN_COLUMNS), SHOWN_COLUMNS)}${cleared}`);
+  }
   note('Dry run: nothing was written.');
 }

@@ -34,7 +34,7 @@ export class StockImport {
 
   /** As `send`, for a dry run. It needs no quorum, and adds nothing to the counts. */
   check<Answer>(post: (fields: object) => Promise<Answer>): Promise<Answer> {
-    const fields = { restartsStocks: this.#restartsStocks };
+    const fields = { isStocktake: this.#isStocktake, restartsStocks: this.#restartsStocks };
     return post(fields).catch((error: unknown) => Promise.reject(withRestartHint(error)));
   }
 

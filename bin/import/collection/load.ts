@@ -7,6 +7,7 @@ import {
   type ImportAnswer,
   type ImportCounts,
   noCounts,
+  STORED_SUFFIX,
 } from '../../../src/api/text/collection-file.ts';
 import { EXIT, Failure, failureOf, usageFailure } from '../../output/failure.ts';
 import { note, oneLine, printJson } from '../../output/output.ts';
@@ -17,7 +18,7 @@ import { decodeFile } from '../decode.ts';
 import { openInput, readAll } from '../input.ts';
 import { type CheckedTable, formatOf, type LoadOptions, preview } from '../load.ts';
 import { noteKeptStocks, StockImport } from '../stocks.ts';
-import { checkRows, count, listOf, quoted, type Row } from '../table.ts';
+import { type Cell, checkRows, count, listOf, quoted, type Row } from '../table.ts';
 import { collectionTable, type FileOptions, rawExport } from './file.ts';
 import { Parents } from './parents.ts';
 import { batchesOf, postRows } from './requests.ts';
@@ -60,8 +61,19 @@ export async function importCollection(file: string, name: string, options: Coll
   if (!json && !options.dryRun) stocks.report();
   else if (!json && !options.stocktake) noteKeptStocks(counts.keptStocks);
   if (!json) noteCounts(rowCount, counts);
-  if (options.dryRun) await preview(table, summary, { ...options, prefix: `${name}/` });
+  const clearedIn = (row: Row): string[] => (options.empty === 'clear' ? clearedFields(row, columns) : []);
+  if (options.dryRun) await preview(table, summary, { ...options, prefix: `${name}/` }, clearedIn);
   else if (json) await printJson(summary);
+}
+
+/** A field with two columns is cleared only if neither has a value. A stock is never cleared. */
+function clearedFields({ cells }: Row, columns: readonly FileColumn[]): string[] {
+  const fieldOf = ({ fields: [name = ''] = [] }: Cell): string =>
+    name.endsWith(STORED_SUFFIX) ? name.slice(0, -STORED_SUFFIX.length) : name;
+  const fields = new Set(cells.map(fieldOf));
+  for (const cell of cells) if (cell.value !== undefined) fields.delete(fieldOf(cell));
+  for (const { name, type } of columns) if (type === 'stock') fields.delete(name);
+  return [...fields];
 }
 
 async function columnsOf(source: Source, name: string): Promise<readonly FileColumn[]> {

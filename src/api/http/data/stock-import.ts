@@ -121,14 +121,21 @@ async function allowShortfalls(host: BatchingHost, items: readonly ExportedItem[
   await host.batch(() => items.map((item) => new StockHandle(host, mapOf(item)).allowShortfall()));
 }
 
+/** Returns the keys in which the request recounts a stock. Call it before the recount. */
+export function recountedKeys({ body }: Call, host: BatchingHost, items: readonly ExportedItem[]): Set<string> {
+  const isRecounting = body['isStocktake'] === true && body['newStocks'] !== 'skip';
+  return new Set(differingCounts(host, isRecounting ? items : []).map(({ key }) => key));
+}
+
 interface Count {
+  readonly key: string;
   readonly stock: StockHandle<unknown>;
   readonly amount: number;
 }
 
 const differingCounts = (host: BatchingHost, items: readonly ExportedItem[]): Count[] =>
   items
-    .map((item) => ({ stock: new StockHandle<unknown>(host, mapOf(item)), amount: Number(item.value) }))
+    .map((item) => ({ key: item.key, stock: new StockHandle<unknown>(host, mapOf(item)), amount: Number(item.value) }))
     .filter(({ stock, amount }) => stock.get() !== amount || stock.shortfall > 0);
 
 /** One that fails does not keep the others from being recounted. */

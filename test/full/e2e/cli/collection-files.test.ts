@@ -230,3 +230,25 @@ test('an empty stock cell leaves the stock unchanged, and the command suggests n
   }
   expect(jobs.get('a')?.left).toBe(10);
 });
+
+test('a dry run with --empty clear names the fields that it clears', async () => {
+  const { jobs, load } = await member();
+  await jobs.insert({ id: 'a', title: 'A', code: 'x', tags: ['red'], left: 10 });
+  const file = 'id,code,tags,left,cents,cents (stored)\na,,,,,7\n';
+  const flags = ['--dry-run', '--empty', 'clear'];
+  expect((await load(file, ...flags)).out).toContain('jobs/a  {"cents (stored)":7}  clears code, tags\n');
+  expect(JSON.parse((await load(file, ...flags, '--json')).out).first).toEqual([
+    { key: 'jobs/a', value: { 'cents (stored)': 7 }, clears: ['code', 'tags'] },
+  ]);
+  expect((await load(file, '--dry-run')).out).not.toContain('clears');
+});
+
+test('a row whose stock is recounted counts as changed', async () => {
+  const { jobs, load } = await member();
+  await load('id,title,left\na,A,10\nb,B,10\nc,C,10\n');
+  const file = 'id,title,left\na,A,8\nb,B,10\nc,Renamed,8\n';
+  expect((await load(file, '--dry-run')).err).toContain('0 new, 1 changed, 2 unchanged');
+  expect((await load(file, '--stocktake', '--dry-run')).err).toContain('0 new, 2 changed, 1 unchanged');
+  expect((await load(file, '--stocktake')).err).toMatch(/Recounted 2 stocks.*0 new, 2 changed, 1 unchanged/s);
+  expect(jobs.get('a')?.left).toBe(8);
+});

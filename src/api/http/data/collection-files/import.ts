@@ -21,7 +21,7 @@ import { checkKey } from '../../server/callers.ts';
 import { catalogOf } from '../catalog.ts';
 import { signatureOf } from '../row-lookups.ts';
 import { prepareUniques, RowRelations } from '../row-relations.ts';
-import { importingStocks, refuseRestarts } from '../stock-import.ts';
+import { importingStocks, recountedKeys, refuseRestarts } from '../stock-import.ts';
 import { batchingHostOf } from '../store-host.ts';
 import { allColumns, collectionNamed } from './columns.ts';
 import { type EmptyCells, type GivenRow, RowPlan } from './row-plan.ts';
@@ -105,10 +105,12 @@ function plansOf({ call: { store, body }, catalog, collection, rows }: Request):
   return plans;
 }
 
-function countsOf(plans: readonly RowPlan[]): ImportCounts {
+function countsOf(request: Request, plans: readonly RowPlan[]): ImportCounts {
+  const { call, collection } = request;
+  const recounted = recountedKeys(call, batchingHostOf(call.store), [...stocksIn(request).keys()]);
   const counts = noCounts();
-  for (const { outcome, keptStocks, keptValues } of plans) {
-    counts[outcome]++;
+  for (const { id, outcome, keptStocks, keptValues } of plans) {
+    counts[outcome === 'unchanged' && recounted.has(`${collection.name}/${id}`) ? 'updated' : outcome]++;
     counts.keptStocks += keptStocks;
     counts.keptValues += keptValues;
   }
@@ -131,7 +133,7 @@ async function writeRows(request: Request): Promise<ImportAnswer> {
       plan.write(host, isAppended ? lastPosition : undefined);
     }
   });
-  return { ...countsOf(plans), lastPosition };
+  return { ...countsOf(request, plans), lastPosition };
 }
 
 /** Returns '' if no row has a position. */
@@ -164,7 +166,7 @@ async function checkRows(request: Request): Promise<ImportAnswer> {
       claims: claimsOf(plan),
     }))
     .filter(({ issues, unshown, claims }) => issues.length + unshown.length + claims.length > 0);
-  return { ...countsOf(plans), columns: allColumns(collection), reports };
+  return { ...countsOf(request, plans), columns: allColumns(collection), reports };
 }
 
 function claimsOf(plan: RowPlan): RowReport['claims'] {
