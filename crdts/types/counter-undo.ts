@@ -43,7 +43,7 @@ export type Span = readonly [actor: Actor, begin: number, total: number, from: n
 const SIGNS = [1n, -1n, -1n, 1n];
 
 /** Added to the index of a total, it gives the index of that total's refused part. */
-const REFUSED_OFFSET = 2;
+export const REFUSED_OFFSET = 2;
 /** Added to the index of a total in a stored undo tombstone, it marks the span as cancelled. */
 const CANCELLED_OFFSET = 4;
 

@@ -18,7 +18,7 @@ import { ID_SUFFIX, PURGED_SUFFIX, REMAINS_SUFFIXES, TRASHED_SUFFIX } from '../.
 import { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
-import { type Span, spansOf } from '../../../../crdts/types/counter-undo.ts';
+import { REFUSED_OFFSET, type Span, spansOf } from '../../../../crdts/types/counter-undo.ts';
 import { registerValue, rivals } from '../../../../crdts/types/register.ts';
 import { turnOff } from '../../../../crdts/types/toggle.ts';
 import { PendingRemovals } from '../../../core/replica/data/pending-removals.ts';
@@ -68,7 +68,7 @@ export function survives(path: Path, before: readonly Entry[], read: Read): bool
   if (!isPresent(path, before, 0) || !isPresent(path, now, 0)) return false;
   if (before === now || typeOf(path) !== 'counter') return true;
   const { counted } = spansOf(before);
-  return counted.length === 0 || counted.some(holderOf(now, read));
+  return counted.length === 0 || counted.some(holderOf(additionsIn(now, read)));
 }
 
 /** Whether the counter or stock that `before` belongs to has begun again, so that restoring it adds two amounts. */
@@ -76,7 +76,9 @@ export function hasBegunAgain(path: Path, before: readonly Entry[], live: Record
   const stock = stockRecordAt(path);
   if (stock !== null) return new Ledger(live, stock.map).amount > 0n;
   if (typeOf(path) !== 'counter') return false;
-  return spansOf(live.entries(path)).counted.length > 0 && !survives(path, before, (each) => live.entries(each));
+  // Reissues do not count here. A counter of which they explain only a part gets the rest twice.
+  const [had, has] = [spansOf(before).counted, spansOf(live.entries(path)).counted];
+  return had.length > 0 && has.length > 0 && !had.some(holderOf(has));
 }
 
 /** Whether the record is the flag of a stock that exists in `live`. */
@@ -133,29 +135,37 @@ function counterEdits(path: Path, before: readonly Entry[], read: Read): Edit[] 
   const now = read(path);
   const { counted, cancelled } = spansOf(before);
   if (counted.length === 0) return isPresent(path, now, 0) ? [] : restoreCounter(path, before);
-  const isHeld = holderOf(now, read);
+  const isHeld = holderOf(additionsIn(now, read));
   return restoreSpans(path, { counted: counted.filter((span) => !isHeld(span)), cancelled });
 }
 
-/** Returns a function that tells whether the counter has all additions of a span. */
-function holderOf(counter: readonly Entry[], read: Read): (span: Span) => boolean {
-  const totalOf = ([actor, begin, total]: Span): string => `${actor} ${begin} ${total}`;
+/** Returns a function that tells whether one of the `held` spans has all additions of a span. */
+function holderOf(held: readonly Span[]): (span: Span) => boolean {
   const byTotal = new Map<string, Span[]>();
-  for (const span of spansOf(counter).counted.flatMap((each) => [each, ...originalOf(each, read)]))
-    byTotal.set(totalOf(span), [...(byTotal.get(totalOf(span)) ?? []), span]);
+  for (const span of held) byTotal.set(totalOf(span), [...(byTotal.get(totalOf(span)) ?? []), span]);
   return (span) => byTotal.get(totalOf(span))?.some(([, , , from, to]) => from <= span[3] && span[4] <= to) === true;
 }
 
+const totalOf = ([actor, begin, total]: Span): string => `${actor} ${begin} ${total}`;
+
 /**
- * If rules refuse a reset, a member adds the amount again in a chain of its own (src/core/replica/rules/counters.ts).
- * Returns the additions that a span of such a chain stands for, or none for any other span.
+ * Returns the spans of a counter, and the additions that its reissues stand for. A member writes a reissue when its rules
+ * refuse a reset: a chain of its own with the lost amount (src/core/replica/rules/counters.ts).
  */
-function originalOf([actor, begin, total, from, to]: Span, read: Read): Span[] {
-  const side = (['plus', 'minus'] as const)[total];
-  const reissue = reissueIn(read, { actor, n: begin });
-  if (side === undefined || !reissue?.stretch) return [];
-  const { original, stretch } = reissue;
-  const start = stretch.from[side];
-  // The member may have made further additions in that chain.
-  return [[original.actor, original.n, total, start + from, Math.min(start + to, stretch.to[side])]];
+function additionsIn(counter: readonly Entry[], read: Read): Span[] {
+  const { counted } = spansOf(counter);
+  const ends = new Map(counted.map((span) => [totalOf(span), span[4]]));
+  const originals = counted.flatMap(([actor, begin, total, from, to]): Span[] => {
+    const side = (['plus', 'minus'] as const)[total];
+    const reissue = reissueIn(read, { actor, n: begin });
+    if (side === undefined || !reissue?.stretch) return [];
+    const { original, stretch } = reissue;
+    // A correction subtracts the part that an accepted, concurrent reset has removed from the original.
+    const subtracted = ends.get(totalOf([actor, begin, total + REFUSED_OFFSET, 0, 0])) ?? 0;
+    const start = stretch.from[side] + Math.max(from, subtracted);
+    // The member may have made further additions in the reissue's chain.
+    const end = Math.min(stretch.from[side] + to, stretch.to[side]);
+    return [[original.actor, original.n, total, start, end]];
+  });
+  return [...counted, ...originals];
 }

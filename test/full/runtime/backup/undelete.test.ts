@@ -7,7 +7,7 @@ import { collection, counter, defineCollection, stock } from '../../../../src/ap
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { generateKey, type Space, type Store } from '../../../../src/index.ts';
 import { Node } from '../../../../src/runtime/node/node.ts';
-import { openLeaf } from '../../../support/files.ts';
+import { openLeaf, openProxied } from '../../../support/files.ts';
 import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
 import { afterEachTidy, later, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -228,6 +228,27 @@ test('a counter whose reset was refused is not missing, until it is deleted', as
   expect((await undelete('p/')).restored.keys).toEqual(['p/tea', 'p/views']);
   expect((await undelete('p/', { parts: true, backup: first.id })).restored.count).toBe(0);
   expect(counters.map((each) => each.get())).toEqual([7, 7]);
+});
+
+test('a reset that was concurrent with a refused one is undone', async () => {
+  let isRefusing = true;
+  const { member, proxy } = await openProxied({ ...backedUp(), validate: () => !isRefusing || 'Not now.' });
+  const { take, undelete } = operatorOf(member);
+  const views = member.counter('views');
+  await views.add(10);
+  await take();
+  const [early, late] = [await openLeaf(proxy.url), await openLeaf(`ws://127.0.0.1:${member.port}`)];
+  proxy.cut();
+  await early.counter('views').reset();
+  await views.add(5);
+  await until(() => late.counter('views').get() === 15);
+  await late.counter('views').reset();
+  await late.synced();
+  isRefusing = false;
+  proxy.mend();
+  await until(() => views.get() === 5);
+  expect(await undelete('views')).toMatchObject({ summed: { keys: ['views'] } });
+  expect(views.get()).toBe(15);
 });
 
 test('the delete is found in an older chain', async () => {
