@@ -164,7 +164,8 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
     /**
      * This is the request of [`import --collection`](docs/inspect/IMPORT.md#import-into-a-collection). `values` has the app's
      * names and values. One invalid row refuses the whole request. A dry run instead lists the `issues` of each row in
-     * `reports`, and the `columns` that a row may have.
+     * `reports`, and the `columns` that a row may have. Like the import, it fails with `ShareUnreachable` at a deleted
+     * stock of which a device has a share.
      */
     summary: 'Create or update rows of a collection in one batch, checked by its schema',
     needs: 'admin',
