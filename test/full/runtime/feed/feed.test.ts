@@ -99,16 +99,19 @@ describe('a feed of the default space', () => {
     for (let i = 0; i < 100; i++) void store.register(`k${i}`).set(0);
     await using feed = store.feed('mailer');
     const applied = new Applied();
-    for (let round = 1, isCaughtUp = false; !isCaughtUp || round < 40; round++) {
-      if (round < 40)
-        await store.register(`k${(round * 37) % 100}`)[round % 3 === 0 ? 'delete' : 'set'](round as never);
+    const applyBatch = async (): Promise<void> => {
       const batch = await nextBatch(feed);
       expect(batch.changes.length).toBeLessThan(15);
       applied.apply(batch.changes);
       await batch.ack();
-      isCaughtUp = batch.isCaughtUp && round >= 39;
-      if (isCaughtUp) break;
+    };
+    for (let round = 1; round < 40; round++) {
+      await store.register(`k${(round * 37) % 100}`)[round % 3 === 0 ? 'delete' : 'set'](round as never);
+      await applyBatch();
     }
+    // `isCaughtUp` may not cover the latest writes. The listing is over, so changes arrive in the order of their writes.
+    await store.register('last').set(true);
+    while (applied.data['']?.['last'] !== true) await applyBatch();
     const stored = [...store.keys()].map((key) => [key, store.register(key).get()]);
     expect(applied.data['']).toEqual(Object.fromEntries(stored));
   });
