@@ -190,13 +190,14 @@ async function formatOf(dir: string): Promise<string> {
 
 const THIS_BUILD = new URL('../../../../dist/node/index.js', import.meta.url).href;
 
-/** The releases before the last one. Those before 0.2.0 share one version number. */
+/** The released builds besides the last release. Some share a version number. */
 const EARLIER = [
   { version: '0.1.0', commit: '0d47ed4f' },
   { version: '0.1.0a', commit: 'd9b3941' },
   { version: '0.1.0b', commit: '5fd3495' },
   { version: '0.1.0c', commit: '40cd10a' },
   { version: '0.2.0', commit: 'fb126d83' },
+  { version: '0.3.0, a later build', commit: '6db202ae' },
 ];
 const RELEASES = typeof release === 'string' ? [] : [release, ...EARLIER];
 /** The builds that have no write-ahead log. */
