@@ -2,6 +2,7 @@
  * Handles for values on a remote node. They mirror the library's handles (crdts/handles/handles.ts), but each call is a
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
+import { hasCode } from '../../../crdts/errors/error.ts';
 import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import { itemsOfFields } from '../../../crdts/lists/list-fields.ts';
@@ -9,7 +10,7 @@ import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type { StockReport } from '../../core/inspect/stocks.ts';
 import type { Copies, Level, ListedField, Page, StoredDocument, Thing, TypeName, Written } from '../types/responses.ts';
 import { ClientError, encoded, type Query } from './http.ts';
-import { type CallOptions, itemsOf, type PageOptions, type Requests } from './requests.ts';
+import { type CallOptions, itemsOf, type PageOptions, type Requests, type Turn } from './requests.ts';
 
 interface WaitOptions extends CallOptions {
   /**
@@ -127,7 +128,7 @@ function read<Answer extends object>(
 }
 
 export async function write<Answer extends Written>(
-  requests: Requests,
+  requests: Turn,
   { key, fields }: Address,
   method: string,
   { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
@@ -140,6 +141,23 @@ export async function write<Answer extends Written>(
     body,
     waitMs: timeoutMs,
     signal,
+  });
+}
+
+/** Deletes a map in the way that `query` asks for. If a node of an earlier release refuses that, deletes the whole map. */
+export function deleteMapOnAnyRelease(
+  requests: Requests,
+  address: Address,
+  options: WriteOptions | undefined,
+  query: Query,
+): Promise<Written> {
+  return requests.inOneTurn(async (turn) => {
+    try {
+      return await write(turn, address, 'DELETE', options, query);
+    } catch (error) {
+      if (!hasCode(error, ['InvalidRequest'])) throw error;
+      return write(turn, address, 'DELETE', options, { type: 'map' });
+    }
   });
 }
 
@@ -334,14 +352,9 @@ export class RemoteList<T extends Storable<T> = Value> extends Handle {
   }
 
   /** Removes the items. Other fields of the map, and documents in it, stay. */
-  async clear(options?: WriteOptions): Promise<Written> {
-    try {
-      return await write(this.requests, this.address, 'DELETE', options, { type: 'list' });
-    } catch (error) {
-      // An older node knows lists only as maps, and clears the whole map.
-      if (error instanceof ClientError && error.code === 'InvalidRequest') return this.write('DELETE', options);
-      throw error;
-    }
+  clear(options?: WriteOptions): Promise<Written> {
+    // An older node knows lists only as maps, and clears the whole map.
+    return deleteMapOnAnyRelease(this.requests, this.address, options, { type: 'list' });
   }
 }
 

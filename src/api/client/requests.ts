@@ -19,7 +19,14 @@ export interface PageOptions<T = string> {
 
 export interface Requests {
   ask<Answer extends object>(method: string, path: string, options?: SendOptions): Promise<Answer>;
+  /**
+   * Runs `work` as one call of a session, so that later calls wait for all of its requests. A write that is repeated for
+   * an older node thus keeps its place. `work` must send through `turn`, one request at a time.
+   */
+  inOneTurn<Result>(work: (turn: Turn) => Promise<Result>): Promise<Result>;
 }
+
+export type Turn = Pick<Requests, 'ask'>;
 
 /** Independent requests, without a session. */
 export class PlainRequests implements Requests {
@@ -31,6 +38,10 @@ export class PlainRequests implements Requests {
 
   async ask<Answer extends object>(method: string, path: string, options?: SendOptions): Promise<Answer> {
     return (await ask<Answer>(this.#sender, method, path, options)).json;
+  }
+
+  inOneTurn<Result>(work: (turn: Turn) => Promise<Result>): Promise<Result> {
+    return work(this);
   }
 }
 
@@ -52,13 +63,17 @@ export class SessionRequests implements Requests {
     return this.#token;
   }
 
-  ask<Answer extends object>(method: string, path: string, options: SendOptions = {}): Promise<Answer> {
-    const asked = this.#last.then(() => this.#ask<Answer>(method, path, options));
-    this.#last = asked.catch(() => {});
-    return asked;
+  ask<Answer extends object>(method: string, path: string, options?: SendOptions): Promise<Answer> {
+    return this.inOneTurn((turn) => turn.ask<Answer>(method, path, options));
   }
 
-  async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {
+  inOneTurn<Result>(work: (turn: Turn) => Promise<Result>): Promise<Result> {
+    const done = this.#last.then(() => work({ ask: (method, path, options) => this.#ask(method, path, options) }));
+    this.#last = done.catch(() => {});
+    return done;
+  }
+
+  async #ask<Answer extends object>(method: string, path: string, options: SendOptions = {}): Promise<Answer> {
     // Only the key, document, stock, row and batch routes support sessions.
     const headers = /^\/v1\/(keys\/|documents\/|stocks\/|rows|index$|batch$)/.test(path)
       ? { [SESSION_HEADER]: this.#token ?? NEW_SESSION }

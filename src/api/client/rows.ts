@@ -10,8 +10,15 @@ import { insertOnAnyRelease } from './earlier-rows.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { IndexAnswer, IndexRequest } from '../types/api-indexes.ts';
 import type { Page, TypeName, Written } from '../types/responses.ts';
-import { keySegment, type DeleteOptions, type ReadOptions, RemotePlace, write, type WriteOptions } from './places.ts';
-import { itemsOf, type Requests } from './requests.ts';
+import {
+  deleteMapOnAnyRelease,
+  type DeleteOptions,
+  keySegment,
+  type ReadOptions,
+  RemotePlace,
+  type WriteOptions,
+} from './places.ts';
+import { itemsOf, type Requests, type Turn } from './requests.ts';
 
 export interface ListedRow {
   readonly key: string;
@@ -176,44 +183,45 @@ export class RemoteRows {
   }
 
   /** Creates a row, whose id is the end of `key`. Throws `RowExists`. */
-  insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
-    return insertOnAnyRelease((adapt) =>
-      this.#write('insert', key, edits.map(adapt), { ...options, positions: options?.positions?.map(adapt) }),
+  async insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
+    // The caller may change the values while the call waits for its turn.
+    const sent = edits.map(jsonEditOf);
+    return this.#requests.inOneTurn((turn) =>
+      insertOnAnyRelease((adapt) =>
+        writeRow(turn, 'insert', key, sent.map(adapt), { ...options, positions: options?.positions?.map(adapt) }),
+      ),
     );
   }
 
   /** Applies the edits in one batch, unless the row does not exist. */
-  update(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<RowWritten> {
-    return this.#write('update', key, edits, options);
+  async update(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<RowWritten> {
+    return writeRow(this.#requests, 'update', key, edits.map(jsonEditOf), options);
   }
 
   /** Deletes a row with all its fields. If it is gone already, the edits that a device has yet to get back stay. */
   async delete(key: string, options?: DeleteOptions): Promise<Written> {
-    try {
-      if (!options?.cascade)
-        return await write(this.#requests, { key, fields: [] }, 'DELETE', options, { type: 'map', row: true });
-    } catch (error) {
-      // A node of an earlier release refuses the parameter.
-      if (!hasCode(error, ['InvalidRequest'])) throw error;
-    }
-    return new RemotePlace(this.#requests, key).map().clear(options);
+    if (options?.cascade) return new RemotePlace(this.#requests, key).map().clear(options);
+    return deleteMapOnAnyRelease(this.#requests, { key, fields: [] }, options, { type: 'map', row: true });
   }
+}
 
-  async #write(
-    op: 'insert' | 'update',
-    key: string,
-    edits: readonly FieldEdit[],
-    { positions, w, sloppy, timeoutMs, idempotencyKey, signal }: RowWriteOptions = {},
-  ): Promise<RowWritten> {
-    const sent = edits.map(({ value, ...edit }) => (value === undefined ? edit : { ...edit, value: toJson(value) }));
-    return this.#requests.ask<RowWritten>('POST', pathOf(key), {
-      query: { w, sloppy, timeoutMs },
-      headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
-      body: { op, edits: sent, positions },
-      waitMs: timeoutMs,
-      signal,
-    });
-  }
+const jsonEditOf = ({ value, ...edit }: FieldEdit): object =>
+  value === undefined ? edit : { ...edit, value: toJson(value) };
+
+function writeRow(
+  requests: Turn,
+  op: 'insert' | 'update',
+  key: string,
+  edits: readonly object[],
+  { positions, w, sloppy, timeoutMs, idempotencyKey, signal }: RowWriteOptions = {},
+): Promise<RowWritten> {
+  return requests.ask<RowWritten>('POST', pathOf(key), {
+    query: { w, sloppy, timeoutMs },
+    headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
+    body: { op, edits, positions },
+    waitMs: timeoutMs,
+    signal,
+  });
 }
 
 const pathOf = (key: string): string => `/v1/rows/${keySegment(key)}`;

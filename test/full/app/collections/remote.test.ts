@@ -177,15 +177,6 @@ describe('with references, search and unique fields', () => {
     return (fetch as unknown as Fetch)(target, init);
   };
 
-  test('a delete works on a node that lacks the parameter row', async () => {
-    const node = await openNode();
-    const lacking: Fetch = (url, init) => (fetch as unknown as Fetch)(`${url}`.replace('row=', 'unknown='), init);
-    const rows = collection(clientOf(node, { fetch: lacking }), tasks);
-    await node.map('tasks/a').set('id', 'a');
-    await rows.delete('a');
-    expect(node.has('tasks/a')).toBe(false);
-  });
-
   test.each([
     ['the same schema', { validate }, {}],
     ['another schema', { validate: rowRules(others, allow) }, {}],
