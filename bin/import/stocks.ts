@@ -46,7 +46,10 @@ export class StockImport {
         isStocktake: this.#isStocktake,
         allowsShortfall: this.#allowsShortfall,
         restartsStocks: this.#restartsStocks,
-      }).catch((error: unknown) => Promise.reject(withRestartHint(error)));
+      }).catch((error: unknown) => {
+        noteFailedRecount(error);
+        throw withRestartHint(error);
+      });
     const answer = await attempt().catch(async (error: unknown) => {
       // An error with `facts.holder` comes from waiting for the turn (stock-turns.ts), so the members are connected.
       const isTurn = (error as { facts?: { holder?: unknown } }).facts?.holder !== undefined;
@@ -84,11 +87,19 @@ export class StockImport {
   }
 }
 
+const isOfDeletedStock = (error: unknown): boolean =>
+  (error as { facts?: { isDeleted?: unknown } }).facts?.isDeleted === true;
+
+/** A member recounts after it has written the rest of the request. */
+function noteFailedRecount(error: unknown): void {
+  if (failureOf(error).code === 'ShareUnreachable' && !isOfDeletedStock(error))
+    note('Part of the file was imported, including the other fields of the row whose stock could not be recounted.');
+}
+
 /** The usual hint of `ShareUnreachable` is to reclaim the share, which a deleted stock does not allow. */
 function withRestartHint(error: unknown): unknown {
   const { code, message, exitCode } = failureOf(error);
-  if (code !== 'ShareUnreachable' || (error as { facts?: { isDeleted?: unknown } }).facts?.isDeleted !== true)
-    return error;
+  if (code !== 'ShareUnreachable' || !isOfDeletedStock(error)) return error;
   const hint = 'If the file accounts for all sales of the devices, add --restart-stocks.';
   return new Failure(exitCode, code, message, { hint, cause: error });
 }

@@ -1,5 +1,5 @@
 /**
- * Sends the rows of a table to a node, one request at a time, so that a failure leaves the first rows and no others.
+ * Sends the rows of a table to a node, one request at a time, so that a failure leaves no gap in the imported rows.
  * A node of an earlier release refuses what it does not know before it writes anything, and then gets the older form.
  */
 import { setImmediate } from 'node:timers/promises';
@@ -45,7 +45,7 @@ export class Upload {
     } catch (error) {
       progress.end();
       if (this.#doneCount > 0)
-        note(`The first ${count(this.#doneCount)} rows were imported. It is safe to repeat the import.`);
+        note(`At least the first ${count(this.#doneCount)} rows were imported. It is safe to repeat the import.`);
       throw error;
     }
   }

@@ -194,7 +194,7 @@ class RowUpload {
       return counts;
     } catch (error) {
       if (rowsIn(counts) > 0)
-        note(`The first ${count(rowsIn(counts))} rows were imported. It is safe to repeat the import.`);
+        note(`At least the first ${count(rowsIn(counts))} rows were imported. It is safe to repeat the import.`);
       throw error;
     }
   }

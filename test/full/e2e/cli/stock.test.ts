@@ -183,6 +183,22 @@ test.each([
   expect(leftOn(till, 'vase')).toBe(8);
 });
 
+test.each([
+  'import - --format csv --prefix products/ --number price --stock left',
+  'import - --format csv --collection products',
+])('%s says what it has written if a recount needs the share of a device that is off', async (line) => {
+  const store = await openMember({ validate: schemaRule(defineCollection('products', { price: 0, left: stock() })) });
+  const hearsay = commandOn(store);
+  await hearsay(line, 'id,price,left\ncup,6,10\n');
+  const device = await openStore({ dir: temporaryDir(), role: 'leaf', join: [String(store.address)] });
+  await device.synced();
+  await device.map('products/cup').field('left').stock().reserve(8);
+  await device.close();
+  const { code, err } = await hearsay(`${line} --stocktake`, 'id,price,left\ncup,7,1\n');
+  expect(err).toMatch(/Part of the file was imported.*ShareUnreachable/s);
+  expect([code, store.map('products/cup').get('price'), leftOn(store, 'cup')]).toEqual([1, 7, 10]);
+});
+
 test('the hint for a missed quorum names only options that the command has', async () => {
   const hearsay = commandOn((await shopWithLostMember()).till);
   const { err } = await hearsay('stock add cup 1 --w all --timeout 50ms');
