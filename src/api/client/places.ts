@@ -127,7 +127,7 @@ function read<Answer extends object>(
   });
 }
 
-export async function write<Answer extends Written>(
+async function write<Answer extends Written>(
   requests: Turn,
   { key, fields }: Address,
   method: string,
@@ -144,13 +144,15 @@ export async function write<Answer extends Written>(
   });
 }
 
-/** Deletes a map in the way that `query` asks for. If a node of an earlier release refuses that, deletes the whole map. */
+/** Deletes a row or the items of a list, as `query` says. If a node of an earlier release refuses that, deletes the map. */
 export function deleteMapOnAnyRelease(
   requests: Requests,
   address: Address,
-  options: WriteOptions | undefined,
+  given: WriteOptions | undefined,
   query: Query,
 ): Promise<Written> {
+  // The caller may reuse its object while the call waits for its turn.
+  const options = { ...given };
   return requests.inOneTurn(async (turn) => {
     try {
       return await write(turn, address, 'DELETE', options, query);

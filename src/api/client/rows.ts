@@ -184,11 +184,13 @@ export class RemoteRows {
 
   /** Creates a row, whose id is the end of `key`. Throws `RowExists`. */
   async insert(key: string, edits: readonly FieldEdit[], options?: RowWriteOptions): Promise<Written> {
-    // The caller may change the values while the call waits for its turn.
+    // The caller may change its arguments while the call waits for its turn.
     const sent = edits.map(jsonEditOf);
+    const positions = options?.positions?.map((each) => ({ ...each }));
+    const waits = { ...options };
     return this.#requests.inOneTurn((turn) =>
       insertOnAnyRelease((adapt) =>
-        writeRow(turn, 'insert', key, sent.map(adapt), { ...options, positions: options?.positions?.map(adapt) }),
+        writeRow(turn, 'insert', key, sent.map(adapt), { ...waits, positions: positions?.map(adapt) }),
       ),
     );
   }

@@ -44,3 +44,19 @@ test('the clearing of a list comes before its next item', async () => {
   await Promise.all([list.clear(), list.push('new')]);
   expect([refused, node.list('queue').slice()]).toEqual([['DELETE'], ['new']]);
 });
+
+test('writes that wait for their turn keep the options of their call', async () => {
+  const { node, session } = await sessionWithout('row=');
+  const options = { idempotencyKey: '' };
+  const writeEach = (name: string, write: (key: string) => Promise<unknown>) =>
+    Promise.all(
+      ['tasks/a', 'tasks/b'].map((key) => {
+        options.idempotencyKey = `${name}:${key}`;
+        return write(key);
+      }),
+    );
+  await writeEach('insert', (key) => session.rows.insert(key, [], options));
+  expect([...node.keys()]).toEqual(['tasks/a', 'tasks/b']);
+  await writeEach('delete', (key) => session.rows.delete(key, options));
+  expect([...node.keys()]).toEqual([]);
+});
