@@ -174,6 +174,7 @@ async function importExport(
   };
   const printSummary = (): void => {
     progress.end();
+    stocks.reportFailure();
     // Report progress, so that the user can resume instead of starting over.
     const done = skip > 0 ? 'skipped or imported' : 'imported';
     if (doneCount > skip) note(`The first ${count(doneCount)} lines were ${done}. To resume, use --skip ${doneCount}`);

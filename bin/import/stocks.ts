@@ -24,6 +24,8 @@ export class StockImport {
   readonly #restartsStocks: true | undefined;
   /** Undefined is the default, which nodes of earlier releases have too. */
   #newStocks: 'skip' | 'alone' | undefined;
+  /** A member recounts last, so it has written the rest of the request that failed. */
+  #hasFailedRecount = false;
 
   constructor({ stocktake, allowShortfall, withoutQuorum, restartStocks }: StockOptions) {
     this.#restartsStocks = restartStocks === true || undefined;
@@ -47,7 +49,7 @@ export class StockImport {
         allowsShortfall: this.#allowsShortfall,
         restartsStocks: this.#restartsStocks,
       }).catch((error: unknown) => {
-        noteFailedRecount(error);
+        this.#hasFailedRecount = isFailedRecount(error);
         throw withRestartHint(error);
       });
     const answer = await attempt().catch(async (error: unknown) => {
@@ -71,6 +73,11 @@ export class StockImport {
     return Object.fromEntries(Object.entries(this.#counts).filter(([, count]) => count > 0));
   }
 
+  /** Call after the import has failed. */
+  reportFailure(): void {
+    if (this.#hasFailedRecount) note('Part of the file was imported, but at least one stock was not recounted.');
+  }
+
   report(): void {
     const { keptStocks, skippedStocks, recountedStocks, loosenedStocks } = this.#counts;
     noteKeptStocks(keptStocks);
@@ -90,11 +97,8 @@ export class StockImport {
 const isOfDeletedStock = (error: unknown): boolean =>
   (error as { facts?: { isDeleted?: unknown } }).facts?.isDeleted === true;
 
-/** A member recounts after it has written the rest of the request. */
-function noteFailedRecount(error: unknown): void {
-  if (failureOf(error).code === 'ShareUnreachable' && !isOfDeletedStock(error))
-    note('Part of the file was imported, including the other fields of the row whose stock could not be recounted.');
-}
+const isFailedRecount = (error: unknown): boolean =>
+  ['ShareUnreachable', 'SoldOut'].includes(failureOf(error).code) && !isOfDeletedStock(error);
 
 /** The usual hint of `ShareUnreachable` is to reclaim the share, which a deleted stock does not allow. */
 function withRestartHint(error: unknown): unknown {

@@ -44,6 +44,7 @@ export class Upload {
       }
     } catch (error) {
       progress.end();
+      this.#stocks.reportFailure();
       if (this.#doneCount > 0)
         note(`At least the first ${count(this.#doneCount)} rows were imported. It is safe to repeat the import.`);
       throw error;

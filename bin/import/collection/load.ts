@@ -147,12 +147,14 @@ interface UploadParts {
 class RowUpload {
   readonly #table: CheckedTable;
   readonly #name: string;
+  readonly #stocks: StockImport;
   readonly #post: (rows: readonly Row[], isDryRun: boolean) => Promise<ImportAnswer>;
   #lastPosition: string | undefined;
 
   constructor(source: Source, name: string, table: CheckedTable, parents: Parents, { empty, stocks }: UploadParts) {
     this.#table = table;
     this.#name = name;
+    this.#stocks = stocks;
     this.#post = (rows, isDryRun) => {
       const body = { isDryRun, empty, otherIds: parents.of(rows), lastPosition: this.#lastPosition };
       const post = (fields: object): Promise<ImportAnswer> => postRows(source, name, rows, { ...body, ...fields });
@@ -193,6 +195,7 @@ class RowUpload {
       for await (const { lastPosition } of this.#answers(false, counts)) this.#lastPosition = lastPosition;
       return counts;
     } catch (error) {
+      this.#stocks.reportFailure();
       if (rowsIn(counts) > 0)
         note(`At least the first ${count(rowsIn(counts))} rows were imported. It is safe to repeat the import.`);
       throw error;
