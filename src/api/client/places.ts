@@ -10,7 +10,7 @@ import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import type { StockReport } from '../../core/inspect/stocks.ts';
 import type { Copies, Level, ListedField, Page, StoredDocument, Thing, TypeName, Written } from '../types/responses.ts';
 import { ClientError, encoded, type Query } from './http.ts';
-import { type CallOptions, itemsOf, type PageOptions, type Requests, type Turn } from './requests.ts';
+import { type CallOptions, itemsOf, type PageOptions, type Requests } from './requests.ts';
 
 interface WaitOptions extends CallOptions {
   /**
@@ -128,7 +128,7 @@ function read<Answer extends object>(
 }
 
 async function write<Answer extends Written>(
-  requests: Turn,
+  requests: Requests,
   { key, fields }: Address,
   method: string,
   { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},

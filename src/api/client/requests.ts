@@ -20,13 +20,11 @@ export interface PageOptions<T = string> {
 export interface Requests {
   ask<Answer extends object>(method: string, path: string, options?: SendOptions): Promise<Answer>;
   /**
-   * Runs `work` as one call of a session, so that later calls wait for all of its requests. A write that is repeated for
-   * an older node thus keeps its place. `work` must send through `turn`, one request at a time.
+   * Runs `work` as one call of a session: it starts after the earlier calls, and the later ones wait until it ends. A write
+   * that takes several requests thus keeps its place. `work` must send through `turn`, or it waits for itself.
    */
-  inOneTurn<Result>(work: (turn: Turn) => Promise<Result>): Promise<Result>;
+  inOneTurn<Result>(work: (turn: Requests) => Promise<Result>): Promise<Result>;
 }
-
-export type Turn = Pick<Requests, 'ask'>;
 
 /** Independent requests, without a session. */
 export class PlainRequests implements Requests {
@@ -40,8 +38,19 @@ export class PlainRequests implements Requests {
     return (await ask<Answer>(this.#sender, method, path, options)).json;
   }
 
-  inOneTurn<Result>(work: (turn: Turn) => Promise<Result>): Promise<Result> {
+  inOneTurn<Result>(work: (turn: Requests) => Promise<Result>): Promise<Result> {
     return work(this);
+  }
+}
+
+/** Runs jobs one at a time, in the order of their calls. */
+class Queue {
+  #last: Promise<unknown> = Promise.resolve();
+
+  run<Result>(job: () => Promise<Result>): Promise<Result> {
+    const done = this.#last.then(job);
+    this.#last = done.catch(() => {});
+    return done;
   }
 }
 
@@ -52,7 +61,14 @@ export class PlainRequests implements Requests {
 export class SessionRequests implements Requests {
   readonly #sender: Sender;
   #token: string | undefined;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #calls = new Queue();
+  /** A call may start several requests at once, and may fail before the last of them has ended. */
+  readonly #requests = new Queue();
+  /** What the current call sends through. */
+  readonly #turn: Requests = {
+    ask: (method, path, options) => this.#requests.run(() => this.#ask(method, path, options)),
+    inOneTurn: (work) => work(this.#turn),
+  };
 
   constructor(sender: Sender, token: string | undefined) {
     this.#sender = sender;
@@ -67,10 +83,8 @@ export class SessionRequests implements Requests {
     return this.inOneTurn((turn) => turn.ask<Answer>(method, path, options));
   }
 
-  inOneTurn<Result>(work: (turn: Turn) => Promise<Result>): Promise<Result> {
-    const done = this.#last.then(() => work({ ask: (method, path, options) => this.#ask(method, path, options) }));
-    this.#last = done.catch(() => {});
-    return done;
+  inOneTurn<Result>(work: (turn: Requests) => Promise<Result>): Promise<Result> {
+    return this.#calls.run(() => work(this.#turn));
   }
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions = {}): Promise<Answer> {

@@ -18,7 +18,7 @@ import {
   RemotePlace,
   type WriteOptions,
 } from './places.ts';
-import { itemsOf, type Requests, type Turn } from './requests.ts';
+import { itemsOf, type Requests } from './requests.ts';
 
 export interface ListedRow {
   readonly key: string;
@@ -88,6 +88,11 @@ export class RemoteRows {
   inSession(): RemoteRows {
     const requests = this.#inSession();
     return new RemoteRows(requests, () => requests);
+  }
+
+  /** Internal: runs `work` as one call, if these rows are a session's. `work` must use only the rows that it is given. */
+  inOneTurn<Result>(work: (rows: RemoteRows) => Promise<Result>): Promise<Result> {
+    return this.#requests.inOneTurn((turn) => work(turn === this.#requests ? this : new RemoteRows(turn, () => turn)));
   }
 
   /** Returns the map under `key`. It has no fields if there is none. */
@@ -211,7 +216,7 @@ const jsonEditOf = ({ value, ...edit }: FieldEdit): object =>
   value === undefined ? edit : { ...edit, value: toJson(value) };
 
 function writeRow(
-  requests: Turn,
+  requests: Requests,
   op: 'insert' | 'update',
   key: string,
   edits: readonly object[],

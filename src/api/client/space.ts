@@ -93,7 +93,7 @@ export class Keys {
   }
 }
 
-/** A session sees its own earlier writes and reads, on any member. Its requests run one at a time. */
+/** A session sees its own earlier writes and reads, on any member. Its writes run one at a time, in the order of their calls. */
 export class RemoteSession extends Keys {
   /** The rows of collections, without a schema. `collection(session, definition)` uses it. */
   readonly rows: RemoteRows;

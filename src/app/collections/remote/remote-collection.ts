@@ -6,6 +6,9 @@
  * merges like a concurrent change on another replica. Both requests are in one session, so the write never runs on a
  * node that has yet to receive the row.
  *
+ * In the caller's own session, all requests of a write are one turn, so writes keep their order without being awaited.
+ * Inside a turn, use only its `rows`: a request through `#rows` would wait for that turn to end.
+ *
  * This file imports only types from the client, so a page that uses a store loads no client code.
  */
 import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
@@ -34,6 +37,7 @@ import {
 import { canHave } from './remote-parents.ts';
 import { RemoteRelations } from './remote-relations.ts';
 import { RemoteTable } from './remote-table.ts';
+import { snapshotOf } from './snapshot.ts';
 import type { Problem, TrashedRow } from '../reading/rows.ts';
 import { compareRaw, invalidOption } from '../queries/sorting.ts';
 import { ExactSum } from '../queries/sum.ts';
@@ -54,6 +58,14 @@ type ListOptions = Omit<ReadOptions, 'r'>;
 interface InBatch {
   /** The operations that come before this one in its batch. References and unique values are checked with their rows. */
   readonly earlier?: readonly BatchOperation[] | undefined;
+}
+
+/** A validated row that has not been compared with the stored ones. */
+interface NewRow {
+  readonly id: string;
+  /** Whether the caller chose the id. */
+  readonly isProvided: boolean;
+  readonly edits: readonly FieldEdit[];
 }
 
 /** The tables of each client, space or session. An included row has the same values as in its own collection. */
@@ -180,31 +192,33 @@ export class RemoteCollection<F extends Fields> {
         'InvalidOption',
         'An insert with an idempotencyKey needs an id. Pass the same one each time.',
       );
-    // The node that writes must have the rows that this one refers to.
-    const rows = this.definition.references.length > 0 ? this.#rows.inSession() : this.#rows;
-    const {
-      id,
-      key,
-      edits = [],
-      positions: placed,
-    } = await this.#toInsert(rows, values, { after, ...waitOf(options) });
-    return { ...(await rows.insert(key, edits, { ...options, positions: placed })), id };
+    const row = this.#newRow(values);
+    return this.#rows.inOneTurn(async (turn) => {
+      // The node that writes must have the rows that this one refers to.
+      const rows = this.definition.references.length > 0 ? turn.inSession() : turn;
+      const { key, positions: placed } = await this.#toInsert(rows, row, { after, ...waitOf(options) });
+      return { ...(await rows.insert(key, row.edits, { ...options, positions: placed })), id: row.id };
+    });
   };
 
   /** Validates a new row, and returns its insert as an operation for `client.batch`. It writes nothing. */
-  readonly toInsert = (
+  readonly toInsert = async (
     values: Input<F>,
     options: Placement & InBatch & ListOptions = {},
-  ): Promise<RowOperation & { readonly id: string }> => this.#toInsert(this.#rows, values, options);
+  ): Promise<RowOperation & { readonly id: string }> => this.#toInsert(this.#rows, this.#newRow(values), options);
+
+  #newRow(values: Input<F>): NewRow {
+    const { id, isProvided } = idToInsert(this.definition, values);
+    const edits = this.#checked(id, insertEdits(this.definition, this.#table.pathOf(id), snapshotOf(values)));
+    return { id, isProvided, edits };
+  }
 
   async #toInsert(
     rows: RemoteRows,
-    values: Input<F>,
+    { id, isProvided, edits }: NewRow,
     { after, earlier, ...options }: Placement & InBatch & ListOptions,
   ): Promise<RowOperation & { readonly id: string }> {
     const { definition } = this;
-    const { id, isProvided } = idToInsert(definition, values);
-    const edits = this.#checked(id, insertEdits(definition, this.#table.pathOf(id), values));
     try {
       await this.#relations(options, rows).check('insert', definition, id, edits, earlier);
     } catch (error) {
@@ -230,9 +244,10 @@ export class RemoteCollection<F extends Fields> {
     changes: Patch<F>,
     { earlier, ...options }: InBatch & ReadOptions = {},
   ): Promise<RowOperation> => {
+    const patch = snapshotOf(changes);
     const target = await this.#table.target(this.#rows, id, options);
     if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
-    const edits = this.#checked(id, updateEdits(this.definition, target, changes));
+    const edits = this.#checked(id, updateEdits(this.definition, target, patch));
     await this.#relations(waitOf(options)).check('update', this.definition, id, edits, earlier);
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
   };
@@ -256,8 +271,12 @@ export class RemoteCollection<F extends Fields> {
    * Changes the given fields in one batch, as `Collection.update` does. If there is no such row, the result has `isMissing`,
    * but a take throws `SoldOut`.
    */
-  readonly update = async (id: string, changes: Patch<F>, options: WriteOptions = {}): Promise<RowWritten> => {
-    const rows = this.#rows.inSession();
+  readonly update = async (id: string, changes: Patch<F>, { ...options }: WriteOptions = {}): Promise<RowWritten> => {
+    const patch = snapshotOf(changes);
+    return this.#inOneSession((rows) => this.#update(rows, id, patch, options));
+  };
+
+  async #update(rows: RemoteRows, id: string, changes: Patch<F>, options: WriteOptions): Promise<RowWritten> {
     const target = await this.#table.target(rows, id, waitOf(options));
     const edits = this.#checked(id, updateEdits(this.definition, target, changes));
     // An earlier attempt may have left nothing to do. The node has its result.
@@ -269,16 +288,18 @@ export class RemoteCollection<F extends Fields> {
     if (!mayBeRetry && edits.length === 0) return { dots: [] };
     if (target.exists) await this.#relations(waitOf(options), rows).check('update', this.definition, id, edits);
     return rows.update(this.#table.keyOf(id), edits, options);
-  };
+  }
 
   /** Moves a row in the manual order. Without an index, it reads the positions of all rows, and so does an insert into such a collection. */
   readonly move = async (id: string, { after, ...options }: Placement & WriteOptions): Promise<RowWritten> => {
     if (!this.definition.isOrdered) throw unordered(this.definition);
-    const rows = this.#rows.inSession();
-    if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(options))).exists) return MISSING;
-    if (after === id) return { dots: [] };
-    const order = await this.#table.order(rows, after, waitOf(options));
-    return rows.update(this.#table.keyOf(id), [], { ...options, positions: this.#place(order, id, after) });
+    return this.#inOneSession(async (rows) => {
+      if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(options))).exists)
+        return MISSING;
+      if (after === id) return { dots: [] };
+      const order = await this.#table.order(rows, after, waitOf(options));
+      return rows.update(this.#table.keyOf(id), [], { ...options, positions: this.#place(order, id, after) });
+    });
   };
 
   /**
@@ -287,12 +308,13 @@ export class RemoteCollection<F extends Fields> {
    *
    * If the collection has a trash, it only marks the row. That hides it with all that cascades from it.
    */
-  readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
+  readonly delete = async (id: string, { ...options }: WriteOptions = {}): Promise<Written> => {
     if (!isId(id)) return { dots: [] };
     if (this.#hasTrash) return this.#rows.batch([this.toDelete(id)], options);
     if (!this.#hasDependents) return this.#rows.delete(this.#table.keyOf(id), options);
-    const rows = this.#rows.inSession();
-    return rows.batch(await this.#relations(waitOf(options), rows).cascade(this.definition, id), options);
+    return this.#inOneSession(async (rows) =>
+      rows.batch(await this.#relations(waitOf(options), rows).cascade(this.definition, id), options),
+    );
   };
 
   /** Takes a row out of the trash, as `Collection.restore` does. Throws `NotFound` if it was purged, and `InvalidOption`. */
@@ -316,6 +338,11 @@ export class RemoteCollection<F extends Fields> {
     const dependents = { documents, files, hasReferrers: referrers.length > 0 };
     return this.#rows.batch([{ ...this.#operation('purge', id), dependents }], options);
   };
+
+  /** Runs the reads and the write of one call: in a new session, or as one turn of the caller's. */
+  #inOneSession<Result>(work: (rows: RemoteRows) => Promise<Result>): Promise<Result> {
+    return this.#rows.inOneTurn((turn) => work(turn.inSession()));
+  }
 
   #operation(op: RowOperation['op'], id: string): RowOperation {
     return { id, key: this.#table.keyOf(id), type: 'row', op };

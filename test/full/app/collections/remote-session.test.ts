@@ -1,0 +1,108 @@
+/** Calls of a collection over HTTP that the caller does not await. */
+import { expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
+import {
+  asInput,
+  collection,
+  counter,
+  defineCollection,
+  field,
+  ref,
+  unique,
+} from '../../../../src/app/collections/index.ts';
+import type { Store, Value } from '../../../../src/index.ts';
+import { afterEachTidy, codeOf, openStore } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const orders = defineCollection('orders', { note: '', code: unique(''), points: counter() }, { isOrdered: true });
+const lines = defineCollection('lines', { order: ref(orders, { onDelete: 'cascade' }), note: '' });
+const drafts = defineCollection(
+  'drafts',
+  { note: '', data: field<Value>(0), points: counter() },
+  { trash: { retentionMs: 86_400_000 } },
+);
+
+async function openClient(): Promise<{ node: Store; client: Client }> {
+  const node = await openStore({ storage: 'memory', listen: { port: 0 } });
+  return { node, client: new Client(`http://127.0.0.1:${node.port}`) };
+}
+
+test.each([1, 2, 3])('unawaited writes of a session end like awaited ones (seed %i)', async (seed) => {
+  async function play(isAwaited: boolean): Promise<unknown> {
+    let state = seed;
+    const pick = <T>(choices: readonly T[]): T =>
+      choices[((state = (state * 48_271) % 2_147_483_647) >> 4) % choices.length]!;
+    const session = (await openClient()).client.session();
+    const [o, l, d] = [collection(session, orders), collection(session, lines), collection(session, drafts)];
+    const id = () => pick(['a', 'b', 'c']);
+    const note = () => pick(['x', 'y']);
+    const writes = [
+      () => o.insert({ id: id(), code: pick(['', '1', '2']) }),
+      () => o.update(id(), { note: note(), code: pick(['', '1']), points: { add: 1 } }),
+      () => o.move(id(), { after: pick([null, 'a']) }),
+      () => o.delete(id()),
+      () => l.insert({ id: id(), order: id() }),
+      () => l.update(id(), { order: id(), note: note() }),
+      () => l.delete(id()),
+      () => d.insert({ id: id() }),
+      () => d.update(id(), { note: note() }),
+      () => d.delete(id()),
+      () => d.restore(id()),
+      () => session.map(`drafts/${id()}`).delete('note'),
+    ];
+    const outcomes: Promise<unknown>[] = [];
+    for (let step = 0; step < 150; step++) {
+      const outcome = pick(writes)().then(
+        (written) => ('isMissing' in written ? 'missing' : written.dots.length > 0),
+        (error) => error.code,
+      );
+      outcomes.push(outcome);
+      if (isAwaited) await outcome;
+    }
+    // These reads start before the writes have ended.
+    const rows = await Promise.all([o.query(), l.query(), d.query()]);
+    return { rows, outcomes: await Promise.all(outcomes) };
+  }
+  const awaited = await play(true);
+  expect(awaited).toMatchObject({ outcomes: expect.arrayContaining([true, 'missing', 'RowExists', 'InvalidRow']) });
+  expect(await play(false)).toEqual(awaited);
+});
+
+test.each(['a client', 'a session'])('the writes of %s keep the arguments of their calls', async (kind) => {
+  const { node, client } = await openClient();
+  const rows = collection(kind === 'a client' ? client : client.session(), drafts);
+  const data = { list: [1], at: new Date(1), bytes: Uint8Array.of(1) };
+  const calls = [rows.insert({ id: 'a', data }), rows.insert({ id: 'b' }), rows.insert({ id: 'c' })];
+  const first = structuredClone(data);
+  data.list.push(2);
+  await Promise.all(calls);
+  const second = structuredClone(data);
+  const updates = [rows.update('b', { data: asInput(data) }), rows.toUpdate('c', { data })] as const;
+  data.at.setTime(2);
+  data.bytes[0] = 2;
+  await client.batch([(await Promise.all(updates))[1]]);
+  expect(['a', 'b', 'c'].map((id) => node.map(`drafts/${id}`).get('data'))).toEqual([first, second, second]);
+
+  const changes = { points: { add: 0 } };
+  const options = { idempotencyKey: '' };
+  const additions = [1, 10, 100].map((amount) => {
+    changes.points.add = amount;
+    options.idempotencyKey = `add:${amount}`;
+    return rows.update('a', changes, options);
+  });
+  await Promise.all(additions);
+  expect((await rows.get('a'))?.points).toBe(111);
+});
+
+test('a value with a cycle or too many levels is refused as in a store', async () => {
+  const { node, client } = await openClient();
+  const cycle: Value[] = [];
+  cycle.push(cycle, cycle);
+  const deep = Array.from({ length: 100_000 }).reduce<Value>((inner) => [inner], 0);
+  for (const data of [cycle, deep]) {
+    const inStore = await (async () => collection(node, drafts).insert({ data }))().catch(codeOf);
+    expect(inStore).toBe('ValueTooDeep');
+    expect(await collection(client, drafts).insert({ data }).catch(codeOf)).toBe(inStore);
+  }
+});
