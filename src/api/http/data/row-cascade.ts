@@ -7,7 +7,14 @@
  */
 import { overLimit } from '../../../../crdts/errors/error.ts';
 import { type Host, removeUnder } from '../../../../crdts/handles/host.ts';
-import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import {
+  endOfPrefix,
+  keyPrefix,
+  keysPrefix,
+  PATH_BYTES_MAX,
+  type Path,
+  typed,
+} from '../../../../crdts/encoding/path.ts';
 import { ID, ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { removeRecord, writeTombstone } from '../../../../crdts/types/register.ts';
 import { type RowHost, unclaimedIn } from '../../../core/replica/outcomes/lost-rows.ts';
@@ -97,7 +104,10 @@ export function writeCascade(host: RowHost, { deleted, cleared }: Cascade): void
 /** If the map is a row that is gone already, its edits stay until their devices have got them back. */
 export function deleteMap<Written>(host: Host<Written>, key: string): Written {
   const map = mapOf(key);
-  return unclaimedIn(host, map).length > 0 ? host.write([writeTombstone(map + ID_SUFFIX)]) : removeUnder(host, map);
+  if (unclaimedIn(host, map).length === 0) return removeUnder(host, map);
+  // `unclaimedIn` has read the row from the engine. Only a scan of the host counts towards a batch's limit (read-budget.ts).
+  for (const _ of host.scan(map, endOfPrefix(map)));
+  return host.write([writeTombstone(map + ID_SUFFIX)]);
 }
 
 /** Returns the paths under which a row has its documents and its files. */

@@ -7,7 +7,7 @@ import { type BatchOperation, Client } from '../../../../src/api/client/index.ts
 import { collection, counter, defineCollection, rowRules, set } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
-import { afterEachTidy, until } from '../../../support/stores.ts';
+import { afterEachTidy, openStore, until } from '../../../support/stores.ts';
 import { findTool } from '../../../support/tools.ts';
 
 afterEachTidy();
@@ -100,6 +100,20 @@ test('a batch has limits on its operations and on what they read', async () => {
   const clear: BatchOperation = { key: 'm', fields: ['large'], type: 'set', op: 'delete' };
   await expect(client.batch([ADD, ...Array(999).fill(clear)])).rejects.toThrow('records that the batch reads');
   expect(store.counter('n').get()).toBe(2_000);
+});
+
+test('the edits that a deleted row keeps for a device count as read', async () => {
+  const { store, client } = await node();
+  const device = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
+  await device.batch(() => {
+    void device.map('orders/1').field('~edited').flag().enable();
+    for (let i = 0; i < 300; i++) void device.map('orders/1').set(`f${i}`, i);
+  });
+  await until(() => store.map('orders/1').get('f0') === 0);
+  const remove = collection(client, orders).toDelete('1');
+  await client.batch([remove]);
+  expect(store.map('orders/1').get('f0')).toBe(0);
+  await expect(client.batch(Array(1_000).fill(remove))).rejects.toThrow('records that the batch reads');
 });
 
 test('a token must cover every key, and a rule judges the batch as a whole', async () => {
