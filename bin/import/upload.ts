@@ -4,7 +4,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import type { ImportResult } from '../../src/index.ts';
-import { failureOf } from '../output/failure.ts';
+import { Failure, failureOf } from '../output/failure.ts';
 import { note } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import type { Source } from '../access/source.ts';
@@ -60,10 +60,22 @@ export class Upload {
       this.#doneCount += parts.filter(({ endsRow }) => endsRow).length;
     } catch (error) {
       // Only the node knows that a cell fills a set or list, which takes an operation per element.
-      if (parts.length === 1 || failureOf(error).code !== 'BatchTooLarge') throw error;
+      if (parts.length === 1 || failureOf(error).code !== 'BatchTooLarge') throw this.#withLine(error, parts);
       await this.#send(parts.slice(0, parts.length >> 1));
       await this.#send(parts.slice(parts.length >> 1));
     }
+  }
+
+  /** Adds the line of the key that the error is about. In a CSV export, a key can have several lines, so it adds none. */
+  #withLine(cause: unknown, parts: readonly Part[]): unknown {
+    const { facts } = cause as { facts?: { key?: unknown } };
+    const lines = new Set(parts.filter(({ row }) => this.#prefix + row.key === facts?.key).map(({ row }) => row.line));
+    if (lines.size !== 1) return cause;
+    const { exitCode, code, message, hint } = failureOf(cause);
+    return new Failure(exitCode, code, `Line ${[...lines][0]}: ${message}`, {
+      cause,
+      ...(hint !== undefined && { hint }),
+    });
   }
 
   async #post(parts: readonly Part[]): Promise<ImportResult> {

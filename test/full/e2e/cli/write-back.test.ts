@@ -62,6 +62,13 @@ test('an edited row keeps its types through set, and through a table that has no
   expect(await recordsOf(store, 'p/visits')).toEqual([{ key: 'p/visits', type: 'counter', value: 5 }]);
 });
 
+test('an import names the line of a cell that the stored stock cannot take', async () => {
+  const { store, hearsay } = await node();
+  await store.map('p/cup').field('left').stock().add(5);
+  const { code, err } = await hearsay('import - --prefix p/', 'id,left\npot,1\ncup,lots\n');
+  expect([code, err]).toEqual([1, expect.stringMatching(/Line 3: .*stock/)]);
+});
+
 test('a table is still imported into a node that cannot keep types, with a notice', async () => {
   const refusal = { code: 'InvalidRequest', status: 400, detail: "Unknown field 'keep' in the body." };
   const older = createServer((request, response) => {
