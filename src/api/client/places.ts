@@ -148,11 +148,11 @@ async function write<Answer extends Written>(
 export function deleteMapOnAnyRelease(
   requests: Requests,
   address: Address,
-  given: WriteOptions | undefined,
+  { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
   query: Query,
 ): Promise<Written> {
   // The caller may reuse its object while the call waits for its turn.
-  const options = { ...given };
+  const options = { w, sloppy, timeoutMs, idempotencyKey, signal };
   return requests.inOneTurn(async (turn) => {
     try {
       return await write(turn, address, 'DELETE', options, query);

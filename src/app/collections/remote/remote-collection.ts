@@ -37,7 +37,7 @@ import {
 import { canHave } from './remote-parents.ts';
 import { RemoteRelations } from './remote-relations.ts';
 import { RemoteTable } from './remote-table.ts';
-import { snapshotOf } from './snapshot.ts';
+import { snapshotOfOptions, snapshotOfRow } from './snapshot.ts';
 import type { Problem, TrashedRow } from '../reading/rows.ts';
 import { compareRaw, invalidOption } from '../queries/sorting.ts';
 import { ExactSum } from '../queries/sum.ts';
@@ -185,8 +185,10 @@ export class RemoteCollection<F extends Fields> {
   /** Adds a row. With `idempotencyKey`, `values` needs an `id`, because a retry would generate another one. */
   readonly insert = async (
     values: Input<F>,
-    { after, ...options }: Placement & WriteOptions = {},
+    options: Placement & WriteOptions = {},
   ): Promise<Written & { readonly id: string }> => {
+    const { after } = options;
+    const copied = snapshotOfOptions(options);
     if (options.idempotencyKey !== undefined && !idToInsert(this.definition, values).isProvided)
       throw new HearsayError(
         'InvalidOption',
@@ -196,8 +198,8 @@ export class RemoteCollection<F extends Fields> {
     return this.#rows.inOneTurn(async (turn) => {
       // The node that writes must have the rows that this one refers to.
       const rows = this.definition.references.length > 0 ? turn.inSession() : turn;
-      const { key, positions: placed } = await this.#toInsert(rows, row, { after, ...waitOf(options) });
-      return { ...(await rows.insert(key, row.edits, { ...options, positions: placed })), id: row.id };
+      const { key, positions: placed } = await this.#toInsert(rows, row, { after, ...waitOf(copied) });
+      return { ...(await rows.insert(key, row.edits, { ...copied, positions: placed })), id: row.id };
     });
   };
 
@@ -209,7 +211,7 @@ export class RemoteCollection<F extends Fields> {
 
   #newRow(values: Input<F>): NewRow {
     const { id, isProvided } = idToInsert(this.definition, values);
-    const edits = this.#checked(id, insertEdits(this.definition, this.#table.pathOf(id), snapshotOf(values)));
+    const edits = this.#checked(id, insertEdits(this.definition, this.#table.pathOf(id), snapshotOfRow(values)));
     return { id, isProvided, edits };
   }
 
@@ -244,7 +246,7 @@ export class RemoteCollection<F extends Fields> {
     changes: Patch<F>,
     { earlier, ...options }: InBatch & ReadOptions = {},
   ): Promise<RowOperation> => {
-    const patch = snapshotOf(changes);
+    const patch = snapshotOfRow(changes);
     const target = await this.#table.target(this.#rows, id, options);
     if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
     const edits = this.#checked(id, updateEdits(this.definition, target, patch));
@@ -271,9 +273,9 @@ export class RemoteCollection<F extends Fields> {
    * Changes the given fields in one batch, as `Collection.update` does. If there is no such row, the result has `isMissing`,
    * but a take throws `SoldOut`.
    */
-  readonly update = async (id: string, changes: Patch<F>, { ...options }: WriteOptions = {}): Promise<RowWritten> => {
-    const patch = snapshotOf(changes);
-    return this.#inOneSession((rows) => this.#update(rows, id, patch, options));
+  readonly update = async (id: string, changes: Patch<F>, options: WriteOptions = {}): Promise<RowWritten> => {
+    const patch = snapshotOfRow(changes);
+    return this.#inOneSession(options, (rows, copied) => this.#update(rows, id, patch, copied));
   };
 
   async #update(rows: RemoteRows, id: string, changes: Patch<F>, options: WriteOptions): Promise<RowWritten> {
@@ -291,14 +293,14 @@ export class RemoteCollection<F extends Fields> {
   }
 
   /** Moves a row in the manual order. Without an index, it reads the positions of all rows, and so does an insert into such a collection. */
-  readonly move = async (id: string, { after, ...options }: Placement & WriteOptions): Promise<RowWritten> => {
+  readonly move = async (id: string, options: Placement & WriteOptions): Promise<RowWritten> => {
+    const { after } = options;
     if (!this.definition.isOrdered) throw unordered(this.definition);
-    return this.#inOneSession(async (rows) => {
-      if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(options))).exists)
-        return MISSING;
+    return this.#inOneSession(options, async (rows, copied) => {
+      if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(copied))).exists) return MISSING;
       if (after === id) return { dots: [] };
-      const order = await this.#table.order(rows, after, waitOf(options));
-      return rows.update(this.#table.keyOf(id), [], { ...options, positions: this.#place(order, id, after) });
+      const order = await this.#table.order(rows, after, waitOf(copied));
+      return rows.update(this.#table.keyOf(id), [], { ...copied, positions: this.#place(order, id, after) });
     });
   };
 
@@ -308,12 +310,12 @@ export class RemoteCollection<F extends Fields> {
    *
    * If the collection has a trash, it only marks the row. That hides it with all that cascades from it.
    */
-  readonly delete = async (id: string, { ...options }: WriteOptions = {}): Promise<Written> => {
+  readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
     if (!isId(id)) return { dots: [] };
     if (this.#hasTrash) return this.#rows.batch([this.toDelete(id)], options);
     if (!this.#hasDependents) return this.#rows.delete(this.#table.keyOf(id), options);
-    return this.#inOneSession(async (rows) =>
-      rows.batch(await this.#relations(waitOf(options), rows).cascade(this.definition, id), options),
+    return this.#inOneSession(options, async (rows, copied) =>
+      rows.batch(await this.#relations(waitOf(copied), rows).cascade(this.definition, id), copied),
     );
   };
 
@@ -340,8 +342,12 @@ export class RemoteCollection<F extends Fields> {
   };
 
   /** Runs the reads and the write of one call: in a new session, or as one turn of the caller's. */
-  #inOneSession<Result>(work: (rows: RemoteRows) => Promise<Result>): Promise<Result> {
-    return this.#rows.inOneTurn((turn) => work(turn.inSession()));
+  #inOneSession<Result>(
+    given: WriteOptions,
+    work: (rows: RemoteRows, options: WriteOptions) => Promise<Result>,
+  ): Promise<Result> {
+    const options = snapshotOfOptions(given);
+    return this.#rows.inOneTurn((turn) => work(turn.inSession(), options));
   }
 
   #operation(op: RowOperation['op'], id: string): RowOperation {

@@ -1,24 +1,36 @@
-/** Copies the argument of a call that reads it only after a request, when the caller may have changed it. */
+/** Copies the arguments of a call that reads them only after a request, when the caller may have changed them. */
+import type { WriteOptions } from '../../../api/client/places.ts';
 import { isPlain } from '../schema/equality.ts';
 import { AsInput } from '../schema/fields.ts';
 
 /** Deeper than any value that can be stored. */
 const DEPTH_MAX = 256;
 
-/** Instances of other classes than `Date` and `Uint8Array` are not copied, because only their class knows how. */
-export const snapshotOf = <T>(value: T): T => copyOf(value, new Set()) as T;
+/** Reads each option by name, because it may be a getter, as the `signal` of a `Request` is. */
+export function snapshotOfOptions({ w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions): WriteOptions {
+  return { w, sloppy, timeoutMs, idempotencyKey, signal };
+}
 
-function copyOf(value: unknown, parents: Set<object>): unknown {
-  // The write refuses a cycle and too deep a value later, with its own error.
-  if (typeof value !== 'object' || value === null || parents.has(value) || parents.size >= DEPTH_MAX) return value;
-  if (value instanceof AsInput) return new AsInput(copyOf(value.input, parents));
+/**
+ * Copies the fields of a row. A value that is an instance of a class other than `Date` or `Uint8Array` is not copied,
+ * because only its class knows how. The write refuses a cycle or too deep a value later, with its own error.
+ */
+export function snapshotOfRow<Values>(values: Values): Values {
+  const isInstance = typeof values === 'object' && values !== null && !isPlain(values) && !Array.isArray(values);
+  return copyOf(isInstance ? { ...values } : values, new Map(), 0) as Values;
+}
+
+/** `copies` has each array and object that was met, so that none is copied twice. */
+function copyOf(value: unknown, copies: Map<object, object>, depth: number): unknown {
+  if (typeof value !== 'object' || value === null || depth >= DEPTH_MAX) return value;
+  if (value instanceof AsInput) return new AsInput(copyOf(value.input, copies, depth + 1));
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value);
   if (value instanceof Date) return value.constructor === Date ? new Date(value) : value;
   if (!Array.isArray(value) && !isPlain(value)) return value;
-  parents.add(value);
-  const copy = Array.isArray(value)
-    ? value.map((item) => copyOf(item, parents))
-    : Object.fromEntries(Object.entries(value).map(([name, part]) => [name, copyOf(part, parents)]));
-  parents.delete(value);
+  if (copies.has(value)) return copies.get(value);
+  // A spread makes a key named `__proto__` an own property, so the assignment below cannot change the prototype.
+  const copy = Array.isArray(value) ? value.slice() : Object.setPrototypeOf({ ...value }, Object.getPrototypeOf(value));
+  copies.set(value, copy);
+  for (const name of Object.keys(copy)) copy[name] = copyOf(copy[name], copies, depth + 1);
   return copy;
 }

@@ -97,12 +97,47 @@ test.each(['a client', 'a session'])('the writes of %s keep the arguments of the
 
 test('a value with a cycle or too many levels is refused as in a store', async () => {
   const { node, client } = await openClient();
-  const cycle: Value[] = [];
-  cycle.push(cycle, cycle);
+  const friends = Array.from({ length: 30 }, (): Value[] => []);
+  for (const each of friends) each.push(...friends);
   const deep = Array.from({ length: 100_000 }).reduce<Value>((inner) => [inner], 0);
-  for (const data of [cycle, deep]) {
+  for (const data of [friends, deep]) {
     const inStore = await (async () => collection(node, drafts).insert({ data }))().catch(codeOf);
     expect(inStore).toBe('ValueTooDeep');
     expect(await collection(client, drafts).insert({ data }).catch(codeOf)).toBe(inStore);
   }
+});
+
+test('a signal that is a getter aborts a write', async () => {
+  const { node, client } = await openClient();
+  const session = client.session();
+  const [o, l] = [collection(session, orders), collection(session, lines)];
+  await Promise.all([o.insert({ id: 'a' }), l.insert({ id: 'a', order: 'a' }), session.list('queue').push(1)]);
+  const { fingerprint } = node.status();
+  const aborted = Object.assign(new AbortController(), { after: null });
+  aborted.abort();
+  const calls = [
+    o.insert({ id: 'b' }, aborted),
+    o.update('a', { note: 'new' }, aborted),
+    o.move('a', aborted),
+    o.delete('a', aborted),
+    l.delete('a', aborted),
+    session.list('queue').clear(aborted),
+  ];
+  expect(await Promise.all(calls.map((call) => call.catch(({ name }) => name)))).toEqual(calls.map(() => 'AbortError'));
+  expect(node.status().fingerprint).toBe(fingerprint);
+});
+
+test('an update copies the fields of an instance, and a key named __proto__ stays data', async () => {
+  const { node, client } = await openClient();
+  const rows = collection(client, drafts);
+  await rows.insert({ id: 'a' });
+  const form = new (class Form {
+    note = 'first';
+    data = JSON.parse('{"__proto__":{"a":1}}');
+  })();
+  const updated = rows.update('a', form);
+  form.note = 'second';
+  await updated;
+  expect(node.map('drafts/a').get('note')).toBe('first');
+  expect(JSON.stringify(node.map('drafts/a').get('data'))).toBe('{"__proto__":{"a":1}}');
 });
