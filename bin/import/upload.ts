@@ -66,13 +66,13 @@ export class Upload {
     }
   }
 
-  /** Adds the line of the key that the error is about. In a CSV export, a key can have several lines, so it adds none. */
+  /** Adds the line of the key that the error is about. */
   #withLine(cause: unknown, parts: readonly Part[]): unknown {
     const { facts } = cause as { facts?: { key?: unknown } };
-    const lines = new Set(parts.filter(({ row }) => this.#prefix + row.key === facts?.key).map(({ row }) => row.line));
-    if (lines.size !== 1) return cause;
+    const part = parts.find(({ row }) => this.#prefix + row.key === facts?.key);
+    if (part === undefined) return cause;
     const { exitCode, code, message, hint } = failureOf(cause);
-    return new Failure(exitCode, code, `Line ${[...lines][0]}: ${message}`, {
+    return new Failure(exitCode, code, `Line ${part.row.line}: ${message}`, {
       cause,
       ...(hint !== undefined && { hint }),
     });

@@ -1,4 +1,5 @@
 /** Copies the arguments of a call that reads them only after a request, when the caller may have changed them. */
+import { ID } from '../../../../crdts/rows/row-layout.ts';
 import type { WriteOptions } from '../../../api/client/places.ts';
 import { isPlain } from '../schema/equality.ts';
 import { AsInput } from '../schema/fields.ts';
@@ -12,12 +13,15 @@ export function snapshotOfOptions({ w, sloppy, timeoutMs, idempotencyKey, signal
 }
 
 /**
- * Copies the fields of a row. A value that is an instance of a class other than `Date` or `Uint8Array` is not copied,
- * because only its class knows how. The write refuses a cycle or too deep a value later, with its own error.
+ * Copies the fields of a row. A field's value is not copied if it is an instance of a class other than `Date` or
+ * `Uint8Array`, because only its class knows how. The write refuses a cycle or too deep a value later, with its own error.
  */
 export function snapshotOfRow<Values>(values: Values): Values {
   const isInstance = typeof values === 'object' && values !== null && !isPlain(values) && !Array.isArray(values);
-  return copyOf(isInstance ? { ...values } : values, new Map(), 0) as Values;
+  const copy = copyOf(isInstance ? { ...values } : values, new Map(), 0) as Values;
+  // An update also checks an id that is a getter of the class.
+  if (isInstance && ID in values) Object.defineProperty(copy, ID, { value: values[ID] });
+  return copy;
 }
 
 /** `copies` has each array and object that was met, so that none is copied twice. */

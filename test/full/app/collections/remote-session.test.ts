@@ -107,7 +107,7 @@ test('a value with a cycle or too many levels is refused as in a store', async (
   }
 });
 
-test('a signal that is a getter aborts a write', async () => {
+test('the copy of the options keeps a signal that is a getter', async () => {
   const { node, client } = await openClient();
   const session = client.session();
   const [o, l] = [collection(session, orders), collection(session, lines)];
@@ -133,6 +133,9 @@ test('an update copies the fields of an instance, and a key named __proto__ stay
   await rows.insert({ id: 'a' });
   const form = new (class Form {
     note = 'first';
+    get id() {
+      return 'a';
+    }
     data = JSON.parse('{"__proto__":{"a":1}}');
   })();
   const updated = rows.update('a', form);
@@ -140,4 +143,6 @@ test('an update copies the fields of an instance, and a key named __proto__ stay
   await updated;
   expect(node.map('drafts/a').get('note')).toBe('first');
   expect(JSON.stringify(node.map('drafts/a').get('data'))).toBe('{"__proto__":{"a":1}}');
+  await rows.insert({ id: 'b' });
+  await expect(rows.update('b', form)).rejects.toThrow('id: cannot be changed');
 });
