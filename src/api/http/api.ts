@@ -60,6 +60,8 @@ export interface ApiOptions
   readonly meter?: HttpMeter | undefined;
   /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
   readonly isRemoved?: (() => boolean) | undefined;
+  /** Returns true just after this process has stalled. A keyed write is then dropped if its client has gone. */
+  readonly hasStalledRecently?: (() => boolean) | undefined;
   /** Returns the named spaces. Default: those of the store, if it is a member. */
   readonly spaces?: (() => ApiSpaces | undefined) | undefined;
   readonly functions?: Context['functions'];
@@ -134,6 +136,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     admission,
     spans,
     isRemoved: options.isRemoved,
+    hasStalledRecently: options.hasStalledRecently,
     functions: options.functions,
     leave: options.leave,
     metrics: options.metrics,

@@ -16,6 +16,7 @@ import type { Grant } from '../../core/cluster/grants.ts';
 import { spaceNotCovered } from '../../core/cluster/space-grants.ts';
 import { onAbort } from '../../platform/system/on-abort.ts';
 import type { Span, Spans } from '../../platform/telemetry/spans.ts';
+import { nextTurn } from '../../runtime/node/turns.ts';
 import type { ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import {
@@ -28,6 +29,7 @@ import {
   hasEnded,
   OWNER,
 } from './server/callers.ts';
+import { OPERATION_HEADER } from './demands.ts';
 import { namesIntoPath } from './path-names.ts';
 import { type Reply, replyOf } from './reply.ts';
 import {
@@ -99,6 +101,7 @@ export interface PipelineParts
   readonly admission: Admission;
   readonly spans: Spans | null;
   readonly isRemoved?: (() => boolean) | undefined;
+  readonly hasStalledRecently?: (() => boolean) | undefined;
 }
 
 export class Pipeline {
@@ -174,6 +177,8 @@ export class Pipeline {
     const bytesMax = route.needs === 'nobody' ? (route.bodyBytesMax ?? ANONYMOUS_BODY_BYTES_MAX) : undefined;
     const sent = route.body && (await visit.body(bytesMax));
     if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
+    const isKeyed = headers[OPERATION_HEADER] !== undefined && slot !== undefined;
+    if (isKeyed && this.#parts.hasStalledRecently?.() === true) await this.#dropIfAbandoned(visit);
     // `authorize` may have taken the right away while the body arrived.
     if (listed === undefined) signal().throwIfAborted();
     // A client can hold back its body until the key has been replaced, and would then get a token of the new one.
@@ -253,6 +258,22 @@ export class Pipeline {
     const isGone = signal();
     await turn;
     isGone.throwIfAborted();
+  }
+
+  /**
+   * Throws if the client of a keyed write has gone. While this process was stalled, the client may have repeated the write at
+   * another member, and made later ones. This attempt would be the newest of them, and so overwrite those.
+   *
+   * Call it only after a stall, because a client that has closed just its sending side looks the same.
+   */
+  async #dropIfAbandoned({ request, signal }: Visit): Promise<void> {
+    const isGone = signal();
+    // The end of the connection is read after the request, in the next poll. That comes between these two turns.
+    await nextTurn();
+    await nextTurn();
+    isGone.throwIfAborted();
+    // As after any disconnect, the error is `Closing`, which the log does not show as a failure.
+    if (request?.socket.readableEnded || request?.socket.destroyed) throw closing({ hasRun: false });
   }
 
   /** Traces only authenticated JSON routes. A stream can last for days, and health checks run every second. */

@@ -21,6 +21,7 @@ import { runningNodeOf } from '../types/running-node.ts';
 import type { PortFacts } from '../types/warnings.ts';
 import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server/server.ts';
 import { watchSockets } from '../http/streams/sockets.ts';
+import { StallWatch } from '../http/server/stall-watch.ts';
 import { HttpMeter } from '../../platform/telemetry/http-meter.ts';
 import { Invitations } from '../../platform/auth/invitation.ts';
 import { openFilesMax } from '../../platform/system/open-files.ts';
@@ -71,6 +72,7 @@ export async function serve(
   const [files, app] = dir === null ? [] : await filesIn(dir, keyring !== null, () => consolePort);
   const authority: ApiOptions['authority'] =
     keyring === null ? undefined : { keyring, isRevoked: (_, token) => isRevoked(engine, token) };
+  const stalls = new StallWatch();
   const api: Api = createApi(store, {
     logger,
     meter,
@@ -87,6 +89,7 @@ export async function serve(
     leave,
     invitations,
     isRemoved: () => node.isRemoved,
+    hasStalledRecently: () => stalls.hasStalledRecently,
     hasRules,
     functions,
   });
@@ -105,6 +108,7 @@ export async function serve(
     hasUsers: keyring !== null,
   });
   const listening = await listen(server, { host, port });
+  stalls.start();
   const servers = [server];
   let stopRenewals: (() => void) | undefined;
   let stopApp: (() => Promise<void>) | undefined;
@@ -114,6 +118,7 @@ export async function serve(
   let renewalFailure: string | null = null;
   const facts = (): PortFacts => ({ connectionsMax: peersMax, tls: current && { ...current, renewalFailure } });
   const close = async (): Promise<void> => {
+    stalls.stop();
     stopRenewals?.();
     if (stopApp) await stopApp();
     await Promise.all([redis?.close(), ...servers.map((each) => closeHttpServer(each, api))]);

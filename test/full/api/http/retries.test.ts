@@ -1,4 +1,6 @@
 /** Idempotency keys over HTTP: another request under a used key, and one request at two members. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import type { Store } from '../../../../src/index.ts';
@@ -20,6 +22,46 @@ async function send(store: Store, key: string, request: string, body?: unknown) 
 
 const REUSED = { status: 422, code: 'IdempotencyKeyReused' };
 const take = (amount: number) => ({ key: 'cups', type: 'stock', op: 'take', amount });
+
+/** Returns a connection that the member has accepted, and a keyed write to send over it. */
+async function rawWrite(store: Store, path: string, value: string) {
+  const socket = connect(store.port as number, '127.0.0.1');
+  const head = `HTTP/1.1\r\nhost: 127.0.0.1:${store.port}\r\n`;
+  socket.write(`GET /healthz ${head}\r\n`);
+  await once(socket, 'data');
+  const body = JSON.stringify({ value });
+  const headers = `idempotency-key: k\r\ncontent-type: application/json\r\ncontent-length: ${body.length}`;
+  return { socket, request: `PUT /v1/${path} ${head}${headers}\r\n\r\n${body}` };
+}
+
+test.each([
+  ['destroy', 'keys/r'],
+  ['resetAndDestroy', 'keys/r'],
+  ['destroy', 'spaces/team/keys/r'],
+] as const)('a stalled member drops a keyed write whose client has gone (%s, %s)', async (end, path) => {
+  const store = await openMember();
+  await store.spaces.enable();
+  await send(store, 'first', `PUT ${path}`, { value: 'first' });
+  const { socket, request } = await rawWrite(store, path, 'abandoned');
+  socket.write(request);
+  socket[end]();
+  // The member runs in this process, so this stalls it.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
+  await once(socket, 'close');
+  await send(store, 'other', 'PUT keys/other', { value: 1 });
+  // If the member had run the write, it would refuse this one for its key.
+  expect(await send(store, 'k', `PUT ${path}`, { value: 'second' })).toMatchObject({ status: 200 });
+});
+
+test('without a stall, a member runs the keyed write of a client that has closed its sending side', async () => {
+  const store = await openMember();
+  // A busy machine may stall the member by itself.
+  await eventually(async () => {
+    const { socket, request } = await rawWrite(store, 'keys/r', 'sent');
+    await once(socket.end(request).resume(), 'close');
+    expect(store.register('r').get()).toBe('sent');
+  });
+});
 
 describe('another request under a used key', () => {
   test.each(['member', 'leaf'] as const)('gets 422 from a %s, and a retry gets the first receipt', async (role) => {
