@@ -160,7 +160,7 @@ export function deleteMapOnAnyRelease(
       if (!hasCode(error, ['InvalidRequest'])) throw error;
       return write(turn, address, 'DELETE', options, { type: 'map' });
     }
-  });
+  }, signal);
 }
 
 /** A node of an earlier release refuses the parameter, also if it is false. */

@@ -1,4 +1,5 @@
 /** Building blocks of the typed calls: plain requests, session requests and paginated listings. */
+import { unlessAborted } from '../../platform/system/abort.ts';
 import type { Page } from '../types/responses.ts';
 import { ClientError, type Query, type SendOptions } from './http.ts';
 import type { Sender } from './sender.ts';
@@ -22,8 +23,9 @@ export interface Requests {
   /**
    * Runs `work` as one call of a session: it starts after the earlier calls, and the later ones wait until it ends. A write
    * that takes several requests thus keeps its place. `work` must send through `turn`, or it waits for itself.
+   * If `signal` aborts before the turn, this rejects at once and `work` never runs.
    */
-  inOneTurn<Result>(work: (turn: Requests) => Promise<Result>): Promise<Result>;
+  inOneTurn<Result>(work: (turn: Requests) => Promise<Result>, signal?: AbortSignal): Promise<Result>;
 }
 
 /** Independent requests, without a session. */
@@ -47,10 +49,15 @@ export class PlainRequests implements Requests {
 class Queue {
   #last: Promise<unknown> = Promise.resolve();
 
-  run<Result>(job: () => Promise<Result>): Promise<Result> {
-    const done = this.#last.then(job);
+  /** `signal` ends only the wait for the earlier jobs. */
+  run<Result>(job: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+    const earlier = this.#last;
+    const done = earlier.then(() => {
+      signal?.throwIfAborted();
+      return job();
+    });
     this.#last = done.catch(() => {});
-    return done;
+    return signal ? unlessAborted(earlier, signal).then(() => done) : done;
   }
 }
 
@@ -80,11 +87,11 @@ export class SessionRequests implements Requests {
   }
 
   ask<Answer extends object>(method: string, path: string, options?: SendOptions): Promise<Answer> {
-    return this.inOneTurn((turn) => turn.ask<Answer>(method, path, options));
+    return this.inOneTurn((turn) => turn.ask<Answer>(method, path, options), options?.signal);
   }
 
-  inOneTurn<Result>(work: (turn: Requests) => Promise<Result>): Promise<Result> {
-    return this.#calls.run(() => work(this.#turn));
+  inOneTurn<Result>(work: (turn: Requests) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+    return this.#calls.run(() => work(this.#turn), signal);
   }
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions = {}): Promise<Answer> {

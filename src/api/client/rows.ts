@@ -91,8 +91,9 @@ export class RemoteRows {
   }
 
   /** Internal: runs `work` as one call, if these rows are a session's. `work` must use only the rows that it is given. */
-  inOneTurn<Result>(work: (rows: RemoteRows) => Promise<Result>): Promise<Result> {
-    return this.#requests.inOneTurn((turn) => work(turn === this.#requests ? this : new RemoteRows(turn, () => turn)));
+  inOneTurn<Result>(work: (rows: RemoteRows) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+    const rowsIn = (turn: Requests): RemoteRows => (turn === this.#requests ? this : new RemoteRows(turn, () => turn));
+    return this.#requests.inOneTurn((turn) => work(rowsIn(turn)), signal);
   }
 
   /** Returns the map under `key`. It has no fields if there is none. */
@@ -193,10 +194,12 @@ export class RemoteRows {
     const sent = edits.map(jsonEditOf);
     const positions = options?.positions?.map((each) => ({ ...each }));
     const waits = { ...options };
-    return this.#requests.inOneTurn((turn) =>
-      insertOnAnyRelease((adapt) =>
-        writeRow(turn, 'insert', key, sent.map(adapt), { ...waits, positions: positions?.map(adapt) }),
-      ),
+    return this.#requests.inOneTurn(
+      (turn) =>
+        insertOnAnyRelease((adapt) =>
+          writeRow(turn, 'insert', key, sent.map(adapt), { ...waits, positions: positions?.map(adapt) }),
+        ),
+      waits.signal,
     );
   }
 

@@ -24,7 +24,7 @@ import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
 import { overLeftovers } from '../../../core/replica/outcomes/lost-rows.ts';
-import type { ApiPlaces, Writes } from '../../types/api-store.ts';
+import type { ApiPlaces, BatchingHost, Writes } from '../../types/api-store.ts';
 import { fromJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import type { Body, Caller } from '../route.ts';
@@ -100,8 +100,14 @@ function fieldEditOf(json: Body): FieldEdit {
 /** Writes the row, with its stocks. It must run inside a batch. */
 export function writeRow(places: ApiPlaces, request: RowWrite): void {
   const row = places.key(`${request.collection}/${request.id}`);
-  Place.hostOf(row).write(editsOf(places, Place.hostOf(row), request));
+  void writeEdits(row, editsOf(places, Place.hostOf(row), request));
   for (const { field, op, value } of request.edits.filter(isStockEdit)) row.map().field(field).stock()[op](value);
+}
+
+/** Without edits, the write's quorum covers the stored row: an earlier update may have stored the values and missed it. */
+export function writeEdits(row: Place<Writes>, edits: readonly Edit[]): Writes {
+  const host = Place.hostOf(row) as BatchingHost;
+  return edits.length > 0 ? host.write(edits) : host.batch(() => {}, [row.map().path]);
 }
 
 /** Returns the batch that a store's collection writes, without the edits of stocks, or one `Refusal`. */

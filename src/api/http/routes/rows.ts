@@ -10,7 +10,16 @@ import { type ApiIndexes, INDEX_ENTRIES_MAX, INDEX_RANGES_MAX, type IndexRequest
 import type { ApiView, Written } from '../../types/api-store.ts';
 import { CONTENT_PARAMETERS, PAGE_PARAMETERS } from '../data/listing.ts';
 import { listRows, readRow, readRows } from '../data/row-reading.ts';
-import { EDITS, editsOf, MISSING, POSITIONS, type RowWrite, rowWriteOf, writeRow } from '../data/row-writing.ts';
+import {
+  EDITS,
+  editsOf,
+  MISSING,
+  POSITIONS,
+  type RowWrite,
+  rowWriteOf,
+  writeEdits,
+  writeRow,
+} from '../data/row-writing.ts';
 import { SHORTAGE_CODES } from '../data/stocks.ts';
 import { TYPE, VALUE } from '../data/values.ts';
 import { CHECK_CODES, Writer } from '../data/writer.ts';
@@ -229,5 +238,5 @@ function apply(call: Call, places: ApiView, request: RowWrite): PromiseLike<Writ
   const edits = editsOf(places, host, request);
   // An earlier attempt with this idempotency key may be the cause of the refusal, so the host looks it up first.
   if (edits[0] instanceof Refusal && call.headers[OPERATION_HEADER] === undefined) throw edits[0].why;
-  return host.write(edits);
+  return writeEdits(places.key(call.part), edits);
 }

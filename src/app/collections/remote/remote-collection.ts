@@ -200,7 +200,7 @@ export class RemoteCollection<F extends Fields> {
       const rows = this.definition.references.length > 0 ? turn.inSession() : turn;
       const { key, positions: placed } = await this.#toInsert(rows, row, { after, ...waitOf(copied) });
       return { ...(await rows.insert(key, row.edits, { ...copied, positions: placed })), id: row.id };
-    });
+    }, copied.signal);
   };
 
   /** Validates a new row, and returns its insert as an operation for `client.batch`. It writes nothing. */
@@ -287,7 +287,8 @@ export class RemoteCollection<F extends Fields> {
       refuseTakes(this.definition.name, id, edits);
       return MISSING;
     }
-    if (!mayBeRetry && edits.length === 0) return { dots: [] };
+    // With `w`, the node waits until the stored values have reached the quorum.
+    if (!mayBeRetry && edits.length === 0 && options.w === undefined) return { dots: [] };
     if (target.exists) await this.#relations(waitOf(options), rows).check('update', this.definition, id, edits);
     return rows.update(this.#table.keyOf(id), edits, options);
   }
@@ -347,7 +348,7 @@ export class RemoteCollection<F extends Fields> {
     work: (rows: RemoteRows, options: WriteOptions) => Promise<Result>,
   ): Promise<Result> {
     const options = snapshotOfOptions(given);
-    return this.#rows.inOneTurn((turn) => work(turn.inSession(), options));
+    return this.#rows.inOneTurn((turn) => work(turn.inSession(), options), options.signal);
   }
 
   #operation(op: RowOperation['op'], id: string): RowOperation {

@@ -1,6 +1,6 @@
 /** Calls of a collection over HTTP that the caller does not await. */
 import { expect, test } from 'vitest';
-import { Client } from '../../../../src/api/client/index.ts';
+import { Client, type Fetch } from '../../../../src/api/client/index.ts';
 import {
   asInput,
   collection,
@@ -11,7 +11,8 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import type { Store, Value } from '../../../../src/index.ts';
-import { afterEachTidy, codeOf, openStore } from '../../../support/stores.ts';
+import { openCluster } from '../../../support/spaces.ts';
+import { afterEachTidy, codeOf, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -145,4 +146,48 @@ test('an update copies the fields of an instance, and a key named __proto__ stay
   expect(JSON.stringify(node.map('drafts/a').get('data'))).toBe('{"__proto__":{"a":1}}');
   await rows.insert({ id: 'b' });
   await expect(rows.update('b', form)).rejects.toThrow('id: cannot be changed');
+});
+
+test('an aborted call does not wait for the calls before it, and never runs', async () => {
+  const { node } = await openClient();
+  let release = (): void => {};
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const held: Fetch = (url, init) => released.then(() => (fetch as unknown as Fetch)(url, init));
+  const session = new Client(`http://127.0.0.1:${node.port}`, { fetch: held }).session();
+  const [o, l] = [collection(session, orders), collection(session, lines)];
+  const first = o.insert({ id: 'a' });
+  const controller = new AbortController();
+  const { signal } = controller;
+  const calls = [
+    o.get('a', { signal }),
+    o.insert({ id: 'b' }, { signal }),
+    o.update('a', { note: 'new' }, { signal }),
+    l.delete('a', { signal }),
+    session.rows.insert('orders/c', [], { signal }),
+    session.register('r').set(1, { signal }),
+  ].map((call) => call.catch(({ name }) => name));
+  const last = o.update('a', { points: { add: 1 } });
+  controller.abort();
+  expect(await Promise.all(calls)).toEqual(calls.map(() => 'AbortError'));
+  release();
+  await Promise.all([first, last]);
+  expect([[...node.keys()], await o.get('a')]).toMatchObject([['orders/a'], { note: '', points: 1 }]);
+});
+
+test('the repeat of an update that has missed its quorum waits for it too, at any member', async () => {
+  const [a, b, c] = (await openCluster(3)) as [Store, Store, Store];
+  const [atA, atB] = [a, b].map(({ address }) => collection(new Client(String(address)), orders));
+  await atA!.insert({ id: 'a' }, { w: 'all' });
+  await c.close();
+  for (const rows of [atA!, atA!, atB!]) {
+    const update = rows.update('a', { note: 'paid' }, { w: 'all', timeoutMs: 100 });
+    await expect(update).rejects.toMatchObject({ code: 'QuorumNotReached' });
+    await until(() => b.map('orders/a').get('note') === 'paid');
+  }
+  const batch = new Client(String(b.address)).batch([await atB!.toUpdate('a', { note: 'paid' })], {
+    w: 'all',
+    timeoutMs: 100,
+  });
+  await expect(batch).rejects.toMatchObject({ code: 'QuorumNotReached' });
+  expect(await atB!.update('a', { note: 'paid' }, { w: 'quorum', timeoutMs: 60_000 })).toMatchObject({ dots: [] });
 });
