@@ -100,8 +100,11 @@ function fieldEditOf(json: Body): FieldEdit {
 /** Writes the row, with its stocks. It must run inside a batch. */
 export function writeRow(places: ApiPlaces, request: RowWrite): void {
   const row = places.key(`${request.collection}/${request.id}`);
-  void writeEdits(row, editsOf(places, Place.hostOf(row), request));
-  for (const { field, op, value } of request.edits.filter(isStockEdit)) row.map().field(field).stock()[op](value);
+  const edits = editsOf(places, Place.hostOf(row), request);
+  const ofStocks = request.edits.filter(isStockEdit);
+  // A take has no other edit, but it is a change.
+  if (edits.length > 0 || ofStocks.length === 0) void writeEdits(row, edits);
+  for (const { field, op, value } of ofStocks) row.map().field(field).stock()[op](value);
 }
 
 /** Without edits, the write's quorum covers the stored row: an earlier update may have stored the values and missed it. */

@@ -1,7 +1,10 @@
 /** Notices that this process has not run for a while, as under heavy swapping, in a debugger or in a paused container. */
 
 const TICK_MS = 500;
-/** A longer gap between two ticks is a stall. A client gives up on a node after a second at the earliest. */
+/**
+ * A longer gap between two ticks is a stall. So one of 400 ms may be noticed, and one of 900 ms always is.
+ * The failover of `hearsay/client` leaves a node after a second.
+ */
 const GAP_MS_MAX = 900;
 /** How long a stall counts as recent. The requests that have queued up during it are read within this time. */
 const RECENT_MS = 2_000;
@@ -18,9 +21,11 @@ export class StallWatch {
 
   stop(): void {
     clearInterval(this.#timer);
+    this.#timer = undefined;
   }
 
   get hasStalledRecently(): boolean {
+    if (this.#timer === undefined) return false;
     const nowMs = performance.now();
     // After a stall, a request may be read before the timer runs.
     return nowMs - this.#tickMs > GAP_MS_MAX || nowMs - this.#stallEndMs < RECENT_MS;
