@@ -11,12 +11,12 @@
  * expires or is revoked, and any request when `authorize` takes a right away.
  */
 import type { IncomingMessage } from 'node:http';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { spaceNotCovered } from '../../core/cluster/space-grants.ts';
 import { onAbort } from '../../platform/system/on-abort.ts';
 import type { Span, Spans } from '../../platform/telemetry/spans.ts';
-import { nextTurn } from '../../runtime/node/turns.ts';
 import type { ApiSpaces } from '../types/api-spaces.ts';
 import type { ApiStore } from '../types/api-store.ts';
 import {
