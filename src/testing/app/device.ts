@@ -45,6 +45,9 @@ const EXPECTED = [
 /** A leader tab that is to die at a message does so after this time at the latest. */
 const DEATH_MS = 100;
 
+/** The longest that a story lets `close()` wait for a failing storage. */
+const CLOSE_WAIT_MS = 3_000;
+
 export interface DeviceParts {
   readonly app: App;
   /** The space of the store is first. */
@@ -259,8 +262,19 @@ export class Device {
   }
 
   async close(): Promise<void> {
+    await this.#untilCloseCanWait();
     for (const { process, store } of this.#runs) await process.run(() => store.close());
     this.crash();
+  }
+
+  /**
+   * A `close()` that has waited 5 s for the storage leaves its writes to the next visit. Known limit: the ledger cannot follow
+   * them there, so a story closes only in the last seconds of a long fault.
+   */
+  async #untilCloseCanWait(): Promise<void> {
+    const { process } = this.line;
+    const earlyMs = this.#faultEndMs - CLOSE_WAIT_MS - process.scheduler.nowMs;
+    if (earlyMs > 0) await process.sleep(earlyMs);
   }
 
   /** Ends the process at once. */

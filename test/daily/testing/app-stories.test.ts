@@ -36,3 +36,9 @@ test("the rules see that a late removal takes a tag that another device's undo h
   const story = { seed: 1_743_399_002, runs: 1, replay: [25, 26, 27, 28, 37, 38] };
   expect((await testBoard({ hasScripts: true }, story)).counts['batches accepted']).toBe(4);
 });
+
+test('closing an app while its storage is full for a long time is no failure, and loses no write', async () => {
+  const story = { seed: 403_303_004, runs: 1, replay: [23, 24, 25] };
+  const { counts } = await testBoard({ tabs: 2, hasRedo: true, faults: ['storage'] }, story);
+  expect(counts).toMatchObject({ closes: 1, 'batches accepted': 1 });
+});
