@@ -45,8 +45,8 @@ const EXPECTED = [
 /** A leader tab that is to die at a message does so after this time at the latest. */
 const DEATH_MS = 100;
 
-/** The longest that a story lets `close()` wait for a failing storage. */
-const CLOSE_WAIT_MS = 3_000;
+/** What may be left of a storage fault at a `close()`. The store's next try can take 2 s more, and both must fit its 5 s. */
+const CLOSE_WAIT_MS = 2_000;
 
 export interface DeviceParts {
   readonly app: App;
@@ -390,6 +390,7 @@ export class Device {
   async closeSpace(copy: Copy): Promise<void> {
     if (copy.opened === undefined) return;
     const { data } = copy.opened;
+    await this.#untilCloseCanWait();
     const { note } = this.#parts;
     note(`${this.#where} closes ${copy.space.name}`, 'spaces closed');
     if (this.status(data).local?.unsent !== 0) note(null, 'spaces closed with unsent writes');
