@@ -354,7 +354,7 @@ export class RemoteList<T extends Storable<T> = Value> extends Handle {
   }
 
   /** Removes the items. Other fields of the map, and documents in it, stay. */
-  clear(options?: WriteOptions): Promise<Written> {
+  async clear(options?: WriteOptions): Promise<Written> {
     // An older node knows lists only as maps, and clears the whole map.
     return deleteMapOnAnyRelease(this.requests, this.address, options, { type: 'list' });
   }

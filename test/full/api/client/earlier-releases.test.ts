@@ -43,6 +43,7 @@ test('the clearing of a list comes before its next item', async () => {
   await list.push('old');
   await Promise.all([list.clear(), list.push('new')]);
   expect([refused, node.list('queue').slice()]).toEqual([['DELETE'], ['new']]);
+  await expect(list.clear(null as never)).rejects.toThrow(TypeError);
 });
 
 test('writes that wait for their turn keep the options of their call', async () => {
