@@ -1,6 +1,7 @@
 /** Laws 5 and 11 for rows: finds in the ledger the accepted writes that a delete has hidden. Call when nothing is in transit. */
 import { ORDER } from '../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../crdts/causality/timestamp.ts';
+import { openPath, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { type Batch, isEditedFlag, isRowId, isTrashing, type Ledger, type Write } from './ledger.ts';
 import { isCounter, isDocument, NOTHING } from './values.ts';
 
@@ -15,12 +16,23 @@ export function isHiddenByDelete(ledger: Ledger, write: Write): boolean {
   if (deletes.length === 0 || ids.some((id) => id.after !== NOTHING && !deletes.some(({ seen }) => seen.has(id))))
     return false;
   const all = ledger.byPath.get(path) ?? [];
-  if (all.some((other) => other.seen.has(write) && !isCleanUp(other))) return false;
+  if (all.some((other) => other.seen.has(write) && !isCleanUp(other)) || isSeenByStockDelete(ledger, write))
+    return false;
   if (!isCounter(path)) return true;
   const isReset = (added: Write): boolean =>
     all.some((other) => other.isReset && !other.batch.isRefused && !isCleanUp(other) && other.seen.has(added));
   const chain = all.filter((other) => other.entry.actor === entry.actor && !other.batch.isRefused && !isReset(other));
   return chain.reduce((sum, { amount }) => sum + amount, 0n) !== 0n;
+}
+
+/** A delete leaves the lines of a stock. If it has seen an addition, it removes the flag that the addition has written. */
+function isSeenByStockDelete({ byPath }: Ledger, { batch, path }: Write): boolean {
+  const record = stockRecordAt(path);
+  if (record === null) return false;
+  const flags = byPath.get(openPath(record.map, record.generation)) ?? [];
+  const opening = flags.find((each) => each.batch === batch);
+  const removals = flags.filter((each) => each.after === NOTHING && !each.batch.isRefused && !isCleanUp(each));
+  return opening !== undefined && removals.some(({ seen }) => seen.has(opening));
 }
 
 /** Whether the row may have been missing under this write: by a delete that had not seen it, or by a failed insert. */

@@ -3,6 +3,7 @@
  *
  * A delete removes the values that it has seen. So the leaf's own values in a row with `~edited` and no `id` are exactly
  * the lost ones, whichever write reached a member first. Other replicas leave them to it (src/app/collections/writing/leftovers.ts).
+ * A stock shows a lost addition only by its flag, and may lack `~edited`. stock-additions.ts has the amounts.
  *
  *     suspected ──the row lacks no cause──▶ copied ──accepted, and the member's data is here──▶ listed
  *                                              ├──refused or withheld, and so listed already──▶ forgotten
@@ -17,9 +18,12 @@
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
-import { endOfName, endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { endOfName, endOfPrefix, parsePath, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { openPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
+import { encodeValue } from '../../../../crdts/types/register.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { batchOf, dotOfId, timeOf } from '../../cluster/notices.ts';
 import type { Core } from '../../sync/core.ts';
@@ -28,6 +32,7 @@ import { editsIn, encodeLostEdits, LOST_ROWS, type LostEdit, lostEditsAt } from 
 import type { Outcomes } from './outcomes.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import type { RoleParts } from '../role.ts';
+import { StockAdditions } from './stock-additions.ts';
 import { REFUSED, refusalsIn } from './stored-refusals.ts';
 
 export const ROW_DELETED = 'The row was deleted.';
@@ -37,6 +42,7 @@ export class LostEdits {
   readonly #core: Core;
   readonly #refusals: RefusalInbox;
   readonly #outcomes: Outcomes;
+  readonly #additions: StockAdditions;
   /** Earlier events are those of another store, whose writer id this one has got. */
   readonly #startTime: number;
   /** Rows by the paths of their maps. All but the touched ones have a key (lost-rows.ts). */
@@ -54,6 +60,7 @@ export class LostEdits {
     this.#core = parts.core;
     this.#refusals = refusals;
     this.#outcomes = outcomes;
+    this.#additions = new StockAdditions(parts, (dots) => this.#watch(dots));
     this.#startTime = parts.isEphemeral ? 1_000 * Math.floor(parts.now().wallMs) : 0;
     for (const [key] of parts.core.engine.store.range(LOST_ROWS, endOfKeys(LOST_ROWS)))
       this.#suspected.add(key.slice(LOST_ROWS.length));
@@ -61,7 +68,13 @@ export class LostEdits {
   }
 
   /** Call for every change to a record. A follower tab may edit a row after its delete has arrived. */
-  changed(path: Path): void {
+  changed(path: Path, before: StoredRecord, after: StoredRecord): void {
+    try {
+      this.#additions.changed(path, before, after);
+    } catch (error) {
+      // The record has changed already, so the other components must still hear of it.
+      if (!isCorruptionError(error)) throw error;
+    }
     const suffix = path.endsWith(ID_SUFFIX) ? ID_SUFFIX : EDITED_SUFFIX;
     if (!path.endsWith(suffix) || path[0] === SYSTEM) return;
     const map = path.slice(0, -suffix.length);
@@ -71,6 +84,7 @@ export class LostEdits {
   /** Call after each event, and before each commit. */
   advance(): void {
     const { store } = this.#core.engine;
+    this.#additions.advance();
     for (const link of this.#core.memberLinks) {
       if (!link.isReady || this.#metLinks.has(link)) continue;
       this.#metLinks.add(link);
@@ -122,10 +136,27 @@ export class LostEdits {
   /** Returns nothing unless the row is deleted. */
   #ownEditsAt(map: Path): LostEdit[] {
     const { core, history, replica, shown } = this.#parts;
-    if (this.#has(map + ID_SUFFIX) || !this.#has(map + EDITED_SUFFIX) || !replica.reach.holds(map)) return [];
+    if (this.#has(map + ID_SUFFIX) || !replica.reach.holds(map)) return [];
+    const isEdited = this.#has(map + EDITED_SUFFIX);
+    // Without `~edited`, only additions by a stock's handle are edits of the row. Other values were written to a plain map.
+    if (!isEdited && !this.#additions.under(map).some(({ wasInRow }) => wasInRow)) return [];
     return [...core.engine.records(map, endOfPrefix(map))]
       .flatMap(([path, row]) => editsIn(path, shown(path, row)))
-      .filter(({ id }) => history?.runs.has(dotOfId(id)[0]) && timeOf(id) >= this.#startTime);
+      .filter(({ id }) => history?.runs.has(dotOfId(id)[0]) && timeOf(id) >= this.#startTime)
+      .flatMap((edit) => (isStockFlag(edit.path) ? this.#withAdditions(edit) : isEdited ? [edit] : []));
+  }
+
+  /** Returns a stock's flag, and for each line of its ledger the sum of the lost additions. Without those, returns nothing. */
+  #withAdditions(flag: LostEdit): LostEdit[] {
+    const sums = new Map<Path, { readonly id: string; readonly amount: number }>();
+    for (const { id, line, amount } of this.#additions.under(flag.path)) {
+      if (this.#outcomes.isHandedBack(eventsOf([{ id }]))) continue;
+      sums.set(line, { id, amount: amount + (sums.get(line)?.amount ?? 0) });
+    }
+    const lines = Array.from(sums, ([path, { id, amount }]): LostEdit => {
+      return { ...flag, path, id, fields: parsePath(path).fields, type: 'counter', value: encodeValue(amount) };
+    });
+    return lines.length === 0 ? [] : [flag, ...lines];
   }
 
   /** Brings the row's key up to date. Returns false while a part of its delete or insert may be missing. */
@@ -134,9 +165,12 @@ export class LostEdits {
     const lacksCause = (path: Path): boolean => engine.causalContextOf(engine.read(path), path)?.isEmpty === false;
     if (lacksCause(map + ID_SUFFIX) || lacksCause(map + EDITED_SUFFIX) || this.#parts.contents.isDoubtful) return false;
     const edits = new Map(this.#ownEditsAt(map).map((edit) => [edit.id, edit]));
+    const paths = new Set(Array.from(edits.values(), ({ path }) => path));
     const standing: string[] = [];
     const exists = this.#has(map + ID_SUFFIX);
     for (const edit of lostEditsAt(engine.store, map) ?? []) {
+      // A follower tab may have added to the stock since the copy. The current sum includes the copied one.
+      if (!edit.isListed && paths.has(edit.path) && stockRecordAt(edit.path) !== null) continue;
       const isDismissed = edit.isListed && engine.store.get(REFUSED + edit.id) === undefined;
       if (!(exists && this.#isHeld(edit))) {
         if (!isDismissed || edits.has(edit.id)) edits.set(edit.id, edit);
@@ -151,6 +185,9 @@ export class LostEdits {
   #isHeld(edit: LostEdit): boolean {
     const { engine } = this.#core;
     const { id, path, type } = edit;
+    // A ledger outlives the row. Its lines count while their generation is open.
+    const stock = stockRecordAt(path);
+    if (stock !== null) return hasValue(engine.read(openPath(stock.map, stock.generation)).entries);
     if (type === 'counter') return engine.pathOf(...dotOfId(id)) !== null;
     const [{ value } = edit] = refusalsIn(engine.store, id, `${id}\0`);
     const isSame = ({ body }: Entry): boolean => type !== 'register' || toByteString(body) === toByteString(value);
@@ -215,7 +252,7 @@ export class LostEdits {
 
 const hasValue = (entries: readonly Entry[]): boolean => entries.some(({ kind }) => kind === 'live');
 
-function eventsOf(edits: readonly LostEdit[]): Clock {
+function eventsOf(edits: readonly Pick<LostEdit, 'id'>[]): Clock {
   const dots = new Clock();
   for (const { id } of edits) dots.add(...dotOfId(id));
   return dots;

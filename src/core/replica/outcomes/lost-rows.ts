@@ -21,7 +21,8 @@ import {
   PURGED_SUFFIX,
   TRASHED,
 } from '../../../../crdts/rows/row-layout.ts';
-import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
+import { isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
@@ -41,13 +42,13 @@ export interface LostEdit extends RefusedRecord {
 }
 
 /**
- * Returns what users have entered in one record. That leaves out defaults, restored values, positions and documents,
- * stocks, whose ledger outlives the row, and a move to the trash, which the delete has fulfilled.
+ * Returns what users have entered in one record. That leaves out defaults, restored values, positions, documents, and a
+ * move to the trash, which the delete has fulfilled. A stock's ledger outlives the row, so only its flag counts. That stands
+ * for additions, whose amounts only their writer knows (stock-additions.ts).
  */
 export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   const { key, fields, type, element } = parsePath(path);
-  if ([EDITED, ORDER, PURGED].includes(fields[0] ?? '') || documentOf(path) !== null || stockRecordAt(path) !== null)
-    return [];
+  if ([EDITED, ORDER, PURGED].includes(fields[0] ?? '') || documentOf(path) !== null || isLedgerPath(path)) return [];
   const place = { path, key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element) };
   const resets = ofKind(entries, 'ghost');
   const valueIn = (entry: Entry): Uint8Array | null => {
@@ -94,10 +95,11 @@ export function unclaimedIn(host: RowHost, map: Path): LostEdit[] {
 
 /**
  * Returns the batch of an insert, which removes what an earlier row has left. Unclaimed values stay and are concurrent
- * with it, as they would be if they arrived after it.
+ * with it, as they would be if they arrived after it. A stock's flag never stays, because the new row would get the
+ * whole amount of the old one.
  */
 export function overLeftovers(host: RowHost, map: Path, edits: readonly Edit[]): Edit[] {
-  const kept = new Set(unclaimedIn(host, map).map(({ path }) => path));
+  const kept = new Set(unclaimedIn(host, map).flatMap(({ path }) => (isStockFlag(path) ? [] : path)));
   return [
     ...removalsUnder(host, map).filter(({ path }) => !kept.has(path)),
     ...edits.map((edit) => (kept.has(edit.path) && typeOf(edit.path) === 'register' ? beside(edit) : edit)),
