@@ -170,10 +170,14 @@ export class Verdicts {
   }
 
   #judging(member: string, writes: readonly Write[]): void {
-    const { isOneMember, fail } = this.#parts;
+    const { hasRules, isOneMember, fail } = this.#parts;
     const [batch, other] = new Set(writes.map((write) => write.batch));
     if (batch === undefined) return;
-    if (other !== undefined) return fail(violation(1, `${member} judges ${batch.name} and ${other.name} as one.`));
+    // A leaf forgets the batches that one member has. Another member without rules then gets its records, and checks only
+    // their stocks. If it refuses them, `#checkRefusal` asks for the reason of each batch.
+    const mayBeMerged = !hasRules && !isOneMember;
+    if (other !== undefined && !mayBeMerged)
+      return fail(violation(1, `${member} judges ${batch.name} and ${other.name} as one.`));
     for (const write of writes) write.isJudged = true;
     if (isOneMember) this.#judged = batch;
   }

@@ -42,3 +42,21 @@ test('closing an app while its storage is full for a long time is no failure, an
   const { counts } = await testBoard({ tabs: 2, hasRedo: true, faults: ['storage'] }, story);
   expect(counts).toMatchObject({ closes: 1, 'batches accepted': 1 });
 });
+
+test('an addition to a stock need not be handed back if its own device has deleted the row', async () => {
+  const story = { seed: 100_146, runs: 1, replay: [11, 16] };
+  expect((await testBoard({ stocks: 'deleted', hasRules: false }, story)).counts).toMatchObject({ 'action relist': 2 });
+});
+
+test("a device gets back its addition to a deleted row's stock", async () => {
+  const story = { seed: 403_303_002, runs: 1, replay: [19, 21, 31, 38] };
+  expect((await testBoard({ stocks: 'deleted', hasRules: false }, story)).counts).toMatchObject({
+    'action restock': 1,
+  });
+});
+
+test('a returning member without rules may check the stocks of several batches at once', async () => {
+  const story = { seed: 300_017, runs: 1, replay: [6, 7, 8, 22, 23, 24, 25, 27] };
+  const { counts } = await testBoard({ stocks: 'deleted', hasRules: false, members: 2, faults: ['outage'] }, story);
+  expect(counts).toMatchObject({ 'action relist': 2 });
+});
