@@ -20,6 +20,7 @@ import {
   suffixOf,
   TRASHED_SUFFIX,
 } from '../../../../crdts/rows/row-layout.ts';
+import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
@@ -151,10 +152,18 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
   if (!hasId && has(map + PURGED_SUFFIX))
     return refuse(`The row ${id} of ${collection} is still being purged. Try again later.`);
   // A map without an id is kept too, unless it is what a write to a deleted row has left behind.
-  const hasData = !groupsIn(host, map, ({ length }) => length).next().done;
-  if (hasId || (hasData && !has(map + EDITED_SUFFIX) && !has(map + TRASHED_SUFFIX)))
+  if (hasId || (!has(map + EDITED_SUFFIX) && !has(map + TRASHED_SUFFIX) && hasDataBesideStocks(host, map)))
     return refuse(`${collection} already has a row ${id}. Use update().`);
   return overLeftovers(host, map, inserted);
+}
+
+/** A stock's handle does not mark the row as edited, so an addition that meets the delete leaves only the stock. */
+function hasDataBesideStocks(host: Host<Writes>, map: Path): boolean {
+  for (const [path] of groupsIn(host, map, ({ length }) => length)) {
+    const stock = stockRecordAt(path);
+    if (stock === null || stock.map === map) return true;
+  }
+  return false;
 }
 
 function isStock(key: string, field: string): HearsayError {

@@ -91,7 +91,12 @@ describe('a stock field', () => {
     expect(shown()).toEqual(['3', '0']);
   });
 
-  test.each(['update', 'handle'])('starts anew, although an addition by %s has met the delete', async (way) => {
+  test.each([
+    ['update', 'store'],
+    ['handle', 'store'],
+    ['update', 'client'],
+    ['handle', 'client'],
+  ])('starts anew, although an addition by %s has met the delete (insert by a %s)', async (way, inserter) => {
     const { a, b, sync } = await openPair();
     const [here, there] = [shopIn(a), shopIn(b)];
     await here.products.insert({ id: 'pot', left: 5 });
@@ -102,7 +107,8 @@ describe('a stock field', () => {
       : there.products.stock('pot', 'left').add(2));
     await sync();
     expect([here.left(), here.products.problems.get()]).toEqual([undefined, []]);
-    await here.products.insert({ id: 'pot', left: 1 });
+    const products = inserter === 'store' ? here.products : collection(new Client(String(a.address)), PRODUCTS);
+    await products.insert({ id: 'pot', left: 1 });
     await sync();
     expect([here.left(), there.left()]).toEqual([1, 1]);
   });
