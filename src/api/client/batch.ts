@@ -67,7 +67,7 @@ export async function sendBatch(
   return requests.ask<Written>('POST', '/v1/batch', {
     query: { w, sloppy, timeoutMs },
     headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
-    body: { operations: checked(operations).map(jsonOf) },
+    body: { operations: checked(operations).map(copyOf).map(jsonOf) },
     waitMs: timeoutMs,
     signal,
   });
@@ -81,6 +81,14 @@ function checked(operations: readonly BatchOperation[]): readonly BatchOperation
   );
 }
 
+/** A session sends the request later, when the caller may have changed the operation. `jsonOf` copies its values. */
+function copyOf(operation: BatchOperation): BatchOperation {
+  const copy: Record<string, unknown> = { ...operation };
+  for (const name of ['fields', 'types', 'positions', 'dependents'])
+    if (copy[name] !== undefined) copy[name] = JSON.parse(JSON.stringify(copy[name]));
+  return copy as unknown as BatchOperation;
+}
+
 function jsonOf(operation: BatchOperation): object {
   // Without a type, the node skips a value that equals the key's counter or set.
   if (operation.op === 'set') return { ...withJsonValue(operation), type: operation.type ?? 'register' };
@@ -89,4 +97,4 @@ function jsonOf(operation: BatchOperation): object {
 }
 
 const withJsonValue = (item: { readonly op: string; readonly value?: Value | undefined }): object =>
-  item.value === undefined ? item : { ...item, value: toJson(item.value) };
+  item.value === undefined ? { ...item } : { ...item, value: toJson(item.value) };

@@ -15,6 +15,7 @@ import type { Value } from '../../../crdts/encoding/value.ts';
 import { fromJson, type Json, toJson } from '../http/json.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
 import type { FeedOptions, OpenFeed } from '../../runtime/feed/contract.ts';
+import { withOwnSignal } from '../../platform/system/abort.ts';
 import type { Finding } from '../diagnosis/diagnosis.ts';
 import type {
   IssuedToken,
@@ -145,7 +146,7 @@ export class Client extends RemoteSpace {
       status: ({ signal } = {}) => this.#ask('GET', '/v1/agreement', { signal }),
       init: (options) => send('POST', 'init', options),
       recover: (options) => send('POST', 'recover', options),
-      setVoters: (voters, options) => send('PUT', 'voters', { ...options, voters }),
+      setVoters: (voters, options) => send('PUT', 'voters', { ...withOwnSignal(options), voters }),
     };
   }
 

@@ -12,9 +12,11 @@ export interface RemoteFeeds {
 }
 
 export const remoteFeeds = (sender: Sender): RemoteFeeds => ({
-  list: async (options) => (await sender.ask<{ items: FeedStatus[] }>('GET', '/v1/feeds', options)).json.items,
+  list: async (options) =>
+    (await sender.ask<{ items: FeedStatus[] }>('GET', '/v1/feeds', { signal: options?.signal })).json.items,
   delete: async (name, options) =>
-    (await sender.ask<{ isDeleted: boolean }>('DELETE', '/v1/feeds', { ...options, query: { name } })).json.isDeleted,
+    (await sender.ask<{ isDeleted: boolean }>('DELETE', '/v1/feeds', { signal: options?.signal, query: { name } })).json
+      .isDeleted,
 });
 
 /** Invalid arguments reject the first `next`. */

@@ -180,8 +180,8 @@ export class RemoteRegister<T extends Storable<T> = Value> extends Handle {
     return (answer.conflicts ?? [answer.value]).map((value) => fromAnswer(value) as T);
   }
 
-  set(value: T, { ttlMs, ...options }: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('PUT', options, { value: toJson(value), ttlMs });
+  set(value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('PUT', options, { value: toJson(value), ttlMs: options.ttlMs });
   }
 
   /** Removes the values that the node has seen; a concurrent `set` survives. */
@@ -251,8 +251,12 @@ export class RemoteStock extends Handle {
 
   /** Takes all of `amount`, or throws `SoldOut` or `ShareUnreachable`. The result's `value` is what is left. */
   take(amount = 1, options?: WriteOptions & TakeOptions): Promise<Written & { readonly value: number }> {
-    const { hasHappened, ...rest } = options ?? {};
-    return this.#change('take', amount, rest, hasHappened === true ? { hasHappened } : {});
+    return this.#change(
+      'take',
+      amount,
+      options ?? undefined,
+      options?.hasHappened === true ? { hasHappened: true } : {},
+    );
   }
 
   /** Allows takes that `hasHappened`, until the stock is deleted. It needs admin rights. */
@@ -288,8 +292,8 @@ export class RemoteFlag extends Handle {
     return (await this.value(options)) as boolean;
   }
 
-  enable({ ttlMs, ...options }: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('PUT', options, { value: true, ttlMs });
+  enable(options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('PUT', options, { value: true, ttlMs: options.ttlMs });
   }
 
   disable(options?: WriteOptions): Promise<Written> {
@@ -308,8 +312,8 @@ export class RemoteSet<T extends Storable<T> = Value> extends Handle {
     return (await this.value(options, { element: JSON.stringify(toJson(element)) })) as boolean;
   }
 
-  add(element: T, { ttlMs, ...options }: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('POST', options, { op: 'add', value: toJson(element), ttlMs });
+  add(element: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('POST', options, { op: 'add', value: toJson(element), ttlMs: options.ttlMs });
   }
 
   remove(element: T, options?: WriteOptions): Promise<Written> {
@@ -321,9 +325,14 @@ export class RemoteSet<T extends Storable<T> = Value> extends Handle {
   }
 
   /** Yields the elements. Makes one request per page. */
-  async *values({ after, ...options }: ReadOptions & PageOptions<T> = {}): AsyncGenerator<T, void> {
+  async *values(options: ReadOptions & PageOptions<T> = {}): AsyncGenerator<T, void> {
+    const { after, limit, reverse, r, timeoutMs, signal } = options;
     const cursor = after === undefined ? undefined : JSON.stringify(toJson(after));
-    const pages = itemsOf<Json>((query) => this.page(options, query), { ...options, after: cursor });
+    const pages = itemsOf<Json>((query) => this.page({ r, timeoutMs, signal }, query), {
+      after: cursor,
+      limit,
+      reverse,
+    });
     for await (const element of pages) yield fromAnswer(element) as T;
   }
 }
@@ -337,12 +346,12 @@ export class RemoteList<T extends Storable<T> = Value> extends Handle {
     return (Array.isArray(value) ? value : itemsOfFields(new Map(Object.entries(value ?? {})))) as T[];
   }
 
-  push(value: T, { ttlMs, ...options }: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('POST', options, { op: 'insert', value: toJson(value), ttlMs });
+  push(value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('POST', options, { op: 'insert', value: toJson(value), ttlMs: options.ttlMs });
   }
 
-  insert(index: number, value: T, { ttlMs, ...options }: WriteOptions & TtlOption = {}): Promise<Written> {
-    return this.write('POST', options, { op: 'insert', value: toJson(value), index, ttlMs });
+  insert(index: number, value: T, options: WriteOptions & TtlOption = {}): Promise<Written> {
+    return this.write('POST', options, { op: 'insert', value: toJson(value), index, ttlMs: options.ttlMs });
   }
 
   move(index: number, to: number, options?: WriteOptions): Promise<Written> {

@@ -5,6 +5,7 @@
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
+import { withOwnSignal } from '../../platform/system/abort.ts';
 import { type BatchOperation, type RowOperation, sendBatch } from './batch.ts';
 import { insertOnAnyRelease } from './earlier-rows.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
@@ -193,7 +194,7 @@ export class RemoteRows {
     // The caller may change its arguments while the call waits for its turn.
     const sent = edits.map(jsonEditOf);
     const positions = options?.positions?.map((each) => ({ ...each }));
-    const waits = { ...options };
+    const waits = withOwnSignal(options);
     return this.#requests.inOneTurn(
       (turn) =>
         insertOnAnyRelease((adapt) =>

@@ -53,10 +53,14 @@ export class RemoteSpaces {
   }
 
   /** Enables spaces, once per cluster. `copies` defaults to `all`. */
-  enable({ copies, ...wait }: WaitOptions & { readonly copies?: CopyCount | undefined } = {}): Promise<{
+  enable(options: WaitOptions & { readonly copies?: CopyCount | undefined } = {}): Promise<{
     readonly copies: CopyCount;
   }> {
-    return this.#ask('POST', '/v1/spaces', { body: { copies }, ...waiting(wait), waitMs: wait.timeoutMs ?? ENABLE_MS });
+    return this.#ask('POST', '/v1/spaces', {
+      body: { copies: options.copies },
+      ...waiting(options),
+      waitMs: options.timeoutMs ?? ENABLE_MS,
+    });
   }
 
   /** Changes how many members hold each space. The data moves afterwards, as `placement` shows. */

@@ -47,7 +47,7 @@ import { Includes } from './queries/includes.ts';
 import type { Indexes } from './indexes/finder.ts';
 import { editableOf } from './writing/inputs.ts';
 import { liveLoadedRows, type LoadedRows } from './queries/loaded-rows.ts';
-import { type ManualOrder, type Placement, unordered } from './writing/order.ts';
+import { afterIn, type ManualOrder, type Placement, unordered } from './writing/order.ts';
 import type { Page } from './queries/page-cursor.ts';
 import { type Parts, partsOf } from './parts.ts';
 import { LiveQuery, type Query, Sorted } from './queries/query.ts';
@@ -290,9 +290,11 @@ export class Collection<F extends Fields> {
 
   /**
    * Adds a row, with defaults for the fields that are left out. The result has the row's `id`, which is generated unless
-   * `values` has one. Throws `InvalidRow`, also for a reference to no row and a unique value that is taken, `RowExists`, `ItemUnknown`, and the errors of any write.
+   * `values` has one. Throws `InvalidRow`, also for a reference to no row and a unique value that is taken, `RowExists`,
+   * `ItemUnknown`, `InvalidOption`, and the errors of any write.
    */
-  readonly insert = (values: Input<F>, { after }: Placement = {}): Write & { readonly id: string } => {
+  readonly insert = (values: Input<F>, placement: Placement = {}): Write & { readonly id: string } => {
+    const after = afterIn(placement);
     const { definition } = this;
     const { id, isProvided } = idToInsert(definition, values);
     const map = this.#table.pathOf(id);
@@ -346,8 +348,10 @@ export class Collection<F extends Fields> {
   };
 
   /** Moves a row in the manual order. Does nothing if there is no such row. Throws `ItemUnknown`, `InvalidOption`. */
-  readonly move = (id: string, { after }: Placement): Write =>
-    this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
+  readonly move = (id: string, placement: Placement): Write => {
+    const after = afterIn(placement);
+    return this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
+  };
 
   /**
    * Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. The

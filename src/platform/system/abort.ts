@@ -41,3 +41,8 @@ export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
     clearTimeout(timer);
   }
 }
+
+/** Copies options. A spread alone would lose a `signal` that is a getter, as that of a `Request` is. */
+export const withOwnSignal = <Options extends { readonly signal?: AbortSignal | undefined }>(
+  options: Options | undefined,
+): Options => ({ ...options, signal: options?.signal }) as Options;

@@ -121,9 +121,10 @@ export class Sessions {
 
 const TOKEN_CHARS_MAX = 4_096;
 
-/** Malformed text becomes an empty token, which is refused. Throws `InvalidSession` for a token of another space. */
+/** Malformed text becomes an empty token, which is refused. Throws `InvalidSession` for '' and for a token of another space. */
 function bytesOfToken(token: string, tag: string): Uint8Array {
   if (typeof token !== 'string' || token.length > TOKEN_CHARS_MAX) return NO_BYTES;
+  if (token === '') throw invalid('it is empty. Omit it to start a new session');
   const text = untagged(token, tag);
   if (text === null) throw invalid('it is from another space');
   return fromBase64Url(text) ?? NO_BYTES;

@@ -18,11 +18,12 @@ import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts'
 import type { ReadOptions, WriteOptions } from '../../../api/client/places.ts';
 import type { RemoteRows, RowWritten } from '../../../api/client/rows.ts';
 import type { Written } from '../../../api/types/responses.ts';
+import { withOwnSignal } from '../../../platform/system/abort.ts';
 import type { Definition } from '../schema/definition.ts';
 import { idToInsert, insertEdits, invalidRow, updateEdits } from '../writing/edits.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from '../queries/include.ts';
-import { followersOf, type Placed, type Placement, unknownRow, unordered } from '../writing/order.ts';
+import { afterIn, followersOf, type Placed, type Placement, unknownRow, unordered } from '../writing/order.ts';
 import { type Page, pageOf } from '../queries/page-cursor.ts';
 import {
   type CountOptions,
@@ -187,7 +188,7 @@ export class RemoteCollection<F extends Fields> {
     values: Input<F>,
     options: Placement & WriteOptions = {},
   ): Promise<Written & { readonly id: string }> => {
-    const { after } = options;
+    const after = afterIn(options);
     const copied = snapshotOfOptions(options);
     if (options.idempotencyKey !== undefined && !idToInsert(this.definition, values).isProvided)
       throw new HearsayError(
@@ -207,7 +208,8 @@ export class RemoteCollection<F extends Fields> {
   readonly toInsert = async (
     values: Input<F>,
     options: Placement & InBatch & ListOptions = {},
-  ): Promise<RowOperation & { readonly id: string }> => this.#toInsert(this.#rows, this.#newRow(values), options);
+  ): Promise<RowOperation & { readonly id: string }> =>
+    this.#toInsert(this.#rows, this.#newRow(values), { ...withOwnSignal(options), after: afterIn(options) });
 
   #newRow(values: Input<F>): NewRow {
     const { id, isProvided } = idToInsert(this.definition, values);
@@ -244,8 +246,9 @@ export class RemoteCollection<F extends Fields> {
   readonly toUpdate = async (
     id: string,
     changes: Patch<F>,
-    { earlier, ...options }: InBatch & ReadOptions = {},
+    given: InBatch & ReadOptions = {},
   ): Promise<RowOperation> => {
+    const { earlier, ...options } = withOwnSignal(given);
     const patch = snapshotOfRow(changes);
     const target = await this.#table.target(this.#rows, id, options);
     if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
@@ -295,7 +298,7 @@ export class RemoteCollection<F extends Fields> {
 
   /** Moves a row in the manual order. Without an index, it reads the positions of all rows, and so does an insert into such a collection. */
   readonly move = async (id: string, options: Placement & WriteOptions): Promise<RowWritten> => {
-    const { after } = options;
+    const after = afterIn(options);
     if (!this.definition.isOrdered) throw unordered(this.definition);
     return this.#inOneSession(options, async (rows, copied) => {
       if (!canHave(this.definition, id) || !(await this.#table.target(rows, id, waitOf(copied))).exists) return MISSING;

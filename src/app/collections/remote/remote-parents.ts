@@ -2,6 +2,7 @@
 import { ID, isId, isTrashMark, PURGED, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
+import { withOwnSignal } from '../../../platform/system/abort.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { isCascading, mapOf, missingFor } from '../relations/relations.ts';
 import type { IsMissing } from '../reading/rows.ts';
@@ -67,7 +68,7 @@ export async function missingParents(
     const cascading = new Set(parents.flatMap(([{ references }]) => references.filter(isCascading)));
     const marks = parents.some(([{ trash }]) => trash !== undefined) ? [TRASHED, PURGED] : [PURGED];
     const fields = [ID, ...marks, ...new Set(Array.from(cascading, ({ column }) => column.storedName))];
-    const found = await rows.several(parents.map(keyOf), { ...options, fields });
+    const found = await rows.several(parents.map(keyOf), { ...withOwnSignal(options), fields });
     for (const [at, [{ references, trash }]] of parents.entries()) {
       const row = found[at];
       if (row === undefined || row.isDamaged) continue;

@@ -9,6 +9,7 @@ import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
 import type { ListedRow, RemoteRows, RowPageOptions } from '../../../api/client/rows.ts';
 import { share } from '../../live/sharing.ts';
+import { withOwnSignal } from '../../../platform/system/abort.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { type FieldValues, fieldValues } from '../reading/field-values.ts';
 import { type Target, withCleared } from '../writing/edits.ts';
@@ -93,7 +94,7 @@ export class RemoteTable {
   /** Returns the rows that a restore would show, in any order. The node reads the mark of every row. */
   async trashed(rows: RemoteRows, options: ReadOptions = {}): Promise<TrashedRow<AnyRow>[]> {
     const found: TrashedRow<AnyRow>[] = [];
-    for await (const page of this.#pages(rows, { ...options, fields: this.#fields, isTrashed: true }))
+    for await (const page of this.#pages(rows, { ...withOwnSignal(options), fields: this.#fields, isTrashed: true }))
       for (const { trashed } of await this.#shown(rows, page, options)) if (trashed !== undefined) found.push(trashed);
     return found;
   }
@@ -121,7 +122,7 @@ export class RemoteTable {
     if (indexed !== undefined) return indexed;
     let found: ValidRow[] = [];
     const range = byId === undefined ? {} : { reverse: byId === 'desc', limit: after ? 1_000 : Math.min(limit, 1_000) };
-    for await (const page of this.#pages(rows, { ...options, ...range, fields: this.#fields })) {
+    for await (const page of this.#pages(rows, { ...withOwnSignal(options), ...range, fields: this.#fields })) {
       for (const stored of await this.#shown(rows, page, options))
         if (isSelected(plan, stored, after)) found.push(stored);
       if (found.length < limit) continue;
@@ -159,7 +160,7 @@ export class RemoteTable {
     const ids = plan.conditions.find(({ name, values }) => name === 'id' && values !== undefined)?.values;
     if (ids === undefined) return this.#finder.find(rows, plan, wanted, count, options);
     // This fails like any other query if the collection may not be read.
-    await rows.pages(this.#prefix, { ...options, limit: 1, fields: [ID] }).next();
+    await rows.pages(this.#prefix, { ...withOwnSignal(options), limit: 1, fields: [ID] }).next();
     return { ids: ids.filter((id) => canHave(this.#definition, id)), matches: [] };
   }
 
@@ -175,7 +176,7 @@ export class RemoteTable {
     };
     const found = await this.#find(rows, plan, 'ids', Number.POSITIVE_INFINITY, options);
     if (found === undefined) {
-      for await (const page of this.#pages(rows, { ...options, fields: this.#fields }))
+      for await (const page of this.#pages(rows, { ...withOwnSignal(options), fields: this.#fields }))
         visitAll(await this.#shown(rows, page, options));
       return;
     }
@@ -238,7 +239,7 @@ export class RemoteTable {
 
   async #wholeOrder(rows: RemoteRows, options: ReadOptions): Promise<Placed[]> {
     const placed: Placed[] = [];
-    for await (const page of this.#pages(rows, { ...options, fields: [ID, ORDER] }))
+    for await (const page of this.#pages(rows, { ...withOwnSignal(options), fields: [ID, ORDER] }))
       for (const listed of page.filter(hasId)) placed.push(this.#placed(listed));
     return placed.sort((a, b) => compareRaw(a.position, b.position) || compareRaw(a.id, b.id));
   }
@@ -246,13 +247,13 @@ export class RemoteTable {
   async #fetch(rows: RemoteRows, id: string, options?: ReadOptions): Promise<ListedRow> {
     const key = this.keyOf(id);
     if (!isId(id)) return { key, fields: [] };
-    return rows.whole(await rows.get(key, { ...options, fields: this.#fields }), options);
+    return rows.whole(await rows.get(key, { ...withOwnSignal(options), fields: this.#fields }), options);
   }
 
   async #several(rows: RemoteRows, ids: readonly unknown[], options: ReadOptions): Promise<StoredRow[]> {
     const keys = [...new Set(ids)].filter((id) => canHave(this.#definition, id)).map((id) => this.keyOf(id));
     const page: ListedRow[] = [];
-    for (const item of await rows.several(keys, { ...options, fields: this.#fields }))
+    for (const item of await rows.several(keys, { ...withOwnSignal(options), fields: this.#fields }))
       if (item !== undefined) page.push(await rows.whole(item, options));
     return this.#shown(rows, page, options);
   }

@@ -23,6 +23,17 @@ export interface Placement {
   readonly after?: string | null | undefined;
 }
 
+/** Throws `InvalidOption` for `before` without `after`, which would otherwise put the row at the end. */
+export function afterIn(placement: Placement): Placement['after'] {
+  const { after, before } = placement as Placement & { readonly before?: unknown };
+  if (after !== undefined || (before ?? null) === null) return after;
+  throw new HearsayError(
+    'InvalidOption',
+    'There is no option before. Pass after: the id of the row to follow, or null for the start.',
+    { option: 'before' },
+  );
+}
+
 export type Placed = Pick<StoredRow, 'id' | 'position'>;
 
 export const unordered = ({ name }: Definition): HearsayError =>

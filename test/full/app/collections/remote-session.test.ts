@@ -123,9 +123,59 @@ test('the copy of the options keeps a signal that is a getter', async () => {
     o.delete('a', aborted),
     l.delete('a', aborted),
     session.list('queue').clear(aborted),
+    session.list('queue').push(2, aborted),
+    session.list('queue').insert(0, 2, aborted),
+    session.register('r').set(1, aborted),
+    session.flag('f').enable(aborted),
+    session.set('s').add(1, aborted),
+    session.set('s').values(aborted).next(),
+    session.stock('k').take(1, aborted),
+    session.rows.insert('orders/c', [], aborted),
+    o.toInsert({ id: 'b' }, aborted),
+    o.toUpdate('a', { note: 'new' }, aborted),
+    o.get('a', aborted),
+    o.query({}, aborted),
+    o.count({}, aborted),
+    collection(session, drafts).trashed(aborted),
+    client.feeds.delete('none', aborted),
+    client.feeds.list(aborted),
+    client.spaces.enable(aborted),
+    client.agreement.setVoters([], aborted),
   ];
   expect(await Promise.all(calls.map((call) => call.catch(({ name }) => name)))).toEqual(calls.map(() => 'AbortError'));
   expect(node.status().fingerprint).toBe(fingerprint);
+});
+
+test("a session's batch keeps the operations of its call", async () => {
+  const { node, client } = await openClient();
+  const session = client.session();
+  const fields = [''];
+  const calls = ['a', 'b', 'c'].map((name) => {
+    fields[0] = name;
+    return session.batch([{ key: 'm', fields, op: 'set', value: name }]);
+  });
+  await Promise.all(calls);
+  expect(['a', 'b', 'c'].map((name) => node.map('m').get(name))).toEqual(['a', 'b', 'c']);
+});
+
+test('an empty session token is refused as such', async () => {
+  const { client } = await openClient();
+  const refusal = { code: 'InvalidSession', message: expect.stringContaining('it is empty') };
+  await expect(client.session('').register('x').get()).rejects.toMatchObject(refusal);
+});
+
+test('a placement with before is refused, and moves nothing to the end', async () => {
+  const { node, client } = await openClient();
+  const [here, remote] = [collection(node, orders), collection(client, orders)];
+  for (const id of ['a', 'b']) await here.insert({ id, code: id });
+  const before = { before: 'b' } as never;
+  const calls = [here, remote].flatMap((rows) => [
+    async () => rows.move('a', before),
+    async () => rows.insert({ id: 'c' }, before),
+  ]);
+  for (const call of [...calls, () => remote.toInsert({ id: 'c' }, before)])
+    expect(await call().catch(codeOf)).toBe('InvalidOption');
+  expect((await remote.query()).map(({ id }) => id)).toEqual(['a', 'b']);
 });
 
 test('an update copies the fields of an instance, and a key named __proto__ stays data', async () => {
