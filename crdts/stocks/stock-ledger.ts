@@ -16,7 +16,8 @@
  *
  * A delete closes the open *generation* and leaves the ledger as it is, because a holder that is cut off may still take
  * from it. Opening that generation again restores the exact amount, however often that is done. An addition after a
- * delete begins the next generation, at zero. An addition that has not seen the delete cancels it.
+ * delete begins the next generation, at zero. An addition that has not seen the delete cancels it, unless the insert of
+ * a row has sealed that generation (stock-records.ts).
  *
  * Source: Balegas et al., *Extending eventually consistent cloud databases for enforcing numeric invariants* (2015).
  * Generations, reclaiming, overdrafts and shortfalls are our additions.
@@ -111,7 +112,7 @@ export class Ledger {
   readonly #map: Path;
   /** The open and closed generations, by number. */
   readonly #generations = new Map<number, Generation>();
-  /** The open generations, oldest first. There are several only if a stock was created again while its delete was undone. */
+  /** The open generations, oldest first. There are several only if a stock was created again while an old generation was opened. */
   #open: readonly Generation[] = [];
   /** The lines of all generations, by the path of their record. */
   readonly #lines = new Map<Path, KnownLine>();
@@ -257,7 +258,7 @@ export class Ledger {
 
   /** The generation that an addition opens if the stock does not exist. */
   get nextGeneration(): number {
-    // The flag of a closed generation is a tombstone, which is pruned. So only its lines tell that it was used.
+    // The flag of a closed generation may be a tombstone, which is pruned. So only its lines tell that it was used.
     let last = 0;
     for (const { line, amount } of this.#lines.values()) if (amount !== 0n) last = Math.max(last, line.generation);
     return last + 1;

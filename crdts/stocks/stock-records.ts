@@ -1,8 +1,10 @@
 /** Reads a stock's records for the features that work on records: rows, live values, undo, exports, feeds and moves. */
-import type { Path } from '../encoding/path.ts';
-import type { Entry } from '../records/record.ts';
+import { endOfPrefix, type Path } from '../encoding/path.ts';
+import { type Entry, ofKind } from '../records/record.ts';
+import type { Edit } from '../records/records.ts';
+import { isOff, turnOffPermanently } from '../types/toggle.ts';
 import { Ledger, type LedgerSource } from './stock-ledger.ts';
-import { stockRecordAt } from './stock-path.ts';
+import { openPath, stockPrefix, stockRecordAt } from './stock-path.ts';
 
 type Records = readonly (readonly [Path, readonly Entry[]])[];
 
@@ -30,4 +32,27 @@ export function generationAt(source: LedgerSource, flag: Path, entries?: readonl
     ...(entries === undefined ? [] : [[flag, entries] as const]),
   ];
   return new Ledger({ scan }, map);
+}
+
+/** Whether this record is the flag of a generation that `sealsOf` has sealed. */
+export const isSeal = (path: Path, entries: readonly Entry[]): boolean =>
+  isStockFlag(path) && ofKind(entries, 'live').some(isOff);
+
+/**
+ * Returns the edits that *seal* the earlier generations of a deleted stock. The insert of a row writes them before its own
+ * amount. Otherwise an addition that has not seen the delete would open its generation again, and the new row would also
+ * have all that the old one had left. A seal is a dot that says off, which beats a concurrent on in every release.
+ */
+export function sealsOf(source: LedgerSource, map: Path): Edit[] {
+  const records = [...source.scan(stockPrefix(map), endOfPrefix(stockPrefix(map)))];
+  const { exists, nextGeneration } = ledgerIn(records, map);
+  if (exists) return [];
+  const flags = new Set<Path>();
+  for (const [path] of records) {
+    const record = stockRecordAt(path);
+    if (record?.map === map && record.generation < nextGeneration) flags.add(openPath(map, record.generation));
+  }
+  // A second seal would replace the dot by which a leaf finds its late addition.
+  for (const [path, entries] of records) if (isSeal(path, entries)) flags.delete(path);
+  return Array.from(flags, turnOffPermanently);
 }

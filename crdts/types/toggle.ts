@@ -8,6 +8,9 @@
  *   The toggle is on only if no dot says "off". So the concurrent "off" wins, until a replica that has seen both turns
  *   the toggle on.
  *
+ * `isOn` reads both kinds alike, so a dot that says off also wins in an on-wins flag. A stock's seal relies on that
+ * (stocks/stock-records.ts).
+ *
  * Either operation replaces every dot that it has seen. Off-wins has a cost: unlike a tombstone, an "off" dot is never
  * collected, because a concurrent "on" may arrive after any delay.
  *

@@ -17,6 +17,7 @@ import {
   suffixOf,
 } from '../../../crdts/rows/row-layout.ts';
 import { StockHandle } from '../../../crdts/stocks/stock.ts';
+import { sealsOf } from '../../../crdts/stocks/stock-records.ts';
 import { turnOn } from '../../../crdts/types/toggle.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
@@ -314,9 +315,14 @@ export class Collection<F extends Fields> {
         edits.push(after === undefined ? { ...edit, origin: 'default' } : edit);
     const writeRow = (): Write => this.#host.write(removals.length > 0 ? overLeftovers(this.#host, map, edits) : edits);
     const stocks = fields.filter(isStockEdit);
-    // The stocks come last, so that they begin a new generation once the leftovers are removed.
-    const write =
-      stocks.length === 0 ? writeRow() : this.#host.batch(() => [writeRow(), this.#changeStocks(map, stocks)]);
+    const writeWithStocks = (): void => {
+      void writeRow();
+      // The stocks come last, so that they begin a new generation once the leftovers are removed.
+      for (const { field } of mayBeUsed ? stocks : [])
+        void this.#host.write(sealsOf(this.#host, map + suffixOf(field, 'stock')));
+      this.#changeStocks(map, stocks);
+    };
+    const write = stocks.length === 0 ? writeRow() : this.#host.batch(writeWithStocks);
     // Inside a batch, all writes are one object, which cannot hold every id.
     const result = new Proxy(write, {
       get: (_, name: keyof Write | 'id') => {

@@ -22,7 +22,7 @@ import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import type { Edit } from '../../../crdts/records/records.ts';
 import { restoreCounter, restoreRival, restoreValue, takeBack } from '../../../crdts/records/restore.ts';
 import { EDITED_SUFFIX, isTrashMark, TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
-import { generationAt } from '../../../crdts/stocks/stock-records.ts';
+import { generationAt, isSeal } from '../../../crdts/stocks/stock-records.ts';
 import { isEntered, justBefore } from '../../../crdts/causality/timestamp.ts';
 import { addToCounter, counterValue, isCounterPresent, isSummary } from '../../../crdts/types/counter.ts';
 import { decodeValue, registerValue, rivals, setRegister, writeTombstone } from '../../../crdts/types/register.ts';
@@ -273,8 +273,10 @@ export class Plan {
   /** Plans to remove a unit that the step created. Returns false if others have changed it. */
   #planRemoval({ prefix, anchor, paths }: Unit): boolean {
     const present = [...presentUnder(this.#source, prefix)];
-    if (![anchor, ...paths, ...present].every((path) => this.#isUnchanged(path))) return false;
-    for (const path of [...paths, ...present]) this.#outcomes.set(path, this.#writing(path, undefined));
+    // The seal of an earlier row's stock stays, for a redo. An addition that it has kept out is no change to this row.
+    const written = [...paths].filter((path) => !isSeal(path, this.#entries(path)));
+    if (![anchor, ...written, ...present].every((path) => this.#isUnchanged(path))) return false;
+    for (const path of [...written, ...present]) this.#outcomes.set(path, this.#writing(path, undefined));
     return true;
   }
 
@@ -319,6 +321,8 @@ export class Plan {
       if (!isEdited && typeOf(path) === 'set') this.#outcomes.set(path, this.#writing(path, undefined));
       if (trace === undefined) continue;
       const before = change && visible(path, change.before, this.#nowMs);
+      // A sealed stock returns only with the row that had it.
+      if (before === undefined && isSeal(path, entries)) continue;
       // The value of an edit that met the delete is written again, because another replica may be removing it as a leftover.
       const foreign = unlessOutranked(trace.foreign(entries, this.#nowMs), change?.before ?? []);
       const edited = visible(path, foreign, this.#nowMs);

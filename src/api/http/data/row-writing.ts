@@ -21,6 +21,7 @@ import {
   TRASHED_SUFFIX,
 } from '../../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { sealsOf } from '../../../../crdts/stocks/stock-records.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { Refusal } from '../../../core/quorum/operations.ts';
@@ -101,11 +102,16 @@ function fieldEditOf(json: Body): FieldEdit {
 /** Writes the row, with its stocks. It must run inside a batch. */
 export function writeRow(places: ApiPlaces, request: RowWrite): void {
   const row = places.key(`${request.collection}/${request.id}`);
-  const edits = editsOf(places, Place.hostOf(row), request);
+  const host = Place.hostOf(row);
+  const edits = editsOf(places, host, request);
   const ofStocks = request.edits.filter(isStockEdit);
   // A take has no other edit, but it is a change.
   if (edits.length > 0 || ofStocks.length === 0) void writeEdits(row, edits);
-  for (const { field, op, value } of ofStocks) row.map().field(field).stock()[op](value);
+  for (const { field, op, value } of ofStocks) {
+    const stock = row.map().field(field).stock();
+    if (request.isInsert) void host.write(sealsOf(host, stock.path));
+    stock[op](value);
+  }
 }
 
 /** Without edits, the write's quorum covers the stored row: an earlier update may have stored the values and missed it. */
@@ -151,7 +157,7 @@ export function editsOf(places: ApiPlaces, host: Host<Writes>, request: RowWrite
     return refuse(`The row ${id} of ${collection} is in the trash. Use restore() or purge().`);
   if (!hasId && has(map + PURGED_SUFFIX))
     return refuse(`The row ${id} of ${collection} is still being purged. Try again later.`);
-  // A map without an id is kept too, unless it is what a write to a deleted row has left behind.
+  // A map without an id is kept too, unless it has only what a write to a deleted row leaves behind.
   if (hasId || (!has(map + EDITED_SUFFIX) && !has(map + TRASHED_SUFFIX) && hasDataBesideStocks(host, map)))
     return refuse(`${collection} already has a row ${id}. Use update().`);
   return overLeftovers(host, map, inserted);

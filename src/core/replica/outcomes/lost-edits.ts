@@ -22,8 +22,9 @@ import { endOfName, endOfPrefix, parsePath, type Path, SYSTEM } from '../../../.
 import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { openPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
-import { isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
+import { isSeal, isStockFlag } from '../../../../crdts/stocks/stock-records.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
+import { isOn } from '../../../../crdts/types/toggle.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { batchOf, dotOfId, timeOf } from '../../cluster/notices.ts';
 import type { Core } from '../../sync/core.ts';
@@ -75,6 +76,8 @@ export class LostEdits {
       // The record has changed already, so the other components must still hear of it.
       if (!isCorruptionError(error)) throw error;
     }
+    // `entries` would read the whole of a large counter.
+    if (isStockFlag(path) && isSeal(path, after.entries)) this.#touched.add(path.slice(0, endOfName(path, 0) + 1));
     const suffix = path.endsWith(ID_SUFFIX) ? ID_SUFFIX : EDITED_SUFFIX;
     if (!path.endsWith(suffix) || path[0] === SYSTEM) return;
     const map = path.slice(0, -suffix.length);
@@ -133,17 +136,30 @@ export class LostEdits {
     return hasValue(this.#parts.shown(path, this.#core.engine.read(path)));
   }
 
-  /** Returns nothing unless the row is deleted. */
+  /** Returns the leaf's values that a delete of the row has hidden. */
   #ownEditsAt(map: Path): LostEdit[] {
-    const { core, history, replica, shown } = this.#parts;
-    if (this.#has(map + ID_SUFFIX) || !replica.reach.holds(map)) return [];
+    const { core, replica } = this.#parts;
+    if (!replica.reach.holds(map)) return [];
+    // A new row with this id gets the other values, but has stocks of its own.
+    if (this.#has(map + ID_SUFFIX))
+      return this.#additions
+        .flagsUnder(map)
+        .filter((flag) => isSeal(flag, core.engine.read(flag).entries))
+        .flatMap((flag) => this.#ownEditsIn(flag, core.engine.read(flag)));
     const isEdited = this.#has(map + EDITED_SUFFIX);
     // Without `~edited`, only additions by a stock's handle are edits of the row. Other values were written to a plain map.
     if (!isEdited && !this.#additions.under(map).some(({ wasInRow }) => wasInRow)) return [];
     return [...core.engine.records(map, endOfPrefix(map))]
-      .flatMap(([path, row]) => editsIn(path, shown(path, row)))
-      .filter(({ id }) => history?.runs.has(dotOfId(id)[0]) && timeOf(id) >= this.#startTime)
-      .flatMap((edit) => (isStockFlag(edit.path) ? this.#withAdditions(edit) : isEdited ? [edit] : []));
+      .filter(([path]) => isEdited || isStockFlag(path))
+      .flatMap(([path, record]) => this.#ownEditsIn(path, record));
+  }
+
+  #ownEditsIn(path: Path, record: StoredRecord): LostEdit[] {
+    const { history, shown } = this.#parts;
+    const isOwn = ({ id }: LostEdit): boolean =>
+      history?.runs.has(dotOfId(id)[0]) === true && timeOf(id) >= this.#startTime;
+    const edits = editsIn(path, shown(path, record)).filter(isOwn);
+    return isStockFlag(path) ? edits.flatMap((flag) => this.#withAdditions(flag)) : edits;
   }
 
   /** Returns a stock's flag, and for each line of its ledger the sum of the lost additions. Without those, returns nothing. */
@@ -187,7 +203,7 @@ export class LostEdits {
     const { id, path, type } = edit;
     // A ledger outlives the row. Its lines count while their generation is open.
     const stock = stockRecordAt(path);
-    if (stock !== null) return hasValue(engine.read(openPath(stock.map, stock.generation)).entries);
+    if (stock !== null) return isOn(engine.read(openPath(stock.map, stock.generation)).entries, 0);
     if (type === 'counter') return engine.pathOf(...dotOfId(id)) !== null;
     const [{ value } = edit] = refusalsIn(engine.store, id, `${id}\0`);
     const isSame = ({ body }: Entry): boolean => type !== 'register' || toByteString(body) === toByteString(value);

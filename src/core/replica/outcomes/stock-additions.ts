@@ -16,7 +16,7 @@
  *
  * Known limits: a delete that was made offline may also have missed saved additions, and any delete may have seen one whose
  * confirmation was on its way. Nothing is handed back once another write has replaced the leaf's dot, such as another
- * replica's addition or a new insert of the row.
+ * replica's addition, or an insert of the row that has seen it.
  */
 import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -106,6 +106,14 @@ export class StockAdditions {
     return [...stored].flatMap(([, value]) => readChecksummed(value, readAddition) ?? []);
   }
 
+  /** Returns the paths of the flags that have additions in this row. */
+  flagsUnder(map: Path): Path[] {
+    // A first sync asks for every row.
+    if (this.#savedTime === 0 && this.#unsavedId === '') return [];
+    const records = this.under(map).flatMap(({ line }) => stockRecordAt(line) ?? []);
+    return [...new Set(records.map((record) => openPath(record.map, record.generation)))];
+  }
+
   #hasOwnDot({ entries }: StoredRecord): boolean {
     return ofKind(entries, 'live').some(({ actor }) => this.#parts.history?.runs.has(actor));
   }
@@ -121,7 +129,7 @@ export class StockAdditions {
     const ids = ofKind(engine.read(rowMapOf(line) + ID_SUFFIX).entries, 'live');
     // The undo of a take raises a line without writing the flag, and is no addition.
     if (!ofKind(engine.read(flag).entries, 'live').some(isInBatch)) return;
-    // The amount of an insert is never lost, because an insert outlives a delete that has missed it.
+    // An insert outlives a delete that has missed it, so it is never handed back.
     if (ids.some(isInBatch)) return;
 
     const rowId = nameAt(line, 0).split('/').at(-1);

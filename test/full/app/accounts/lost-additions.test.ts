@@ -1,7 +1,8 @@
 /** A leaf gets back what it has added to the stock of a row that somebody has deleted concurrently. */
 import { expect, test } from 'vitest';
+import { Client } from '../../../../src/api/client/index.ts';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
-import { collection, defineCollection, stock } from '../../../../src/app/collections/index.ts';
+import { collection, defineCollection, rowRules, stock } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { generateKey, issueToken, type OpenOptions, type ProposedWrite, type Store } from '../../../../src/index.ts';
 import { engineOf } from '../../../../src/testing/app/ledger.ts';
@@ -133,6 +134,53 @@ test('the item stays if the id is inserted again, because that row has its own a
   await member.products.insert({ id: 'pot', left: 1 });
   await until(() => till.left() === 1);
   await eventually(() => expect([member.left(), till.listed()]).toEqual([1, [lost(2)]]));
+});
+
+const INSERTS = {
+  store: (store: Store) => collection(store, PRODUCTS).insert({ id: 'pot', left: 100 }),
+  client: (store: Store) => {
+    const client = new Client(String(store.address), { token: issueToken(key, { user: 'bob', write: [''] }) });
+    return collection(client, PRODUCTS).insert({ id: 'pot', left: 100 });
+  },
+};
+
+test.each([
+  ['store', undefined],
+  ['client', undefined],
+  ['store', rowRules(PRODUCTS, { update: () => true })],
+] as const)(
+  'an addition that arrives after a new insert by a %s does not bring the old stock back',
+  async (name, validate) => {
+    const { member, start } = await openShop({ validate });
+    await start('online');
+    await (await start('offline')).add(2);
+    await member.products.delete('pot');
+    await INSERTS[name](member.store);
+    let till = await start('online');
+    await eventually(() => expect([member.left(), till.left(), till.listed()]).toEqual([100, 100, [lost(2)]]));
+
+    await till.refused.dismiss(till.refused.get()[0]!.id);
+    till = await start('online');
+    await till.add(1);
+    await till.store.synced();
+    expect([member.left(), till.listed()]).toEqual([101, []]);
+  },
+);
+
+test('neither does one that arrives after a redo, or after several generations, and the insert can still be undone', async () => {
+  const { member, start } = await openShop();
+  await start('online');
+  await (await start('offline')).add(2);
+  await member.products.delete('pot');
+  await member.products.stock('pot', 'left').add(1);
+  const { undo, redo } = undoHistory(member.store);
+  await INSERTS.store(member.store);
+  await undo();
+  await redo();
+  const till = await start('online');
+  await eventually(() => expect([member.left(), till.listed()]).toEqual([100, [lost(2)]]));
+  await undo();
+  expect(member.left()).toBeUndefined();
 });
 
 test('a refused addition is not in the sum', async () => {

@@ -18,6 +18,7 @@ import {
   TRASHED,
 } from '../../../../../crdts/rows/row-layout.ts';
 import { StockHandle } from '../../../../../crdts/stocks/stock.ts';
+import { sealsOf } from '../../../../../crdts/stocks/stock-records.ts';
 import { setRegister } from '../../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
@@ -100,7 +101,10 @@ export class RowPlan implements ProposedRow {
     const edits = [mark, ...this.#edits];
     if (position !== undefined) edits.push({ ...setRegister(map + ORDER_SUFFIX, position, 0), origin: 'default' });
     host.write(state === 'leftovers' ? overLeftovers(host, map, edits) : edits);
-    for (const [path, amount] of this.#newStocks) new StockHandle(host, path).add(amount);
+    for (const [path, amount] of this.#newStocks) {
+      if (state !== 'present') host.write(sealsOf(host, path));
+      new StockHandle(host, path).add(amount);
+    }
   }
 
   #planField(field: DescribedField, cells: GivenRow['cells'], empty: EmptyCells): void {
