@@ -274,8 +274,10 @@ export class Plan {
   #planRemoval({ prefix, anchor, paths }: Unit): boolean {
     const present = [...presentUnder(this.#source, prefix)];
     // The seal of an earlier row's stock stays, for a redo. An addition that it has kept out is no change to this row.
-    const written = [...paths].filter((path) => !isSeal(path, this.#entries(path)));
+    const seals = [...paths].filter((path) => isSeal(path, this.#entries(path)));
+    const written = [...paths].filter((path) => !seals.includes(path));
     if (![anchor, ...written, ...present].every((path) => this.#isUnchanged(path))) return false;
+    for (const path of seals) this.#outcomes.set(path, { value: undefined, edits: [] });
     for (const path of [...written, ...present]) this.#outcomes.set(path, this.#writing(path, undefined));
     return true;
   }

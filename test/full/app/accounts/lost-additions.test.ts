@@ -176,6 +176,7 @@ test('neither does one that arrives after a redo, or after several generations, 
   const { undo, redo } = undoHistory(member.store);
   await INSERTS.store(member.store);
   await undo();
+  expect(member.products.stock('pot', 'left').exists).toBe(false);
   await redo();
   const till = await start('online');
   await eventually(() => expect([member.left(), till.listed()]).toEqual([100, [lost(2)]]));
