@@ -246,14 +246,14 @@ export class RemoteCollection<F extends Fields> {
   readonly toUpdate = async (
     id: string,
     changes: Patch<F>,
-    given: InBatch & ReadOptions = {},
+    options: InBatch & ReadOptions = {},
   ): Promise<RowOperation> => {
-    const { earlier, ...options } = withOwnSignal(given);
+    const { earlier, ...read } = withOwnSignal(options);
     const patch = snapshotOfRow(changes);
-    const target = await this.#table.target(this.#rows, id, options);
+    const target = await this.#table.target(this.#rows, id, read);
     if (!target.exists) throw new HearsayError('NotFound', `${this.definition.name} has no row ${id}.`, { id });
     const edits = this.#checked(id, updateEdits(this.definition, target, patch));
-    await this.#relations(waitOf(options)).check('update', this.definition, id, edits, earlier);
+    await this.#relations(waitOf(read)).check('update', this.definition, id, edits, earlier);
     return { id, key: this.#table.keyOf(id), type: 'row', op: 'update', edits };
   };
 
