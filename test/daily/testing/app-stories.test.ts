@@ -60,3 +60,8 @@ test('a returning member without rules may check the stocks of several batches a
   const { counts } = await testBoard({ stocks: 'deleted', hasRules: false, members: 2, faults: ['outage'] }, story);
   expect(counts).toMatchObject({ 'action relist': 2 });
 });
+
+test('a restored value outlives several refused writes, also on a member that has the tombstone of its undo', async () => {
+  const story = { seed: 106_134_002, runs: 1, replay: Array.from({ length: 40 }, (_, i) => i + 1) };
+  expect((await testBoard({ space: 'team:7', members: 3 }, story)).counts['batches refused']).toBe(4);
+});

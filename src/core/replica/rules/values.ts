@@ -124,6 +124,8 @@ export class ValueCorrections {
     const latest = latestOf(entries.filter((each) => names.has(nameOf(each))));
     return (entry, reissue) => {
       if (!wasCovered(reissue.original) || originals.has(nameOf(reissue.original))) return false;
+      // The note of an earlier reissue is removed with it, and that removal may have arrived first.
+      if (ofKind(held, 'live').some((each) => isEarlierReissue(each, entry, reissue))) return false;
       return latest.some((each) => isLater(each, entry, reissue));
     };
   }
@@ -223,6 +225,10 @@ function namesOtherDots(tombstone: Entry, events: readonly Entry[], { original, 
   const own = [original, ...copies].map(dotNameOf);
   return named.length > 0 && !named.some(({ expires }) => own.includes(expires));
 }
+
+/** Reissues keep their timestamp. Restored values share theirs with other restores, so their notes name the earlier ones. */
+const isEarlierReissue = (held: Entry, entry: Entry, { copies = [] }: Reissue): boolean =>
+  rankOf(entry.time) === RESTORED ? copies.some((copy) => isSameDot(copy, held)) : held.time === entry.time;
 
 const latestOf = (entries: readonly Entry[]): Entry[] =>
   entries.toSorted((a, b) => b.time - a.time).slice(0, COMPARED_EVENTS_MAX);
