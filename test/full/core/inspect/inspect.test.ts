@@ -55,6 +55,14 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
   { maxLength: 40, size: 'max' },
 );
 
+/** Two concurrent values of a register, which some seeds produce in none of their histories. */
+const CONFLICT: Step[] = [
+  { do: 'write', who: 0, key: 'a', what: 0, value: 1 },
+  { do: 'write', who: 1, key: 'a', what: 0, value: 2 },
+  { do: 'link', a: 0, b: 1 },
+  { do: 'wait', ms: 1_500 },
+];
+
 /** Every operation of every type; what has a time to live has a short one. */
 function write({ data }: WireNode, key: string, what: number, value: number): void {
   const place = data.key(key);
@@ -183,7 +191,7 @@ describe('explain', () => {
           }
         });
       }),
-      { numRuns: 60 },
+      { numRuns: 61, examples: [[CONFLICT]] },
     );
     expect(contested).toBeGreaterThan(0);
   });
