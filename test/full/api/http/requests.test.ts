@@ -299,7 +299,8 @@ async function assertUntil<Tried>(
 ): Promise<void> {
   // A space's routes share their handlers with those of the default space.
   const numRuns = path.startsWith('/v1/spaces/{name}/') ? RUNS / 4 : RUNS;
-  for (let i = 0; i === 0 || (i < 20 && !isEnough()); i++) {
+  // They are no likelier to succeed, so they get as many further attempts.
+  for (let i = 0; i === 0 || (i * numRuns < 20 * RUNS && !isEnough()); i++) {
     await fc.assert(property, { seed: nextSeed(), numRuns, endOnFailure: true });
   }
 }
