@@ -307,7 +307,7 @@ export class Replica implements ReplicaCore {
 
   markSync(): SyncMark {
     const { batches, core, replicationBacklog } = this.#parts;
-    return new SyncMark(core, replicationBacklog, () => batches.durable);
+    return new SyncMark(core, replicationBacklog, () => batches.durable, this.outcomes?.unlisted);
   }
 
   // ---------------------------------------------------------------- LeafControls

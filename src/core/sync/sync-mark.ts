@@ -1,7 +1,7 @@
 /**
  * A sync point: a fixed goal to wait for when syncing. It is reached when the connected peers have everything that this
  * replica had when the point was created, and this replica has everything that they had reported. A leaf
- * also waits for the notices of those of its writes that were refused.
+ * also waits for the notices of those of its writes that were refused, and until its edits of deleted rows are listed.
  *
  * The goal is fixed because waiting for equal clocks might never end: under constant writing, some replica always lacks
  * something.
@@ -22,11 +22,16 @@ export class SyncMark {
   /** The local batch that stores each member's refusals. */
   readonly #refusalBatches = new Map<Link, number>();
   readonly #durable: () => number;
+  readonly #unlisted: Clock | undefined;
 
-  /** `durable` returns the number of the last batch that is on disk. */
-  constructor(core: Core, replicationBacklog: ReplicationBacklog, durable: () => number) {
+  /**
+   * `durable` returns the number of the last batch that is on disk. `unlisted` is a leaf's `Outcomes.unlisted`, which
+   * changes in place.
+   */
+  constructor(core: Core, replicationBacklog: ReplicationBacklog, durable: () => number, unlisted?: Clock) {
     this.#core = core;
     this.#durable = durable;
+    this.#unlisted = unlisted;
     this.#replicationBacklog = replicationBacklog;
     this.#mine = core.engine.clock.clone();
   }
@@ -36,7 +41,16 @@ export class SyncMark {
     this.#core.space?.demand();
     const links = [...this.#core.links.values()].filter(({ isMuted }) => !isMuted);
     // Check every link without short-circuiting, so that the first call records all their clocks.
-    return links.length > 0 && links.map((link) => this.#isReachedBy(link)).every(Boolean);
+    return links.length > 0 && links.map((link) => this.#isReachedBy(link)).every(Boolean) && !this.#awaitsListing();
+  }
+
+  /**
+   * An edit of a deleted row is listed once the member has delivered what it had at its verdict, which can be more than
+   * `#theirs`. If nothing is to come, the edit waits for an absent member or a repair, and the sync does not.
+   */
+  #awaitsListing(): boolean {
+    if (this.#unlisted?.overlaps(this.#mine) !== true) return false;
+    return [...this.#core.memberLinks].some((link) => link.isReady && !link.toCome.isEmpty);
   }
 
   #isReachedBy(link: Link): boolean {

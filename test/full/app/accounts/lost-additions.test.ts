@@ -63,7 +63,7 @@ test('the additions of several offline runs are one item, without the saved ones
   }
   await member.products.delete('pot');
   till = await start('online');
-  await eventually(() => expect(till.listed()).toEqual([lost(27)]));
+  expect(till.listed()).toEqual([lost(27)]);
 
   await till.refused.dismiss(till.refused.get()[0]!.id);
   till = await start('online');
@@ -80,7 +80,7 @@ test.each([
   await (await start('offline')).products.stock('pot', 'left')[name](amount);
   await member.products.delete('pot');
   const till = await start('online');
-  await eventually(() => expect(till.listed()).toEqual([lost(2)]));
+  expect(till.listed()).toEqual([lost(2)]);
   await till.refused.dismiss(till.refused.get()[0]!.id);
   expect((await start('online')).listed()).toEqual([]);
 });
@@ -110,7 +110,7 @@ test('a delete that arrives while the till is off leaves the addition to it', as
   await startOffice('online');
   expect(member.left()).toBeUndefined();
   const back = await start('online');
-  await eventually(() => expect(back.listed()).toEqual([lost(2)]));
+  expect(back.listed()).toEqual([lost(2)]);
 });
 
 test('the item disappears if the delete is undone', async () => {
@@ -120,7 +120,7 @@ test('the item disappears if the delete is undone', async () => {
   const { undo } = undoHistory(member.store);
   await member.products.delete('pot');
   const till = await start('online');
-  await eventually(() => expect(till.listed()).toEqual([lost(2)]));
+  expect(till.listed()).toEqual([lost(2)]);
   await undo();
   await eventually(() => expect([member.left(), till.left(), till.listed()]).toEqual([7, 7, []]));
 });
@@ -179,12 +179,13 @@ test('neither does one that arrives after a redo, or after several generations, 
   expect(member.products.stock('pot', 'left').exists).toBe(false);
   await redo();
   const till = await start('online');
-  await eventually(() => expect([member.left(), till.listed()]).toEqual([100, [lost(2)]]));
+  expect([member.left(), till.listed()]).toEqual([100, [lost(2)]]);
   await undo();
   expect(member.left()).toBeUndefined();
 });
 
-test('a refused addition is not in the sum', async () => {
+// In about a third of the runs, the member still has corrections to send after the refusal. `synced` must wait for them.
+test('a refused addition is not in the sum', { repeats: 7 }, async () => {
   const validate = ({ type, added }: ProposedWrite) => type !== 'stock' || added !== 50 || 'Too many.';
   const { member, start } = await openShop({ validate });
   await start('online');
@@ -192,7 +193,7 @@ test('a refused addition is not in the sum', async () => {
   for (const amount of [1, 50, 2]) await away.add(amount);
   await member.products.delete('pot');
   const till = await start('online');
-  await eventually(() => expect(till.listed()).toEqual([['Too many.', { left: { add: 50 } }], lost(3)]));
+  expect(till.listed()).toEqual([['Too many.', { left: { add: 50 } }], lost(3)]);
 });
 
 test('a stock in a plain map outlives a concurrent delete, so nothing is listed', async () => {
