@@ -13,8 +13,9 @@ import type { Edit } from '../../crdts/engine/engine.ts';
 import { Place } from '../../crdts/handles/handles.ts';
 import { MemoryStore } from '../../crdts/ordered/memory.ts';
 import { editsOfInsert, PURGED_SUFFIX, suffixOf, TRASHED, TRASHED_SUFFIX } from '../../crdts/rows/row-layout.ts';
+import { sealsOf } from '../../crdts/stocks/stock-records.ts';
 import { addToCounter } from '../../crdts/types/counter.ts';
-import { setRegister } from '../../crdts/types/register.ts';
+import { decodeValue, setRegister } from '../../crdts/types/register.ts';
 import { turnOff, turnOn } from '../../crdts/types/toggle.ts';
 import { requestDigestOf } from '../../src/api/http/request-digest.ts';
 import { Query } from '../../src/api/http/request.ts';
@@ -28,6 +29,7 @@ import { attemptIn, isRepeatOf, MEMBER_ATTEMPTS, type RequestDigest } from '../.
 import { Operations } from '../../src/core/quorum/operations.ts';
 import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
 import { evictionNumberIn } from '../../src/core/replica/leaves/holding.ts';
+import { refusalsIn } from '../../src/core/replica/outcomes/stored-refusals.ts';
 import { reportOf, reportsIn } from '../../src/core/replica/retries/reports.ts';
 import { StockIndex } from '../../src/core/replica/stock/stock-index.ts';
 import { collectionsIn, publish, publishedEntry, SCHEMA_SOURCES } from '../../src/core/schema/published.ts';
@@ -38,6 +40,7 @@ import { type WireNode, World } from './wire.ts';
 
 const DAY_MS = 86_400_000;
 const SEED_ADDRESS = 'http://192.0.2.2:7717';
+const RESTOCKED_ROW = 'stock:products/pot';
 const LEAF = { role: 'leaf', interests: ['stock:', 'order:'] } as const;
 /** Only a cluster without a key has seeds. */
 const KEYLESS = { cluster: undefined } as const;
@@ -78,6 +81,7 @@ export function makeFeaturesFixture(
   writeRows(world, member);
   writeRetries(world, member);
   writeDeadlines(world, member);
+  writeLateAddition(world, member, leaf);
   world.run(1_000);
   const stored = { atMs: world.now().wallMs + 120_000, member: dump(member.store), leaf: dump(leaf.store) };
   return { ...stored, reads: featuresIn(stored), exported: [...shownItems(Place.hostOf(member.data.key('')), {})] };
@@ -200,6 +204,25 @@ function writeDeadlines(world: World, { data }: WireNode): void {
   data.register('deadline:replaced').set('lasting');
 }
 
+/** The leaf ends offline, with an addition to a row that the member has deleted and inserted again. */
+function writeLateAddition(world: World, member: WireNode, leaf: WireNode): void {
+  const { replica } = member;
+  const map = mapOf(RESTOCKED_ROW);
+  const insert = (amount: number): void => {
+    const seals = sealsOf(Place.hostOf(member.data.key('')), restockedIn(member).path);
+    replica.write([...editsOfInsert(map, 'pot', []), ...seals], world.now());
+    restockedIn(member).add(amount);
+  };
+  insert(20);
+  world.run(2_000);
+  for (const link of [...leaf.links.keys()]) world.cut(link);
+  restockedIn(leaf).add(5);
+  member.data.map(RESTOCKED_ROW).clear();
+  insert(100);
+}
+
+const restockedIn = ({ data }: WireNode) => data.map(RESTOCKED_ROW).field('left').stock();
+
 // ---------------------------------------------------------------- reading
 
 /** What the features of the current code read in these stores, as JSON. */
@@ -238,6 +261,8 @@ export function featuresIn({ atMs, ...stores }: Pick<FeaturesFixture, 'atMs' | '
       evictionNumber: evictionNumberIn(leaf.store),
       contact: { metMs, savedOn },
     },
+    // This connects the two stores, so it comes last.
+    lateAddition: lateAdditionIn(world, member, leaf),
   };
   return JSON.parse(JSON.stringify(reads)) as object;
 }
@@ -250,6 +275,16 @@ function stockIn({ data, replica }: WireNode, key: string, atMs: number): object
   const { shortfall, allowsShortfall } = handle;
   const takes = latestTakes(replica.engine, handle.path, shortfall, atMs);
   return { amount: handle.get(), shares: handle.shares(), allowsShortfall, shortfall, takes };
+}
+
+function lateAdditionIn(world: World, member: WireNode, leaf: WireNode): object {
+  world.connect(leaf, member);
+  world.run(3_000);
+  const handedBack = [...refusalsIn(leaf.store)].filter(({ type }) => type === 'counter');
+  return {
+    amounts: [member, leaf].map((node) => restockedIn(node).get()),
+    handedBack: handedBack.map(({ value }) => decodeValue(value)),
+  };
 }
 
 function rowsIn({ data, replica: { engine, trashNotes } }: WireNode): object {

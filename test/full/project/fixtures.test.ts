@@ -434,6 +434,7 @@ describe('the folders of released versions', () => {
       },
       seeds: { generation: 2, reached: ids, listed: ids },
       leaf: { reservation: { amount: 3, isStanding: true }, share: 3, evictionNumber: 1, contact: { savedOn: ids } },
+      lateAddition: { amounts: [100, 100], handedBack: [5] },
     });
     for (const property of ['keyExpiresMs', 'allowsShortfall'])
       expect(fixture.exported.filter((item) => property in item)).not.toEqual([]);
