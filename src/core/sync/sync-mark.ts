@@ -21,6 +21,8 @@ export class SyncMark {
   readonly #refusals = new Map<Link, Clock | undefined>();
   /** The local batch that stores each member's refusals. */
   readonly #refusalBatches = new Map<Link, number>();
+  /** What each peer had yet to deliver when only the listing of edits was missing. */
+  readonly #rests = new Map<Link, Clock>();
   readonly #durable: () => number;
   readonly #unlisted: Clock | undefined;
 
@@ -41,16 +43,7 @@ export class SyncMark {
     this.#core.space?.demand();
     const links = [...this.#core.links.values()].filter(({ isMuted }) => !isMuted);
     // Check every link without short-circuiting, so that the first call records all their clocks.
-    return links.length > 0 && links.map((link) => this.#isReachedBy(link)).every(Boolean) && !this.#awaitsListing();
-  }
-
-  /**
-   * An edit of a deleted row is listed once the member has delivered what it had at its verdict, which can be more than
-   * `#theirs`. If nothing is to come, the edit waits for an absent member or a repair, and the sync does not.
-   */
-  #awaitsListing(): boolean {
-    if (this.#unlisted?.overlaps(this.#mine) !== true) return false;
-    return [...this.#core.memberLinks].some((link) => link.isReady && !link.toCome.isEmpty);
+    return links.length > 0 && links.map((link) => this.#isReachedBy(link)).every(Boolean);
   }
 
   #isReachedBy(link: Link): boolean {
@@ -60,13 +53,28 @@ export class SyncMark {
     const { clock } = this.#core.engine;
     const isHere = clock.contains(theirs) || link.notToCome?.contains(theirs.minus(clock)) === true;
     if (!isHere || !this.#replicationBacklog.isDelivered(link, this.#mine)) return false;
+    return this.#hasRefusalsOf(link) && this.#hasListed(link);
+  }
+
+  #hasRefusalsOf(link: Link): boolean {
     if (!this.#refusals.has(link)) this.#refusals.set(link, link.refusalDots?.clone());
     const refusals = this.#refusals.get(link);
     if (refusals === undefined) return true;
-    if (!clock.contains(refusals)) return false;
+    if (!this.#core.engine.clock.contains(refusals)) return false;
     // A refused write counts as unsaved until its notice is durable.
     const batch = this.#refusalBatches.get(link) ?? this.#core.batch();
     this.#refusalBatches.set(link, batch);
     return this.#durable() >= batch;
+  }
+
+  /**
+   * An edit of a deleted row is listed once a member has delivered what it had when the leaf found the edit. That can be more
+   * than `#theirs`. An edit that is still unlisted then waits for an absent member or a repair, and the sync does not.
+   */
+  #hasListed(link: Link): boolean {
+    if (!this.#core.memberLinks.has(link) || this.#unlisted?.overlaps(this.#mine) !== true) return true;
+    const rest = this.#rests.get(link) ?? link.toCome.clone();
+    this.#rests.set(link, rest);
+    return !link.toCome.overlaps(rest);
   }
 }

@@ -42,7 +42,10 @@ interface Stored {
 }
 
 export class Outcomes {
-  /** Edits of deleted rows that are about to be handed back (lost-edits.ts). They count as unsaved until then. */
+  /**
+   * Edits of deleted rows that are about to be handed back, and during a download those whose delete may be on its way
+   * (lost-edits.ts). They count as unsaved.
+   */
   readonly unlisted = new Clock();
   readonly #parts: OutcomesParts;
   readonly #core: Core;
