@@ -299,7 +299,7 @@ async function assertUntil<Tried>(
 ): Promise<void> {
   // A space's routes share their handlers with those of the default space.
   const numRuns = path.startsWith('/v1/spaces/{name}/') ? RUNS / 4 : RUNS;
-  // They are no likelier to succeed, so they get as many further attempts.
+  // Every route may use the same total number of runs.
   for (let i = 0; i === 0 || (i * numRuns < 20 * RUNS && !isEnough()); i++) {
     await fc.assert(property, { seed: nextSeed(), numRuns, endOnFailure: true });
   }

@@ -10,7 +10,7 @@ import * as collections from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { startProxy } from '../../../support/proxy.ts';
 import { buildRelease, hasCommit } from '../../../support/released.ts';
-import { afterEachTidy, later } from '../../../support/stores.ts';
+import { afterEachTidy, later, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -63,11 +63,13 @@ describe.skipIf(!hasCommit(commit))('an addition that arrives after its row was 
 
     proxy.cut();
     await till.products.update('pot', { left: { add: 5 } });
+    await till.store.register('later').set(true);
     await office.products.delete('pot');
     await office.products.insert({ id: 'pot', left: 100 });
     await office.store.synced();
     proxy.mend();
     await till.store.synced();
+    await until(() => office.store.has('later'));
     await office.store.synced();
 
     expect([member, office, till].map(({ products }) => products.get('pot')?.left)).toEqual([100, 100, 100]);
