@@ -1,7 +1,8 @@
 /**
  * A sync point: a fixed goal to wait for when syncing. It is reached when the connected peers have everything that this
  * replica had when the point was created, and this replica has everything that they had reported. A leaf
- * also waits for the notices of those of its writes that were refused, and until its edits of deleted rows are listed.
+ * also waits for the notices of those of its writes that were refused, and normally until its edits of deleted rows
+ * are listed.
  *
  * The goal is fixed because waiting for equal clocks might never end: under constant writing, some replica always lacks
  * something.
@@ -21,7 +22,7 @@ export class SyncMark {
   readonly #refusals = new Map<Link, Clock | undefined>();
   /** The local batch that stores each member's refusals. */
   readonly #refusalBatches = new Map<Link, number>();
-  /** What each peer had yet to deliver when only the listing of edits was missing. */
+  /** What each member had yet to deliver when the other conditions were first met for its link. */
   readonly #rests = new Map<Link, Clock>();
   readonly #durable: () => number;
   readonly #unlisted: Clock | undefined;
@@ -68,8 +69,8 @@ export class SyncMark {
   }
 
   /**
-   * An edit of a deleted row is listed once a member has delivered what it had when the leaf found the edit. That can be more
-   * than `#theirs`. An edit that is still unlisted then waits for an absent member or a repair, and the sync does not.
+   * An edit of a deleted row is listed once a member has delivered what it had when the leaf began to watch the edit. That
+   * can be more than `#theirs`. The sync waits for only one more fixed goal, so an edit can still be listed later.
    */
   #hasListed(link: Link): boolean {
     if (!this.#core.memberLinks.has(link) || this.#unlisted?.overlaps(this.#mine) !== true) return true;
