@@ -39,7 +39,8 @@ const LOWERED = "The lines of a stock's ledger cannot be lowered or removed.";
 const RECLAIMED = 'Only a member can reclaim a share of a stock.';
 const NOT_NEW = 'Only a member can allow a shortfall in a stock that exists.';
 const STRICT = 'This stock does not allow a take that has already happened.';
-const BEYOND_SHARE = "The amount exceeds this device's share of the stock. An operator may have reclaimed that share.";
+const BEYOND_SHARE =
+  "The amount exceeds this device's share of the stock. An earlier addition may have been refused, or the share reclaimed.";
 
 /** The refusals that further records of the same stock could lift (take-covers.ts). */
 const COVERABLE = [BEYOND_SHARE, STRICT, NOT_NEW];
