@@ -604,8 +604,10 @@ const turns: fc.Arbitrary<Turn[][]> = fc.array(
   { minLength: 3, maxLength: 3 },
 );
 
-/** Here a tab was told that its write is done before its copy of the store had it. */
 const RARE: [Turn[][]][] = [
+  // The store is taken before the write is durable, and the tab reads before it has a mirror.
+  [[['open', 'add', 'freeze', 'take'], [], []]],
+  // The answer to a write arrives before the tab's copy of the store has it.
   [[['open', 'hide', 'wait', 'add', 'wait'], ['open', 'freeze'], ['open']]],
   [[[], ['open', 'add', 'hide', 'add', 'add', 'wait', 'wait'], ['open', 'open', 'open', 'add', 'wait', 'add']]],
 ];

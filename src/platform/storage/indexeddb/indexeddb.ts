@@ -10,6 +10,9 @@
  *                                          │ data deleted or store taken over: the storage fails, and
  *                                          ▼ memory is rolled back to the last durable commit
  *
+ * After a takeover, memory is not rolled back. The tab hands those writes to the next leader, and reads them here until it
+ * has loaded a mirror (src/browser/follower/overlay.ts).
+ *
  * Invariant: opening a store takes it over from its previous writer, such as another tab. The new storage contains
  * everything that the previous writer wrote, and is the only writer from then on (indexeddb-frames.ts).
  */
@@ -266,6 +269,7 @@ export class IndexedDbStorage implements Storage {
   }
 
   #takeBack({ before }: Batch): void {
+    if (this.#failure?.code === 'StorageLocked') return;
     for (const [key, value] of before) {
       if (value === undefined) this.#memory.delete(key);
       else this.#memory.put(key, value);

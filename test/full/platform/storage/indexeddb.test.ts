@@ -160,7 +160,8 @@ describe('a store in a browser', () => {
     const [one, two] = [first.commit(), write(first, 'b', 'too late')];
     await expect(one).rejects.toMatchObject({ code: 'StorageLocked' });
     await expect(two).rejects.toMatchObject({ code: 'StorageLocked' });
-    expect(listed(first)).toEqual(['a=first']);
+    // The tab goes on reading these writes until it has a mirror.
+    expect(listed(first)).toEqual(['a=too late', 'b=too late']);
     expect(() => first.put('c', bytes(''))).toThrow(/opened elsewhere/);
     await write(second, 'b', 'second');
     await first.close();
