@@ -15,6 +15,7 @@ import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
+import { TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import { DEFAULT, isEntered, rankOf } from '../../../crdts/causality/timestamp.ts';
 import {
   type Chain,
@@ -118,7 +119,9 @@ export abstract class Trace {
 
   add(writer: Writer, found: readonly Entry[], left: readonly Entry[], nowMs: number, refused?: Clock): Change {
     // A write that replaces a concurrent one takes somebody else's change with it. A default is nobody's change.
-    if (!this.isIntact(found, nowMs) || !this.foreign(found, nowMs).every(isDefault)) this.overtake();
+    // Neither is a concurrent mark of a trash, which the undo of a delete removes anyway (undo-plan.ts).
+    const replaced = this.path.endsWith(TRASHED_SUFFIX) ? [] : this.foreign(found, nowMs);
+    if (!this.isIntact(found, nowMs) || !replaced.every(isDefault)) this.overtake();
     const [seen, after] = [found.map(copyOf), left.map(copyOf)];
     const made = after.filter((entry) => !isAmong(seen, entry));
     const [from, total] = isCounter(this.path) ? [counterValue(seen), counterValue(after)] : [0n, 0n];

@@ -89,9 +89,18 @@ class Board {
   }
 
   get listed(): Set<string> {
+    return this.#listedWith('');
+  }
+
+  /** The rows of the batches that were refused because a project's name is taken. */
+  get clashing(): Set<string> {
+    return this.#listedWith('another row has this value');
+  }
+
+  #listedWith(text: string): Set<string> {
     const keys = refusedWrites(this.store)
       .get()
-      .map(({ key }) => key);
+      .flatMap(({ key, reason }) => (reason.includes(text) ? key : []));
     return new Set(keys.filter((key) => key.startsWith(this.prefix)).map((key) => key.split('/').at(-1)!));
   }
 }
@@ -164,9 +173,12 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
   }
   for (const [at, story] of group.entries()) {
     const { shown } = onMember[at]!;
+    // One user's project can hold the name that the other's undo needs. That undo is refused, and its rows are handed back.
+    const isNameShared = story.turns.every((turn) => turn.includes('move to own'));
+    const isHandedBack = (row: string): boolean => isNameShared && boards.some((own) => own[at]!.clashing.has(row));
     const lost = story.turns.flat().includes('purge old')
       ? []
-      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row));
+      : [...FIRST_ROWS.keys()].filter((row) => !shown.has(row) && !isHandedBack(row));
     if (lost.length > 0) found.push(`${textOf(story)} after undoing everything, ${lost.join()} is lost`);
   }
   await tidy();
@@ -212,4 +224,20 @@ test('a delete falls with the undo of a move that was made in the same commit', 
 
 test('a project stays if the move into it is refused, and its delete was undone', async () => {
   expect(await playAll([{ turns: [['delete old'], ['move to new', 'delete new', 'undo']] }], false, true)).toEqual([]);
+});
+
+test.each([true, false])('undoing a restore and its delete beats a concurrent delete (rules: %s)', async (hasRules) => {
+  const restored = ['delete old', 'restore old'] as const;
+  const group: Story[] = [{ turns: [restored, ['delete old']] }, { turns: [['delete old'], restored] }];
+  expect(await playAll(group, true, hasRules)).toEqual([]);
+});
+
+test("the undo of a delete is handed back while another user's project has its name", async () => {
+  const story: Story = {
+    turns: [
+      ['move to own', 'delete own'],
+      ['move to own', 'delete new'],
+    ],
+  };
+  expect(await playAll([story], false, true)).toEqual([]);
 });
