@@ -10,6 +10,9 @@ import { collection } from '../../app/collections/collection.ts';
 import type { Column, Definition } from '../../app/collections/schema/definition.ts';
 import { isPlain, isSame, type Parts } from '../../app/collections/schema/equality.ts';
 import { readingOf } from '../../app/collections/schema/validation.ts';
+import { readRows } from '../../app/collections/rules/read-rows.ts';
+import { hostOf, sourceOf } from '../../app/live/source.ts';
+import { SpaceReader } from '../../core/replica/rules/reader.ts';
 import type { Version } from './options.ts';
 import { printed } from './values.ts';
 
@@ -72,8 +75,18 @@ function valuesOf({ op, type, fields = [], value, edits = [] }: Operation): unkn
 }
 
 /** Describes what the app shows instead. Returns undefined if the claim holds in `data`. */
-export function breachOf({ key, definition, values }: Claim, data: Store | Space): string | undefined {
-  const row: Parts | undefined = collection(data, definition).get(key.slice(definition.name.length + 1));
+export function breachOf(claim: Claim, data: Store | Space): string | undefined {
+  const { key, definition } = claim;
+  const id = key.slice(definition.name.length + 1);
+  const breach = breachIn(claim, collection(data, definition).get(id));
+  if (breach === undefined || sourceOf(data).isSettled) return breach;
+  // A request skips a value that the store has already. The view may still hold that remote write back, until its causes arrive.
+  const host = hostOf(data);
+  const reader = new SpaceReader(host, host.nowMs(), { indexes: undefined, readCount: 0, awaitsIndex: false });
+  return breachIn(claim, readRows(reader, definition).get(id));
+}
+
+function breachIn({ definition, values }: Claim, row: Parts | undefined): string | undefined {
   if (row === undefined) return 'no such row';
   for (const [name, given] of Object.entries(values)) {
     const columns = [...definition.columns.values()].filter((each) => each.name === name || each.storedName === name);

@@ -65,3 +65,9 @@ test('a restored value outlives several refused writes, also on a member that ha
   const story = { seed: 106_134_002, runs: 1, replay: Array.from({ length: 40 }, (_, i) => i + 1) };
   expect((await testBoard({ space: 'team:7', members: 3 }, story)).counts['batches refused']).toBe(4);
 });
+
+test("a script may skip a value that the member's view still holds back", async () => {
+  const story = { seed: 542_460, runs: 1, replay: [5, 9, 13, 14] };
+  const { counts } = await testBoard({ hasScripts: true, space: 'team:7', members: 4, faults: ['outage'] }, story);
+  expect(counts).toMatchObject({ 'rows confirmed': 1 });
+});
