@@ -19,7 +19,7 @@
  *     order-writes.ts    settles the `Write` that the app holds
  *     pending-calls.ts   the unanswered calls to the leader
  *
- * Invariant: reads show a state that was durable at some moment, plus this tab's own writes in order.
+ * Invariant: once the copy has loaded, reads show a state that was durable at some moment, plus this tab's own writes in order.
  */
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';

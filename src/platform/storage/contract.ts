@@ -8,7 +8,8 @@
  * A failed commit rejects with `StorageFailed`, or with `StorageFull` if there is no space. All writes that are not
  * durable are dropped, so reads show the durable state. Every later write and commit fails with the same error until
  * the storage is reopened, because a store that continued after a lost write would tell its peers of events that it
- * does not have. A storage with `room` does not fail on a full disk: its commits wait.
+ * does not have. A storage with `room` does not fail on a full disk: its commits wait. A page's storage that fails
+ * with `StorageLocked` keeps showing those writes, except in snapshots (indexeddb/indexeddb.ts).
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';

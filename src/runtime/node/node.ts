@@ -7,8 +7,8 @@
  *     time ─▶ .tick ──────────┘
  *
  * If a commit fails, the node fails permanently, because its memory is ahead of the disk. Pending writes fail, all
- * links close, new writes are refused, and reads return what is on disk. No peer has seen the lost writes, because only
- * durable data is sent. Reopening the store resumes from the state on disk.
+ * links close, new writes are refused, and reads normally return what is on disk. No peer has seen the lost writes,
+ * because only durable data is sent. Reopening the store resumes from the state on disk.
  *
  * A full disk is no failure (platform/storage/disk-room.ts). The node refuses new writes, and its commits wait. If they
  * wait for long, it closes its links, so that peers and leaves turn to other members. It reconnects when there is room.
@@ -634,7 +634,7 @@ export class Node extends ReplicaView {
   }
 
   #fail(cause: unknown, failure = failureOf(cause)): void {
-    // The storage rolls back uncommitted data without notifying the engine.
+    // The storage may roll back uncommitted data without notifying the engine.
     this.#replica.engine.lists.forget('');
     if (this.#state === 'failed' || this.#state === 'closed') return;
     const isClosing = this.#state === 'closing';

@@ -7,11 +7,11 @@
  *     put, delete ──▶ memory, with the previous values kept for rollback
  *     commit ──▶ a frame ──▶ queue ──▶ one transaction for all queued frames ──complete──▶ durable
  *                                          │ out of space, or IndexedDB is away: stall and retry (stall.ts)
- *                                          │ data deleted or store taken over: the storage fails, and
+ *                                          │ data deleted: the storage fails, and
  *                                          ▼ memory is rolled back to the last durable commit
  *
- * After a takeover, memory is not rolled back. The tab hands those writes to the next leader, and reads them here until it
- * has loaded a mirror (src/browser/follower/overlay.ts).
+ * The storage also fails with `StorageLocked` if the store is taken over, or a stall is given up. Memory is then not rolled
+ * back. The tab hands its writes to the next leader, and reads them here until it has a mirror (src/browser/follower/overlay.ts).
  *
  * Invariant: opening a store takes it over from its previous writer, such as another tab. The new storage contains
  * everything that the previous writer wrote, and is the only writer from then on (indexeddb-frames.ts).
@@ -89,6 +89,8 @@ export class IndexedDbStorage implements Storage {
   #open: Batch = newBatch();
   /** Closed batches that are being written or are queued, oldest first. */
   #closed: Closed[] = [];
+  /** The failed batches that stay in memory after `StorageLocked`, newest first. */
+  readonly #handedOn: Batch[] = [];
   #isWriting = false;
   #isConverted: boolean;
   #last: Promise<void> = Promise.resolve();
@@ -268,9 +270,9 @@ export class IndexedDbStorage implements Storage {
     this.#open = newBatch();
   }
 
-  #takeBack({ before }: Batch): void {
-    if (this.#failure?.code === 'StorageLocked') return;
-    for (const [key, value] of before) {
+  #takeBack(batch: Batch): void {
+    if (this.#failure?.code === 'StorageLocked') return void this.#handedOn.push(batch);
+    for (const [key, value] of batch.before) {
       if (value === undefined) this.#memory.delete(key);
       else this.#memory.put(key, value);
     }
@@ -279,7 +281,8 @@ export class IndexedDbStorage implements Storage {
   snapshot(): Snapshot {
     this.#refuseClosed();
     // The oldest batch that wrote a key holds its durable value.
-    const before = new Map([this.#open, ...this.#closed.toReversed()].flatMap((batch) => [...batch.before]));
+    const newestFirst = [this.#open, ...this.#handedOn, ...this.#closed.toReversed()];
+    const before = new Map(newestFirst.flatMap((batch) => [...batch.before]));
     const snapshot = new MemorySnapshot(this.#memory.range('', '\u0100'), before, (closed) =>
       this.#snapshots.delete(closed),
     );

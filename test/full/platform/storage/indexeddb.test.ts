@@ -162,6 +162,7 @@ describe('a store in a browser', () => {
     await expect(two).rejects.toMatchObject({ code: 'StorageLocked' });
     // The tab goes on reading these writes until it has a mirror.
     expect(listed(first)).toEqual(['a=too late', 'b=too late']);
+    expect(listed(first.snapshot())).toEqual(['a=first']);
     expect(() => first.put('c', bytes(''))).toThrow(/opened elsewhere/);
     await write(second, 'b', 'second');
     await first.close();
