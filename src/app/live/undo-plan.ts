@@ -227,9 +227,8 @@ export class Plan {
       if (value === undefined && amount === 0n) return { value, edits: [] };
       return { value, edits: isReset(change) ? restoring(change, -amount, this.#isRefused) : subtracting(change) };
     }
-    // Taking back a write uncovers those that were concurrent with it. The mark of a trash is the exception: if two users have
-    // deleted a row at once, each undo would otherwise leave it in the trash for the other.
-    const foreign = path.endsWith(TRASHED_SUFFIX) ? [] : unlessOutranked(trace.foreign(entries, this.#nowMs), before);
+    // Taking back a write uncovers those that were concurrent with it.
+    const foreign = unlessOutranked(trace.spared(entries, this.#nowMs), before);
     const value = foreign.length > 0 ? visible(path, foreign, this.#nowMs) : valueIn(path, before, this.#nowMs);
     const isThere =
       isSame(value, visible(path, entries, this.#nowMs)) &&

@@ -15,7 +15,7 @@ import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
-import { TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
+import { isTrashMark, TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import { DEFAULT, isEntered, rankOf } from '../../../crdts/causality/timestamp.ts';
 import {
   type Chain,
@@ -26,6 +26,7 @@ import {
   readMark,
 } from '../../../crdts/types/counter.ts';
 import { isUndoTombstone } from '../../../crdts/types/counter-undo.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
 import { appliedTime } from '../../api/store/space/draft.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { narrowed } from './undo-counters.ts';
@@ -119,9 +120,7 @@ export abstract class Trace {
 
   add(writer: Writer, found: readonly Entry[], left: readonly Entry[], nowMs: number, refused?: Clock): Change {
     // A write that replaces a concurrent one takes somebody else's change with it. A default is nobody's change.
-    // Neither is a concurrent mark of a trash, which the undo of a delete removes anyway (undo-plan.ts).
-    const replaced = this.path.endsWith(TRASHED_SUFFIX) ? [] : this.foreign(found, nowMs);
-    if (!this.isIntact(found, nowMs) || !replaced.every(isDefault)) this.overtake();
+    if (!this.isIntact(found, nowMs) || !this.spared(found, nowMs).every(isDefault)) this.overtake();
     const [seen, after] = [found.map(copyOf), left.map(copyOf)];
     const made = after.filter((entry) => !isAmong(seen, entry));
     const [from, total] = isCounter(this.path) ? [counterValue(seen), counterValue(after)] : [0n, 0n];
@@ -151,6 +150,15 @@ export abstract class Trace {
   /** Whether nobody else has replaced the record since the change. */
   canRevert(change: Change, entries: readonly Entry[], nowMs: number): boolean {
     return this.isIntact(entries, nowMs) && change.writer.number > this.overtakenUpTo;
+  }
+
+  /**
+   * Returns the foreign values that an undo must leave. The mark of a trash is not among them: if two users have deleted a
+   * row at once, each undo would otherwise leave it in the trash for the other.
+   */
+  spared(entries: readonly Entry[], nowMs: number): readonly Entry[] {
+    const foreign = this.foreign(entries, nowMs);
+    return this.path.endsWith(TRASHED_SUFFIX) ? foreign.filter(({ body }) => !isTrashMark(decodeValue(body))) : foreign;
   }
 
   isOwn(entry: Entry): boolean {

@@ -763,6 +763,21 @@ test.each(['a follower tab', 'a leaf that has restarted'])(
   },
 );
 
+test.each([false, true])('an undo leaves a concurrent restore standing (deleted again: %s)', async (isDeletedAgain) => {
+  const { member, proxy, ann, bob } = await setUp(undefined);
+  await tablesOf(member).projects.delete('p');
+  await until(() => [ann, bob].every((store) => tablesOf(store).projects.get('p') === undefined));
+  const [{ projects }, history] = [tablesOf(ann), undoHistory(ann, { groupMs: 0 })];
+  proxy.cut();
+  for (const store of [ann, bob]) await tablesOf(store).projects.restore('p');
+  await bob.synced();
+  proxy.mend();
+  await ann.synced();
+  if (isDeletedAgain) await projects.delete('p');
+  while (history.undo() !== undefined) await ann.synced();
+  expect(projects.get('p')).toBeDefined();
+});
+
 describe('after the retention', () => {
   const AT_ONCE = define(0);
   const realNow = Date.now;
