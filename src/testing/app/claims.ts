@@ -1,7 +1,8 @@
 /**
- * Law 13: which values an HTTP request gives to which rows, and whether the app shows them. It reads rows through the app's
- * own collections, and shares no code with the members' schema.
+ * Law 13: which values an HTTP request gives to which rows, and whether the app shows them. It reads rows with the app's
+ * own definitions, and shares no code with the members' schema.
  */
+import { ID } from '../../../crdts/rows/row-layout.ts';
 import { fromAnswer, type Json } from '../../api/http/json.ts';
 import { namesIntoPath } from '../../api/http/path-names.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
@@ -74,27 +75,36 @@ function valuesOf({ op, type, fields = [], value, edits = [] }: Operation): unkn
   return fields[0] === undefined ? fromAnswer(value) : { [fields[0]]: fromAnswer(value) };
 }
 
-/** Describes what the app shows instead. Returns undefined if the claim holds in `data`. */
-export function breachOf(claim: Claim, data: Store | Space): string | undefined {
-  const { key, definition } = claim;
+/**
+ * Describes what the app shows instead. Returns undefined if the claim holds in `data`. `written` has the stored names of the
+ * fields that the request has just written there.
+ */
+export function breachOf(
+  { key, definition, values }: Claim,
+  data: Store | Space,
+  written: readonly string[] = [],
+): string | undefined {
   const id = key.slice(definition.name.length + 1);
-  const breach = breachIn(claim, collection(data, definition).get(id));
-  if (breach === undefined || sourceOf(data).isSettled) return breach;
-  // A request skips a value that the store has already. The view may still hold that remote write back, until its causes arrive.
-  const host = hostOf(data);
-  const reader = new SpaceReader(host, host.nowMs(), { indexes: undefined, readCount: 0, awaitsIndex: false });
-  return breachIn(claim, readRows(reader, definition).get(id));
-}
-
-function breachIn({ definition, values }: Claim, row: Parts | undefined): string | undefined {
-  if (row === undefined) return 'no such row';
+  const shown: Parts | undefined = collection(data, definition).get(id);
+  // A request skips a value that the store has already. The view may hold that remote write back until its causes arrive.
+  const rowsWith = (field: string): (Parts | undefined)[] =>
+    written.includes(field) || sourceOf(data).isSettled ? [shown] : [shown, rowInStore(data, definition, id)];
+  if (rowsWith(ID).every((row) => row === undefined)) return 'no such row';
   for (const [name, given] of Object.entries(values)) {
     const columns = [...definition.columns.values()].filter((each) => each.name === name || each.storedName === name);
+    const isShown = (column: Column): boolean =>
+      rowsWith(column.storedName).some((row) => row !== undefined && showsField(column, given, row[column.name]));
     const [first] = columns;
-    if (first === undefined || columns.some((column) => showsField(column, given, row[column.name]))) continue;
-    return `${first.name} = ${printed(row[first.name])}`;
+    if (first === undefined || columns.some(isShown)) continue;
+    return shown === undefined ? 'no such row' : `${first.name} = ${printed(shown[first.name])}`;
   }
   return undefined;
+}
+
+function rowInStore(data: Store | Space, definition: Definition, id: string): Parts | undefined {
+  const host = hostOf(data);
+  const reader = new SpaceReader(host, host.nowMs(), { indexes: undefined, readCount: 0, awaitsIndex: false });
+  return readRows(reader, definition).get(id);
 }
 
 function showsField(column: Column, given: unknown, shown: unknown): boolean {

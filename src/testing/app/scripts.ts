@@ -133,10 +133,11 @@ export class Scripts {
 
   /** Call when a member has written a batch to its copy `data`. */
   written(space: TestedSpace, data: Store | Space, { writes, isRecorded }: Batch): void {
-    for (const { claim, written, space: claimed } of isRecorded ? this.#open : [])
-      if (claimed === space && writes.some(({ key }) => key === claim.key))
-        // The store is still inside its write.
-        queueMicrotask(() => written.push(breachOf(claim, data)));
+    for (const { claim, written, space: claimed } of isRecorded ? this.#open : []) {
+      const names = writes.filter(({ key }) => key === claim.key).map(({ fields }) => fields[0] ?? '');
+      // The store is still inside its write.
+      if (claimed === space && names.length > 0) queueMicrotask(() => written.push(breachOf(claim, data, names)));
+    }
   }
 
   async #fetch(run: Run, url: string, init: FetchInit): Promise<FetchResponse> {
