@@ -87,8 +87,11 @@ export function breachOf(
   const id = key.slice(definition.name.length + 1);
   const shown: Parts | undefined = collection(data, definition).get(id);
   // A request skips a value that the store has already. The view may hold that remote write back until its causes arrive.
+  // If that write is the insert, the view has no row to show the written fields in.
   const rowsWith = (field: string): (Parts | undefined)[] =>
-    written.includes(field) || sourceOf(data).isSettled ? [shown] : [shown, rowInStore(data, definition, id)];
+    written.includes(shown === undefined ? ID : field) || sourceOf(data).isSettled
+      ? [shown]
+      : [shown, rowInStore(data, definition, id)];
   if (rowsWith(ID).every((row) => row === undefined)) return 'no such row';
   for (const [name, given] of Object.entries(values)) {
     const columns = [...definition.columns.values()].filter((each) => each.name === name || each.storedName === name);
