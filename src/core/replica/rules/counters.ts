@@ -40,6 +40,9 @@ import { byDot, CORRECTION_TIME, except } from './values.ts';
 /** A refused reset of more chains is corrected by one reissue of their sum. */
 const REISSUES_MAX = 64;
 
+/** A note names this many earlier reissues. A reset that saw only an older one leaves the amount. */
+const FORERUNNERS_MAX = 16;
+
 const ZERO: Totals = { plus: 0, minus: 0 };
 
 const each = (a: Totals, b: Totals, combine: (a: number, b: number) => number): Totals => ({
@@ -85,7 +88,7 @@ const marksIn = (entries: readonly Entry[]): Chains =>
   new Chains(ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body)));
 
 /** An amount that must be added again. */
-type Loss = Pick<Reissue, 'original' | 'generation'> & {
+type Loss = Pick<Reissue, 'original' | 'generation' | 'forerunners'> & {
   readonly stretch: ChainSegment;
   /** The timestamp of the lost dot. The reissue keeps it, so that an undo history can tell it from a new addition. */
   readonly time?: number | undefined;
@@ -150,8 +153,11 @@ export class CounterCorrections {
     const start = reissue.stretch.from;
     const inner = { from: sum(start, least(stretch.from, reissued)), to: sum(start, least(stretch.to, reissued)) };
     if (sizeOf(lengthOf(inner)) >= sizeOf(reissued)) this.#notes.forget(original);
+    const forerunners = [...(reissue.forerunners ?? []), { ...original, stretch: reissue.stretch }].slice(
+      -FORERUNNERS_MAX,
+    );
     return [
-      { original: reissue.original, generation: reissue.generation + 1, stretch: inner },
+      { original: reissue.original, generation: reissue.generation + 1, stretch: inner, forerunners },
       { original, generation: 1, stretch: { from: most(stretch.from, reissued), to: most(stretch.to, reissued) } },
     ];
   }
@@ -270,16 +276,25 @@ function overlaps(a: Loss, b: Loss): boolean {
   return sizeOf(shared) > 0 || sizeOf(lengthOf(a.stretch)) === 0;
 }
 
-/** Returns how much of a reissue the resets have seen in its original, or null if they have seen none of it. */
-function resetOf({ original, stretch, refused }: Reissue & Loss, resets: readonly Entry[]): Totals | null {
+/** Returns how much of a reissue the resets have seen in its original or in an earlier reissue. Null if none of it. */
+function resetOf(
+  { original, stretch, refused, forerunners = [] }: Reissue & Loss,
+  resets: readonly Entry[],
+): Totals | null {
   const others = resets.filter((reset) => !isSameDot(reset, refused));
   const marks = marksIn(others);
   // A reset does not list the chains of its own actor, or those that their actor has followed with a newer one.
-  const isAfter = ({ actor, n }: Dot): boolean => actor === original.actor && n > original.n;
+  const isAfter = ({ actor, n }: Dot): boolean =>
+    [original, ...forerunners].some((first) => actor === first.actor && n > first.n);
   if (others.some(isAfter) || marks.all.map(firstDotOf).some(isAfter)) return lengthOf(stretch);
   // The writer of the refused reset had seen all of it, perhaps in an earlier reissue.
   if (others.some(({ actor, n }) => actor === refused?.actor && n > refused.n)) return lengthOf(stretch);
-  const seen = least(above(marks.of({ actor: original.actor, begin: original.n }), stretch.from), lengthOf(stretch));
+  const markOf = ({ actor, n }: Dot): Totals => marks.of({ actor, begin: n });
+  // An earlier reissue counts from the start of its stretch of the original.
+  const reached = forerunners
+    .map((earlier) => sum(earlier.stretch.from, markOf(earlier)))
+    .reduce(most, markOf(original));
+  const seen = least(above(reached, stretch.from), lengthOf(stretch));
   return sizeOf(seen) > 0 ? seen : null;
 }
 

@@ -43,6 +43,8 @@ export interface Reissue {
   readonly causes?: readonly Dot[];
   /** For a restored value: the reissues before this one. Absent in the notes of earlier releases. */
   readonly copies?: readonly Dot[];
+  /** For a counter: the reissues before this one, each with its `stretch`. Absent in the notes of earlier releases. */
+  readonly forerunners?: readonly (Dot & { readonly stretch: ChainSegment })[];
   /** For a counter: the part of the original chain that the reissue stands for. */
   readonly stretch: ChainSegment | null;
 }
