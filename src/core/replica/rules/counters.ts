@@ -267,7 +267,9 @@ function merged(losses: readonly Loss[]): readonly Loss[] {
   const [first] = losses.toSorted((a, b) => byDot(a.original, b.original));
   if (first === undefined || losses.length <= REISSUES_MAX) return losses;
   const { from } = first.stretch;
-  return [{ ...first, stretch: { from, to: losses.map(({ stretch }) => lengthOf(stretch)).reduce(sum, from) } }];
+  // A reset that saw one chain's forerunner has not seen the others' amounts.
+  const { forerunners: _, ...rest } = first;
+  return [{ ...rest, stretch: { from, to: losses.map(({ stretch }) => lengthOf(stretch)).reduce(sum, from) } }];
 }
 
 function overlaps(a: Loss, b: Loss): boolean {
