@@ -1,12 +1,26 @@
 /** Members store and replicate the notes about their reissues of overridden values, so other releases read those fields. */
-import { expect, test } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { endOfPrefix, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
-import { generateKey, issueToken } from '../../../../src/index.ts';
+import { generateKey, issueToken, open, type Store } from '../../../../src/index.ts';
 import { engineOf } from '../../../../src/testing/app/ledger.ts';
-import { afterEachTidy, openStore, QUICK } from '../../../support/stores.ts';
+import { startProxy } from '../../../support/proxy.ts';
+import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
+
+const dot = { actor: expect.any(String), n: expect.any(Number) };
+const stretch = { from: { plus: 0, minus: 0 }, to: { plus: 5, minus: 0 } };
+
+function notesOf(member: Store): unknown[] {
+  const prefix = `${SYSTEM}e`;
+  const records = engineOf(member).records(prefix, endOfPrefix(prefix));
+  return Array.from(records, ([, row]) => registerValue(row.entries, 0)).filter((note) => note !== undefined);
+}
 
 test("the note about a counter's copy has the fields that release 0.1.0c reads", async () => {
   const key = generateKey();
@@ -19,11 +33,80 @@ test("the note about a counter's copy has the fields that release 0.1.0c reads",
   await leaf.synced();
   await leaf.counter('n').reset();
   await leaf.synced();
-  const prefix = `${SYSTEM}e`;
-  const notes = Array.from(engineOf(member).records(prefix, endOfPrefix(prefix)), ([, row]) =>
-    registerValue(row.entries, 0),
-  );
-  const dot = { actor: expect.any(String), n: expect.any(Number) };
-  const stretch = { from: { plus: 0, minus: 0 }, to: { plus: 5, minus: 0 } };
-  expect(notes).toEqual([{ path: expect.any(String), original: dot, generation: 1, refused: dot, stretch }]);
+  expect(notesOf(member)).toEqual([{ path: expect.any(String), original: dot, generation: 1, refused: dot, stretch }]);
+
+  // A second copy also names the first. Later releases must read this field too.
+  await leaf.counter('n').reset();
+  await leaf.synced();
+  const forerunners = [{ ...dot, stretch }];
+  expect(notesOf(member)).toEqual([
+    { path: expect.any(String), original: dot, generation: 2, refused: dot, stretch, forerunners },
+  ]);
+});
+
+const commit = '6db202ae';
+
+describe.skipIf(!hasCommit(commit))('a reset that has seen only the first of two copies', () => {
+  const opens = { current: open } as Record<'current' | 'released', typeof open>;
+  beforeAll(async () => {
+    const dir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
+    opens.released = (await import(/* @vite-ignore */ buildRelease({ commit }, dir))).open;
+    return () => rmSync(dir, { recursive: true });
+  }, 180_000);
+
+  // The release neither writes nor reads `forerunners`, so it leaves the amount (KNOWN-FAULTS.md).
+  test.each([
+    ['current', 'current', 0],
+    ['released', 'current', 5],
+    ['current', 'released', 5],
+  ] as const)('with the notes of a %s member, read by a %s one, leaves %i', async (writer, reader, amount) => {
+    const [key, dir] = [generateKey(), temporaryDir()];
+    const [toAnn, toBob] = [await startProxy(0), await startProxy(0)];
+    later(() => Promise.all([toAnn.close(), toBob.close()]));
+    const startMember = async (build: keyof typeof opens): Promise<Store> => {
+      const member = await opens[build]({
+        dir,
+        key: key.text(),
+        discovery: 'none',
+        listen: { port: 0, host: '127.0.0.1' },
+        // Otherwise bob would learn the direct address, and bypass the cut.
+        addresses: [toBob.url],
+        validate: ({ token, newValue }) => token?.user === 'bob' || newValue !== undefined,
+      });
+      later(() => member.close());
+      for (const proxy of [toAnn, toBob]) proxy.targetPort = member.port as number;
+      return member;
+    };
+    const openLeaf = (user: string, url: string): Promise<Store> =>
+      openStore({ storage: 'memory', role: 'leaf', join: [url], token: issueToken(key, { user, write: [''] }) });
+    const reset = async (leaf: Store): Promise<void> => {
+      await leaf.counter('n').reset();
+      await leaf.synced();
+    };
+
+    const first = await startMember(writer);
+    const [ann, bob] = [await openLeaf('ann', toAnn.url), await openLeaf('bob', toBob.url)];
+    await ann.counter('n').add(5);
+    await ann.synced();
+    await reset(ann);
+    await first.register('after the copy').set(true);
+    await until(() => bob.has('after the copy'));
+    await bob.synced();
+    expect(bob.counter('n').get()).toBe(5);
+    toBob.cut();
+    await bob.counter('n').reset();
+    await reset(ann);
+    expect(first.counter('n').get()).toBe(5);
+    await first.close();
+
+    const second = await startMember(reader);
+    toBob.mend();
+    const amounts = async (): Promise<unknown[]> => {
+      for (const leaf of [bob, ann, bob]) await leaf.synced();
+      return [second, ann, bob].map((store) => store.counter('n').get());
+    };
+    expect(await amounts()).toEqual([amount, amount, amount]);
+    await reset(bob);
+    expect(await amounts()).toEqual([0, 0, 0]);
+  });
 });
