@@ -13,11 +13,20 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openReadOnly, type Store } from '../../../../src/index.ts';
 import { afterEachTidy, codeOf, openStore, temporaryDir } from '../../../support/stores.ts';
+import { needs } from '../../../support/tools.ts';
 
 afterEachTidy();
 
 const KEYS = 400;
 const program = fileURLToPath(new URL('../../../../dist/bin/hearsay.js', import.meta.url));
+const nobody = { uid: 65_534, gid: 65_534, cwd: '/' };
+/** Only root can change the user, who then has to reach this checkout. That fails below a directory such as /root. */
+const canRunAsNobody =
+  process.getuid?.() === 0 &&
+  needs(
+    'a checkout and a Node that other users may read',
+    spawnSync(process.execPath, ['--check', program], nobody).status === 0,
+  );
 
 let dir: string;
 let node: Store;
@@ -103,11 +112,10 @@ describe('readers of a node that writes constantly', () => {
     await looked.close();
   });
 
-  test.runIf(process.getuid?.() === 0)(
+  test.runIf(canRunAsNobody)(
     'another user is refused, or reads a consistent state',
     async () => {
       expect(statSync(dir).mode & 0o777).toBe(0o700);
-      const nobody = { uid: 65_534, gid: 65_534, cwd: '/' };
       expect(await run(command('export'), nobody)).toMatchObject({
         code: 1,
         err: expect.stringContaining('[FileUnreadable]'),
