@@ -251,6 +251,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['fetched from a quorum', { type: 'fetched', shard, told: none, request: 5, members: bytes(32) }],
     ['holds', { type: 'holds', shard, dots, node: bytes(16) }],
     ['postponed', { type: 'postponed', shard, dots, members: bytes(32) }],
+    ['declined', { type: 'declined', shard, dots }],
     ['unsettled', { type: 'unsettled', shard, dots }],
     ['alive-range', { type: 'alive-range', shard, start, end, scope: told, held: dots, seen: none }],
     ['presence', { type: 'presence', path: bytes(9), author: bytes(8), number: 7, body: bytes(20) }],

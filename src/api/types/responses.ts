@@ -179,7 +179,7 @@ export interface Status extends CommonStatus {
   readonly sync: string | null;
   readonly links: readonly Link[];
   /** Present on a leaf. */
-  readonly leaf?: Pick<LeafStatus, 'onlyHere' | 'savedOn' | 'offlineSinceMs' | 'waitingFor'>;
+  readonly leaf?: Pick<LeafStatus, 'onlyHere' | 'savedOn' | 'offlineSinceMs' | 'waitingFor' | 'keepsLostUntilMs'>;
   readonly state: string;
   readonly peers: Pick<PeersStatus, 'dialling' | 'refusedProofs' | 'swarmConnections'> & {
     readonly targets: readonly Target[];

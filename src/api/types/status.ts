@@ -47,6 +47,11 @@ export interface LeafStatus {
   readonly offlineSinceMs: number | null;
   /** Present while the next write cannot be judged until these members answer or are removed: their ids. */
   readonly waitingFor?: readonly string[];
+  /**
+   * Present while this leaf may show writes of other devices that the members have lost, as after a restore from a backup.
+   * It is the wall-clock time at which the leaf stops waiting for those devices to send them again.
+   */
+  readonly keepsLostUntilMs?: number;
 }
 
 /** Why a connection was refused at the port, as counted by transport/ws.ts. */

@@ -88,6 +88,7 @@ const CODES = {
   holds: 32,
   postponed: 33,
   unsettled: 34,
+  declined: 35,
   want: 40,
   gave: 41,
   reclaim: 42,
@@ -154,9 +155,9 @@ function itemsOf(m: Message): unknown[] {
     case 'records':
       return [m.shard, m.told, m.compressed ? NO_BYTES : m.records, m.compressed];
     case 'upload':
-      return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records];
+      return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records, m.awaitsAuthors];
     case 'begin':
-      return [m.shard, m.told, m.slow, m.acked, m.actors];
+      return [m.shard, m.told, m.slow, m.acked, m.actors, m.awaitsAuthors];
     case 'alive':
       return [m.shard, m.scope, m.held, m.gone, m.clockHash];
     case 'complete':
@@ -170,6 +171,7 @@ function itemsOf(m: Message): unknown[] {
     case 'stable':
     case 'refusal':
     case 'unsettled':
+    case 'declined':
       return [m.shard, m.dots];
     case 'postponed':
       return [m.shard, m.dots, m.members];
@@ -392,6 +394,7 @@ function read(type: Message['type'], items: Items): Message {
         unsent: items.bytes(),
         heads: items.bytes(),
         records: items.bytes(),
+        ...(!items.isOver && items.flag() && { awaitsAuthors: true }),
       };
     case 'begin':
       return {
@@ -401,6 +404,7 @@ function read(type: Message['type'], items: Items): Message {
         slow: items.flag(),
         acked: items.count(),
         actors: items.bytesOrNull(),
+        ...(!items.isOver && items.flag() && { awaitsAuthors: true }),
       };
     case 'alive':
       return {
@@ -422,6 +426,7 @@ function read(type: Message['type'], items: Items): Message {
     case 'stable':
     case 'refusal':
     case 'unsettled':
+    case 'declined':
       return { type, shard: items.count(), dots: items.bytes() };
     case 'postponed':
       return { type, shard: items.count(), dots: items.bytes(), members: items.ids(LINKED_MAX) };

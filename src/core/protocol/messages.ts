@@ -172,6 +172,8 @@ export interface Upload {
   readonly unsent: Uint8Array;
   readonly heads: Uint8Array;
   readonly records: Uint8Array;
+  /** As in `Begin`. */
+  readonly awaitsAuthors?: true;
 }
 
 /** Starts an anti-entropy round. Its target is the sender's clock as advertised with this message. */
@@ -191,6 +193,8 @@ export interface Begin {
   readonly acked: number;
   /** From a leaf: the actors that the round completes, 8 bytes each. Null means all actors. */
   readonly actors: Uint8Array | null;
+  /** From a leaf: other leaves may still deliver what it forwards, so the member should decline that instead of refusing it. */
+  readonly awaitsAuthors?: true;
 }
 
 /**
@@ -303,6 +307,13 @@ export interface Postponed {
   readonly shard: number;
   readonly dots: Uint8Array;
   readonly members: Uint8Array;
+}
+
+/** From a member to a leaf that awaits authors: it has not stored `dots`. They are empty if it has only ignored a removal. */
+export interface Declined {
+  readonly type: 'declined';
+  readonly shard: number;
+  readonly dots: Uint8Array;
 }
 
 /** From a member to a leaf: its clock has `dots`, but a notice about them may be on its way. Replaces the last one. */
@@ -540,6 +551,7 @@ export type Message =
   | Stable
   | RefusalAhead
   | Postponed
+  | Declined
   | Unsettled
   | Buckets
   | RepairRecords

@@ -55,6 +55,7 @@ import type { SpaceOptions } from './space-hooks.ts';
 import type { History } from '../sync/upload/history.ts';
 import type { Core } from '../sync/core.ts';
 import type { Holders } from '../sync/holders.ts';
+import type { AuthorWait } from '../sync/author-wait.ts';
 import type { Outcomes } from './outcomes/outcomes.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
 import type { Removals } from './data/removals.ts';
@@ -266,6 +267,8 @@ export interface ReplicaData {
   readonly refusals: RefusalInbox | null;
   /** What has become of a leaf's batches. Undefined on a member. */
   readonly outcomes: Outcomes | undefined;
+  /** A leaf's wait for the authors of writes that members have lost. Undefined on a member. */
+  readonly authorWait: AuthorWait | undefined;
   /** Null on a member. */
   readonly history: History | null;
   /** Null in a web page. */

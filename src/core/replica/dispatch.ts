@@ -108,6 +108,9 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       checkIsMember(link);
       link.postponed = { dots: decodeClock(message.dots), members: readIds(message.members) };
       return;
+    case 'declined':
+      checkIsMember(link);
+      return sender.declined(decodeClock(message.dots));
     case 'unsettled':
       checkIsMember(link);
       return parts.roleHooks.refusals?.unsettled(link, decodeClock(message.dots));

@@ -4,6 +4,7 @@ import type { SentRecord, StoredRecord } from '../../../crdts/records/record.ts'
 import type { WriterId } from '../cluster/identity.ts';
 import type { Journal } from '../inspect/journal.ts';
 import type { Answers } from '../sync/answers.ts';
+import { AuthorWait } from '../sync/author-wait.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import { type ReceiveHooks, Receiver } from '../sync/receiver.ts';
@@ -45,6 +46,7 @@ export class LeafRole implements RoleHooks {
     this.refusals = new RefusalInbox(parts.core);
     this.refusals.open();
     const { core, history, replica } = parts;
+    core.authorWait = new AuthorWait(core, () => parts.now().wallMs);
     const durable = (): number => replica.batches.durable;
     this.outcomes = new Outcomes({ core, refusals: this.refusals, history, durable });
     this.#uploads = history && { history, outcomes: this.outcomes, validatingLink: null };

@@ -38,6 +38,7 @@ import { Events } from './events.ts';
 import type { Expected } from './links/hello-exchange.ts';
 import type { IndexSets } from './data/index-sets.ts';
 import { NodeOperations } from './members/node-operations.ts';
+import type { AuthorWait } from '../sync/author-wait.ts';
 import type { Outcomes } from './outcomes/outcomes.ts';
 import { Progress } from './progress.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
@@ -64,6 +65,7 @@ export class Replica implements ReplicaCore {
   readonly rules: Rules | undefined;
   readonly refusals: RefusalInbox | null;
   readonly outcomes: Outcomes | undefined;
+  readonly authorWait: AuthorWait | undefined;
   readonly history: History | null;
   readonly stocks: ShareKeeper;
   readonly duplicates: Duplicates | undefined;
@@ -92,6 +94,7 @@ export class Replica implements ReplicaCore {
     this.rules = parts.roleHooks.rules;
     this.refusals = parts.roleHooks.refusals;
     this.outcomes = parts.roleHooks.outcomes;
+    this.authorWait = parts.core.authorWait;
     this.history = parts.history;
     this.stocks = parts.stocks;
     this.duplicates = parts.roleHooks.duplicates;

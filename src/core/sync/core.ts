@@ -11,6 +11,7 @@ import type { Entry, StoredRecord, SentRecord } from '../../../crdts/records/rec
 import type { Ledger } from '../../../crdts/stocks/stock-ledger.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Identity } from '../cluster/identity.ts';
+import type { AuthorWait } from './author-wait.ts';
 import type { WrittenRecords } from './compressed-rounds.ts';
 import type { Forwarding } from './forwarding.ts';
 import type { Holders, SpaceRules } from './holders.ts';
@@ -74,6 +75,8 @@ export interface Core {
   packGone(seen: Clock, held: Clock): Uint8Array | null;
   /** Encodes the bases whose markers a round with this target delivers (clock-bases.ts). A leaf sends none. */
   packBases(link: Link, target: Clock): Uint8Array | undefined;
+  /** Set by a leaf's role. */
+  authorWait?: AuthorWait;
   /** Set by a member's role. Adds the records that say who wrote these, if the peer is a member and lacks them. */
   withAuthors?: (records: readonly SentRecord[], link: Link, outbox: Sending) => readonly SentRecord[];
   /** Set by a member's role. Returns undefined if the records should be sent as they are (compressed-rounds.ts). */

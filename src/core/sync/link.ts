@@ -131,6 +131,8 @@ export class Link {
    * For a leaf: other writers' events that it has seen but its last round did not deliver. Members must supply them.
    */
   notToCome: Clock | null = null;
+  /** For a leaf: `awaitsAuthors` of its latest `begin` or `upload`. */
+  awaitsAuthors = false;
   /** The number of the peer's last message that was refused in whole or in part. */
   refused = 0;
   /** For a leaf that has sent records: the work that it may still cause with large ones. */
@@ -143,6 +145,10 @@ export class Link {
   refusalDots: Clock | null = null;
   /** On a leaf: this member's latest `postponed`. */
   postponed: { readonly dots: Clock; readonly members: ReadonlySet<string> } | null = null;
+
+  // sender.ts
+  /** On a leaf: the events of others that this member has declined (author-wait.ts). */
+  declined: Clock | null = null;
 
   // src/core/spaces
   /** The link joins two members' copies of a space. */

@@ -264,6 +264,12 @@ export class Outbox {
     return arrived;
   }
 
+  /** The peer will acknowledge the messages with these dots, but has not stored the dots. */
+  declined(dots: Clock): void {
+    for (const message of this.#flight) message.dots.removeAll(dots);
+    this.dots.removeAll(dots);
+  }
+
   /** Prevents the messages in flight from completing a round. */
   forgetTargets(): void {
     for (const message of this.#flight) message.target = null;

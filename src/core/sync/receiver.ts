@@ -118,7 +118,10 @@ export interface Gate {
   batch(batch: Batch, seen: Seen, apply: Apply): boolean;
   /** Decides about all held records. Returns false if the round must fail because some were postponed. */
   endRound(target: Clock, acked: number, hasFailed: boolean): boolean;
-  /** Decides about the dead dots of a full round. Without `isOwn`, others deleted them. Returns false if the round must fail. */
+  /**
+   * Decides about the dead dots of a full round, and takes those out of `dead` that must stay. Without `isOwn`, others
+   * deleted them. Returns false if the round must fail.
+   */
   judgeRemovals(dead: Clock, isOwn: boolean): boolean;
   /** Acknowledges a message as soon as neither it nor an earlier one is held. */
   acknowledge(number: number, isRefused: boolean): void;
@@ -255,6 +258,7 @@ export class Receiver {
   #upload(message: Upload): void {
     const [link, leafParts] = [this.#link, this.#leafParts];
     refuseUnless(link.rights !== null && leafParts !== null, 'an upload from a member');
+    link.awaitsAuthors = message.awaitsAuthors === true;
     const parts: UploadParts = {
       core: this.#core,
       link,
@@ -296,6 +300,7 @@ export class Receiver {
     const { peer } = this.#link;
     const actors = message.actors === null ? null : readActors(message.actors);
     this.#trust.checkRound(actors);
+    this.#link.awaitsAuthors = message.awaitsAuthors === true;
     if (message.acked >= this.#link.refused) this.#isBlocked = false;
     const isIncluded = (actor: Actor): boolean => actors === null || actors.has(actor);
     if (this.#round !== null) this.#core.count('round: begun before the last was complete');

@@ -4,7 +4,8 @@
  * A member sends everything. A leaf sends its own writes, and those of other writers where its access rights allow.
  * Some events in a leaf's clock can therefore reach the peer only from a member: membership records, writes to keys
  * outside the leaf's rights, and events that were overwritten before they reached the leaf. Those are not in the leaf's
- * backlog, so a leaf counts as in sync with a member that lacks only such events.
+ * backlog, so a leaf counts as in sync with a member that lacks only such events. The same holds for the events that a
+ * member has declined (author-wait.ts), but `backlogOf` counts those.
  */
 import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
 import type { Core } from './core.ts';
@@ -44,6 +45,7 @@ export class ReplicationBacklog {
     const notOurs = this.#notOurs.get(link.peer) ?? new Clock();
     this.#notOurs.set(link.peer, notOurs);
     const rest = lacking.minus(notOurs);
+    if (link.declined !== null) rest.removeAll(link.declined);
     // Check other writers' events first, so that they are classified even while local writes are in flight.
     for (const isOwn of [false, true]) {
       const held = new Clock();

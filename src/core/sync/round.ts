@@ -83,6 +83,8 @@ type Phase =
 export interface RoundPeer {
   readonly link: Link;
   readonly outbox: Outbox;
+  /** The round is a full one, whatever the peer lacks (author-wait.ts). */
+  readonly isReview?: boolean;
 }
 
 /** Begins a round. `target` is what the peer lacks. `changedMax` limits the paths that may change ahead of the walk. */
@@ -90,7 +92,7 @@ export function beginRound(core: Core, roundPeer: RoundPeer, target: Clock, chan
   const { link, outbox } = roundPeer;
   const { engine, identity, role } = core;
   const actors = role === 'leaf' ? [...target.actors()].filter((actor) => identity.isOwn(actor)) : null;
-  const isSlow = isBelow(link.related(target), engine.watermarks);
+  const isSlow = roundPeer.isReview === true || isBelow(link.related(target), engine.watermarks);
   if (isSlow) core.count('round: slow');
   const round = new Round(core, roundPeer, target, isSlow, changedMax, now);
   core.count('round: begun');
@@ -101,6 +103,7 @@ export function beginRound(core: Core, roundPeer: RoundPeer, target: Clock, chan
     slow: isSlow,
     acked: outbox.acked,
     actors: actors === null ? null : packActors(actors),
+    ...(core.authorWait?.awaitsAuthors(link) && { awaitsAuthors: true }),
   });
   return round;
 }

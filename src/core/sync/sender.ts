@@ -27,6 +27,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD, type StoredRecord, type SentRecord } from '../../../crdts/records/record.ts';
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Answers } from './answers.ts';
+import { Reviews } from './author-wait.ts';
 import { type Assignment, type Core, jittered } from './core.ts';
 import { canCatchUp, mayLackDelete } from './joining-round.ts';
 import type { Link } from './link.ts';
@@ -64,6 +65,8 @@ export class Sender {
   /** Null on a member. */
   readonly #upload: Upload | null;
   #isUploading = false;
+  /** Null on a member. */
+  readonly #reviews: Reviews | null;
   readonly #pending = new Set<Path>();
   #round: Round | null = null;
   /** ⚑ joining-round: paths to send before the running round goes on. */
@@ -93,6 +96,7 @@ export class Sender {
     this.#outbox = new Outbox(core, link, (record, sentMs) => this.#sent(record, sentMs));
     this.answers = answersTo === null ? null : new answersTo(core, link, this.#outbox);
     this.#upload = uploads && new Upload(core, link, this.#outbox, uploads, (path) => this.#pending.delete(path));
+    this.#reviews = core.authorWait === undefined ? null : new Reviews(core.authorWait, link);
   }
 
   get hasRound(): boolean {
@@ -144,6 +148,7 @@ export class Sender {
     if (this.#isUploading) return;
     this.#push(now);
     if (this.#isPromptDue) this.#beginPromptly(now);
+    if (this.#reviews?.isDue) this.learned(now);
     if (this.#round === null && now.monoMs >= this.#roundMs) this.#begin(now);
     this.#sendRemovals(now);
     const phase = this.#removals.length > 0 ? 'walking' : this.#round?.advance(now);
@@ -201,6 +206,7 @@ export class Sender {
   /** Whether a round would have something to send. */
   #isMissingSomething(): boolean {
     const { behind } = this.#link.peer;
+    if (this.#reviews?.isDue) return true;
     if (this.#link.isChannel && !this.#link.unadvertisedWatermarks.isEmpty) return true;
     // A push to a leaf or an upload may be acknowledged late, and a round for each would triple the messages.
     if ((this.#link.rights !== null || this.#upload?.isOn) && this.#outbox.dots.contains(behind)) return false;
@@ -238,9 +244,12 @@ export class Sender {
     const mayLack = mayLackDelete(core, this.#link);
     if (mayLack && canCatchUp(core)) return this.learned(now);
     this.#removals = mayLack ? core.engine.pathsKeptForContext().filter((path) => this.#link.wants(path)) : [];
+    const isReview = this.#reviews?.isDue === true;
+    if (isReview) this.#walked.clear();
     const target = this.#link.peer.behind.minus(this.#walked);
-    this.#isRoundKept = target.dotCount > PROMPT_DOTS_MAX;
-    this.#round = beginRound(core, { link: this.#link, outbox: this.#outbox }, target, this.#changedMax, now);
+    if (isReview) this.#reviews?.begun(target);
+    this.#isRoundKept = isReview || target.dotCount > PROMPT_DOTS_MAX;
+    this.#round = beginRound(core, { link: this.#link, outbox: this.#outbox, isReview }, target, this.#changedMax, now);
   }
 
   #sendRemovals({ monoMs }: Now): void {
@@ -267,6 +276,7 @@ export class Sender {
   #withhold(): void {
     this.#core.count('round: withheld, outside the grant');
     if (this.#round !== null) this.#walked.addAll(this.#round.target);
+    this.#reviews?.withheld();
     this.#round = null;
   }
 
@@ -280,6 +290,16 @@ export class Sender {
   /** The peer has applied all messages up to `upTo`, but they are not durable yet. */
   arrived(upTo: number): void {
     this.#outbox.arrived(upTo);
+  }
+
+  /** The member has neither stored nor corrected these events, or some removal (author-wait.ts). */
+  declined(dots: Clock): void {
+    this.#outbox.declined(dots);
+    const others = (this.#link.declined ??= new Clock());
+    dots.forEach((actor, from, to) => {
+      if (!this.#core.identity.isOwn(actor)) others.add(actor, from, to);
+    });
+    this.#reviews?.declined();
   }
 
   /** All messages up to `upTo` are durable on the peer. If `isRefused`, it refused at least part of message `upTo`. */
@@ -305,6 +325,7 @@ export class Sender {
       else this.#walked.add(actor, from, to);
     });
     this.#link.peer.gainedAll(gained);
+    this.#reviews?.completed(target);
     this.#core.count('round: completed');
     this.#refusals = 0;
     this.#changedMax = CHANGED_PATHS;

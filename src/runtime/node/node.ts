@@ -417,6 +417,11 @@ export class Node extends ReplicaView {
     return this.#state === 'open' ? (this.#replica.outcomes?.awaitedMembers ?? []) : [];
   }
 
+  /** On a leaf that keeps other leaves' writes which members have lost: the wall clock time at which it gives them up. */
+  keepsLostUntilMs(): number | null {
+    return this.#replica.authorWait?.untilMs ?? null;
+  }
+
   /**
    * On a leaf: the ids of the members that have all the user's writes, including those that the token does not allow it to
    * send. For a member that has not reported its clock in this run, the answer of the last run stands.

@@ -120,10 +120,16 @@ const STATUS: Schema = object(
     listening: orNull(object({ host: TEXT, port: COUNT })),
     isReady: BOOLEAN,
     'leaf?': object(
-      { onlyHere: COUNT, savedOn: COUNT, offlineSinceMs: orNull(COUNT), 'waitingFor?': { type: 'array', items: TEXT } },
+      {
+        onlyHere: COUNT,
+        savedOn: COUNT,
+        offlineSinceMs: orNull(COUNT),
+        'waitingFor?': { type: 'array', items: TEXT },
+        'keepsLostUntilMs?': COUNT,
+      },
       {
         description:
-          'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected. `waitingFor`: the members that the next write waits for.',
+          'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected. `waitingFor`: the members that the next write waits for. `keepsLostUntilMs`: until when the leaf keeps writes of other devices that the members have lost.',
       },
     ),
     'device?': object(

@@ -62,11 +62,13 @@ export class Readiness {
     const storedMs = Math.max(this.#node.metMs ?? 0, this.#memory?.metMs ?? 0);
     const sinceMs = this.#node.disconnectedMs ?? (storedMs || this.#reopenedMs);
     const waitingFor = onlyHere === 0 ? [] : this.#node.awaitedMembers();
+    const keepsLostUntilMs = this.#node.keepsLostUntilMs();
     return {
       onlyHere,
       savedOn: complete.length,
       offlineSinceMs: isOffline ? (sinceMs ?? null) : null,
       ...(waitingFor.length > 0 && { waitingFor }),
+      ...(keepsLostUntilMs !== null && { keepsLostUntilMs }),
     };
   }
 

@@ -139,7 +139,9 @@ export class LinkGate implements Gate {
       const awaitedMembers = judge.missingEvents.takeAwaitedMembers();
       return [...judges, ...awaitedMembers];
     }
-    judge.carryOut(verdict);
+    const own = judge.spareOthers(verdict, reason);
+    if (own === null) return [];
+    judge.carryOut(own);
     return null;
   }
 
@@ -165,7 +167,10 @@ export class LinkGate implements Gate {
   }
 
   endRound(target: Clock, acked: number, hasFailed: boolean): boolean {
-    return !this.hasRules || this.#held.endRound(target, acked, hasFailed);
+    if (!this.hasRules) return true;
+    const isDecided = this.#held.endRound(target, acked, hasFailed);
+    const isSettled = this.#judge.declines.settleRound(target);
+    return isDecided && isSettled;
   }
 
   judgeRemovals(dead: Clock, isOwn: boolean): boolean {

@@ -15,7 +15,7 @@
  * Messages are acknowledged in order, once none of their records is held. One postponed record refuses its message.
  *
  * If the rules cannot judge a batch, the batches after it are postponed too (waiting-batches.ts). A take from a
- * stock may depend on a later batch (take-covers.ts).
+ * stock may depend on a later batch (take-covers.ts), and so may a batch that was partly overwritten (torn-batches.ts).
  */
 import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -34,6 +34,7 @@ import type { NextStep } from './missing-events.ts';
 import { READS_MAX } from './reader.ts';
 import { RefusalTurns } from './refusal-turns.ts';
 import { TakeCovers, type VerdictOn } from './take-covers.ts';
+import { TornBatches } from './torn-batches.ts';
 import { WaitingBatches } from './waiting-batches.ts';
 
 /** Bytes held for one leaf, and for all together. Each leaf may always use `HELD_BYTES_MIN`. */
@@ -87,6 +88,10 @@ const KEEP_NONE = (): boolean => false;
 
 const lastMessageOf = (batch: readonly Held[]): number =>
   batch.reduce((last, { message }) => Math.max(last, message.number), 0);
+
+/** Whether one of the `missing` events directly precedes or follows an event of the batch. */
+const bordersOn = (missing: Clock, batch: readonly Held[]): boolean =>
+  batch.some(({ event }) => event && (missing.has(event.actor, event.n - 1) || missing.has(event.actor, event.n + 1)));
 
 /** Gives each default the timestamp of its batch, which is that of the event before it (crdts/records/origin.ts). */
 function assignBatchTimes(held: readonly Held[]): void {
@@ -263,8 +268,9 @@ export class HeldRecords {
 
   /** With `isWhole`, the leaf has overwritten the events of `target` that have not arrived. */
   #releaseRound(target: Clock, isWhole: boolean): void {
-    // A batch that was written during the round may have arrived in part.
-    const isOpen = !this.#outstandingEvents().minus(target).isEmpty;
+    // A batch that was written during the round may have arrived in part. The round has brought the leaf's node record, so
+    // an actor that is still unknown is another node's, whose events may never come.
+    const isOpen = this.#link.rights?.ownOf(this.#outstandingEvents().minus(target)).isEmpty === false;
     const isLate = ({ event }: Held): boolean => event !== undefined && !target.has(event.actor, event.n);
     this.#release((batch) => isOpen && batch.some(isLate), isWhole && !isOpen);
     for (const arrival of this.#held) this.#stopHolding(arrival, 'postponed');
@@ -286,7 +292,8 @@ export class HeldRecords {
     let firstPostponed: Entry | undefined;
     const judged = batches.filter((batch) => !isKept(batch) && !isUndone(batch));
     const isPartial = !isWhole || this.#hasPostponedDots || judged.length < batches.length;
-    const verdictOn = this.#covers.among(judged, () => isPartial || firstPostponed !== undefined);
+    const withCovers = this.#covers.among(judged, () => isPartial || firstPostponed !== undefined);
+    const verdictOn = this.#withOverwrites(judged, withCovers);
 
     this.#held = [];
     for (const batch of batches) {
@@ -314,6 +321,21 @@ export class HeldRecords {
     this.#flush(1);
   }
 
+  /** Extends `verdictOn`: a refused batch of the leaf that borders on a missing event is judged again as a torn one. */
+  #withOverwrites(batches: readonly (readonly Held[])[], verdictOn: VerdictOn): VerdictOn {
+    const missing = this.#outstandingEvents();
+    if (missing.isEmpty) return verdictOn;
+    const isOwn = ({ event }: Held): boolean =>
+      event !== undefined && this.#core.identity.nodeOf(event.actor) === this.#link.info?.node;
+    const own = batches.filter((batch) => batch.every(isOwn));
+    const torn = new Set<readonly Arrival[]>(own.filter((batch) => bordersOn(missing, batch)));
+    const tornBatches = new TornBatches(this.#judge, own);
+    return (batch) => {
+      const alone = verdictOn(batch);
+      return alone?.refusal && torn.has(batch) ? tornBatches.judgeWithOverwrites(batch, alone) : alone;
+    };
+  }
+
   /**
    * ⚑ refusal-whole: another member may have refused a batch, and its corrections may have replaced only part of it on
    * the leaf. So if the leaf forwards corrections, a batch that borders on a missing event waits for that member.
@@ -329,8 +351,7 @@ export class HeldRecords {
     if (missing.isEmpty || !this.#held.some(isCorrection)) return () => false;
     const step = this.#judge.missingEvents.advance([], this.#link.peer.ahead);
     if (step === 'proceed') return () => false;
-    const isAtGap = ({ actor, n }: Dot): boolean => missing.has(actor, n - 1) || missing.has(actor, n + 1);
-    return (batch) => batch.some(({ event }) => event !== undefined && isAtGap(event));
+    return (batch) => bordersOn(missing, batch);
   }
 
   #stopHolding({ message, record }: Held, outcome: Outcome): void {
@@ -347,11 +368,13 @@ export class HeldRecords {
     const verdict = verdictOn(batch);
     if (verdict === null) return 'postponed';
     if (this.#scheduleVerdict(verdict) === 'postpone') return 'postponed';
-    if (verdict.refusal !== null) {
-      const isCovered = this.#coverSkipped(verdict.batch);
+    const own = this.#judge.spareOthers(verdict);
+    if (own === null) return 'postponed';
+    if (own.refusal !== null) {
+      const isCovered = this.#coverSkipped(own.batch);
       if (!isCovered) return 'postponed';
     }
-    this.#judge.carryOut(verdict);
+    this.#judge.carryOut(own);
     return 'decided';
   }
 
@@ -387,6 +410,7 @@ export class HeldRecords {
 
   /**
    * Judges the removal of the `dead` dots as deletes, one whole key at a time, and reverts the refused deletes.
+   * While the leaf awaits authors, a delete may be theirs. It is then declined instead, and leaves `dead`.
    * Returns false if a key is postponed. ⚑ dead-last: an allowed removal is left to the round, which may still fail.
    */
   judgeRemovals(dead: Clock, isOwn: boolean): boolean {
@@ -408,6 +432,7 @@ export class HeldRecords {
       if (verdict === null) return false;
       if (this.#scheduleVerdict(verdict) === 'postpone') return false;
       if (verdict.refusal === null) corrections.preventRevivals(verdict.revivals);
+      else if (this.#link.awaitsAuthors) this.#judge.declines.declineRemovals(ofKey, dead);
       else this.#judge.carryOut({ ...verdict, refusal: { ...verdict.refusal, isForeign: !isOwn } });
     }
     return true;

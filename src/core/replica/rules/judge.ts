@@ -1,9 +1,9 @@
 /**
  * Decides one batch of a leaf, however it has arrived (gate.ts).
  *
- *     admitToRules ─▶ reachVerdict ─▶ scheduleVerdict ─▶ carryOut: joined, or reverted
+ *     admitToRules ─▶ reachVerdict ─▶ scheduleVerdict ─▶ spareOthers ─▶ carryOut: joined, or reverted
  *
- * The caller takes these steps in order. Each of the first three steps may postpone the batch.
+ * The caller takes these steps in order. Each step but the last may postpone the batch.
  *
  * ⚑ refusal-waits: a correction can restore only what this member has. So while the leaf has events of others that are
  * missing here, a batch that is not allowed is *postponed*: its message is refused, and the leaf sends it again later.
@@ -24,6 +24,7 @@ import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
 import type { Corrections } from './corrections.ts';
 import { HAS_EXPIRED } from './deadlines.ts';
+import { Declines } from './declines.ts';
 import type { Evaluator } from './evaluator.ts';
 import { lacksCause, partsOf } from './forwarded.ts';
 import { addRepeatedRemovals } from './late-removals.ts';
@@ -86,6 +87,8 @@ export class Judge {
   uncheckedCount = 0;
   /** The wait for events of other nodes that the leaf has and this member lacks. */
   readonly missingEvents: MissingEvents;
+  /** Leaves the writes of other leaves out of a refusal. */
+  readonly declines: Declines;
   readonly #parts: JudgeParts;
   readonly #core: Core;
   readonly #link: Link;
@@ -104,6 +107,7 @@ export class Judge {
     this.#corrections = parts.corrections;
     this.#preJoinStates = preJoinStates;
     this.missingEvents = new MissingEvents(parts);
+    this.declines = new Declines(parts.core, parts.link);
   }
 
   get #token(): Grant | null {
@@ -184,6 +188,15 @@ export class Judge {
     // The wait advances even if the lack of room postpones the batch anyway.
     const step = mayWait ? this.missingEvents.advance(changed, lacking) : 'proceed';
     return lacksRoomForNotice ? 'postpone' : step;
+  }
+
+  /**
+   * Returns the verdict to carry out. If a refusal would undo writes of other leaves, this declines those, and judges the
+   * rest again. `reason` and a result of null are as for `reachVerdict`.
+   */
+  spareOthers(verdict: Verdict, reason?: string): Verdict | null {
+    const rest = this.declines.declineOthers(verdict);
+    return rest === null ? verdict : this.reachVerdict(rest, reason);
   }
 
   /** Joins or reverts the batch. */

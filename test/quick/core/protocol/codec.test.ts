@@ -56,7 +56,7 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
   }),
   told: fc.record({ type: type('told'), shard, told: bytes() }),
   records: fc.record({ type: type('records'), shard, told: bytes(), records: bytes() }),
-  upload: fc.record({
+  upload: perhapsWith({ awaitsAuthors: true } as const, {
     type: type('upload'),
     shard,
     told: bytes(),
@@ -65,7 +65,7 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
     heads: bytes(),
     records: bytes(),
   }),
-  begin: fc.record({
+  begin: perhapsWith({ awaitsAuthors: true } as const, {
     type: type('begin'),
     shard,
 
@@ -95,6 +95,7 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
   ),
   postponed: fc.record({ type: type('postponed'), shard, dots: bytes(), members: bytesOrNone(32) }),
   unsettled: fc.record({ type: type('unsettled'), shard, dots: bytes() }),
+  declined: fc.record({ type: type('declined'), shard, dots: bytes() }),
   holds: fc.record({ type: type('holds'), shard, dots: bytes(), node: bytesOrNone(16) }),
   'alive-range': fc.record({
     type: type('alive-range'),

@@ -1,0 +1,103 @@
+/**
+ * Keeps a refusal from undoing the writes of other leaves, which a leaf only forwards (src/core/sync/author-wait.ts).
+ *
+ * ⚑ decline-others: the member cannot tell such a write from a forged one, so it must not accept it in its author's name.
+ * But it need not refuse it either. While the leaf awaits authors, the member *declines* it: the write is neither stored,
+ * nor corrected, nor added to the clock. The author's own leaf can then send it, and is judged with the right token.
+ *
+ *     sent by Bob: { Ann's reset, Bob's +1 }      refused whole ─▶ declined: Ann's reset      judged again: Bob's +1
+ */
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import { withChainContext } from '../../../../crdts/types/counter.ts';
+import type { Core } from '../../sync/core.ts';
+import type { Link } from '../../sync/link.ts';
+import { omitted } from '../../sync/outbox.ts';
+import { encodeClock } from '../../sync/wire-clock.ts';
+import { lacksCause } from './forwarded.ts';
+import type { Arrival, Verdict } from './judge.ts';
+import { type Change, isCounter } from './rule.ts';
+
+const NOTHING = new Clock();
+
+/** Whether the change removes something without the event that did so. That event may be another leaf's. */
+const isUnexplained = (change: Change): boolean => change.added.length === 0 || lacksCause(change);
+
+export class Declines {
+  readonly #core: Core;
+  readonly #link: Link;
+  /** The actors of declined events, as far as the leaf has advertised them. */
+  readonly #actors = new Set<Actor>();
+
+  constructor(core: Core, link: Link) {
+    this.#core = core;
+    this.#link = link;
+  }
+
+  /**
+   * If the verdict is a refusal that may undo writes of others, declines those and returns the rest of the batch, which
+   * needs a verdict of its own. Otherwise returns null.
+   */
+  declineOthers({ all, changed, refusal }: Verdict): Arrival[] | null {
+    if (refusal === null || !this.#link.awaitsAuthors) return null;
+    const dots = new Clock();
+    const mixed = new Set<Path>(changed.filter(isUnexplained).map(({ path }) => path));
+    for (const { record } of all) {
+      for (const { actor, n } of record.entries.filter((entry) => this.#isForwarded(entry))) {
+        dots.add(actor, n);
+        mixed.add(record.path);
+      }
+    }
+    if (mixed.size === 0) return null;
+    for (const actor of dots.actors()) if (this.#link.peer.ahead.max(actor) > 0) this.#actors.add(actor);
+    this.#tell(dots);
+    return all.flatMap((arrival) => (mixed.has(arrival.record.path) ? (this.#ownPartOf(arrival) ?? []) : arrival));
+  }
+
+  /** Takes the dots at `paths` out of the `dead` dots of a full round, so that they stay. */
+  declineRemovals(paths: readonly Path[], dead: Clock): void {
+    for (const path of paths) for (const { actor, n } of this.#core.engine.read(path).entries) dead.remove(actor, n);
+    this.#tell(NOTHING);
+  }
+
+  /**
+   * Call before a round completes. Returns false if it must fail instead. Until the leaf's node record had arrived, its
+   * own events may have looked forwarded. The round would add those to the clock without their effect.
+   */
+  settleRound(target: Clock): boolean {
+    const mistaken = [...this.#actors].filter((actor) => target.max(actor) > 0);
+    for (const actor of mistaken) this.#actors.delete(actor);
+    return mistaken.length === 0;
+  }
+
+  /** Returns the record with only the leaf's own events and their effect, or null if it has none. */
+  #ownPartOf(arrival: Arrival): Arrival | null {
+    const { record } = arrival;
+    const own = record.entries.filter((entry) => this.#isNew(entry) && !this.#isForwarded(entry));
+    if (own.length === 0) return null;
+    if (isCounter(record.path) && own.every(({ kind }) => kind === 'live')) {
+      // An addition replaces only its own chain. Whatever else the record lacks, a reset has removed.
+      const addition = withChainContext({ path: record.path, entries: own, causalContext: null, isPartial: true });
+      return { record: addition, ahead: NOTHING, covered: addition.causalContext ?? NOTHING };
+    }
+    const entries = record.entries.map((entry) => (this.#isForwarded(entry) ? omitted(entry) : entry));
+    return { ...arrival, record: { ...record, entries } };
+  }
+
+  #isNew({ kind, actor, n }: Entry): boolean {
+    return kind !== 'omitted' && !this.#core.engine.clock.has(actor, n);
+  }
+
+  #isForwarded(entry: Entry): boolean {
+    return this.#isNew(entry) && this.#core.identity.nodeOf(entry.actor) !== this.#link.info?.node;
+  }
+
+  /** It precedes the acknowledgement, from which the leaf would conclude that this member has the dots. */
+  #tell(dots: Clock): void {
+    const core = this.#core;
+    core.count('rules: declined');
+    this.#link.send({ type: 'declined', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch());
+  }
+}

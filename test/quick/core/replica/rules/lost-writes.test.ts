@@ -1,0 +1,252 @@
+/** A member is restored from a backup, and its leaves send what that lacks. Each may write only what is its user's. */
+import { describe, expect, test } from 'vitest';
+import { MemoryStore } from '../../../../../crdts/ordered/memory.ts';
+import type { OrderedStore } from '../../../../../crdts/ordered/store.ts';
+import { roleInNodeWith } from '../../../../../src/core/replica/roles.ts';
+import type { ReadingRule } from '../../../../../src/core/replica/rules/rule.ts';
+import { AUTHOR_WAIT_MS } from '../../../../../src/core/sync/author-wait.ts';
+import { Random } from '../../../../../src/testing/kit/random.ts';
+import { runs, SEED } from '../../../../support/effort.ts';
+import { type WireNode, World } from '../../../../support/wire.ts';
+
+const USERS = ['ann', 'bob', 'cat'] as const;
+type User = (typeof USERS)[number];
+
+/** A key starts with its owner's name. Everybody may add to a counter, but only its owner may reset it. */
+const ownersOnly: ReadingRule = ({ token, key, type, oldValue = 0, newValue = 0 }) =>
+  key.startsWith(`${token?.user}/`) || (type === 'counter' && Number(newValue) > Number(oldValue));
+
+const KEYS = USERS.flatMap((user) => ['a', 'b'].map((name) => `${user}/${name}`));
+
+/** Long enough for the waits before a refusal, and for the retries of a round. */
+const SETTLE_MS = 90_000;
+
+function copyOf(store: OrderedStore): MemoryStore {
+  const copy = new MemoryStore();
+  for (const [key, value] of store.range('', '\xff')) copy.put(key, value);
+  return copy;
+}
+
+function contentsOf({ data }: WireNode): Record<string, unknown> {
+  const values = KEYS.flatMap((key) => [
+    [key, data.register(key).conflicts().length > 1 ? 'conflict' : data.register(key).get()],
+    [`${key}#`, data.counter(`${key}#`).get() || undefined],
+  ]);
+  return Object.fromEntries(values.filter(([, value]) => value !== undefined));
+}
+
+class Team {
+  readonly world = new World();
+  member = this.#startMember(new MemoryStore());
+  readonly leaves = Object.fromEntries(USERS.map((user) => [user, this.world.node(user, { role: 'leaf' })])) as Record<
+    User,
+    WireNode
+  >;
+  #backup = new MemoryStore();
+
+  constructor() {
+    for (const user of USERS) this.connect(user, 1_000);
+  }
+
+  #startMember(store: OrderedStore): WireNode {
+    const member = this.world.node('member', { store, makeRole: roleInNodeWith([ownersOnly]) });
+    member.replica.admin.standAlone(this.world.now());
+    return member;
+  }
+
+  connect(user: User, ms = SETTLE_MS): void {
+    const grant = { id: '0'.repeat(16), mode: 'write', prefixes: [''], expiresMs: null, user } as const;
+    this.world.connect(this.leaves[user], this.member, grant);
+    this.world.run(ms);
+  }
+
+  /** With 10 s, the leaves have dropped the tombstones of a delete. */
+  act(user: User, act: (data: WireNode['data']) => unknown, ms = 10_000): void {
+    act(this.leaves[user].data);
+    this.world.run(ms);
+  }
+
+  restart(user: User): void {
+    this.leaves[user] = this.world.node(user, { role: 'leaf', store: this.leaves[user].store });
+  }
+
+  backUp(): void {
+    this.#backup = copyOf(this.member.store);
+  }
+
+  restore(): void {
+    for (const link of [...this.member.links.keys()]) this.world.cut(link);
+    this.world.nodes.splice(this.world.nodes.indexOf(this.member), 1);
+    this.member = this.#startMember(copyOf(this.#backup));
+  }
+
+  passAuthorWait(): void {
+    this.world.beginMs += AUTHOR_WAIT_MS;
+    this.world.run(SETTLE_MS);
+  }
+
+  isWaiting(user: User): boolean {
+    return this.leaves[user].replica.authorWait?.untilMs !== null;
+  }
+
+  syncOf(user: User): string {
+    return this.leaves[user].replica.status(this.world.now()).sync;
+  }
+
+  expectEverywhere(contents: object, users: readonly User[] = USERS): void {
+    const nodes = [this.member, ...users.map((user) => this.leaves[user])];
+    expect(nodes.map(contentsOf)).toEqual(nodes.map(() => contents));
+    for (const user of users) expect([user, this.syncOf(user), this.isWaiting(user)]).toEqual([user, 'in sync', false]);
+  }
+}
+
+type Story = (team: Team, ms: number) => void;
+
+const BACKED_UP = { 'ann/a': 'old', 'ann/a#': 10 };
+
+/** What happens after the backup, what that leaves, and what remains of it without Ann. */
+const STORIES: [string, Story, object, object][] = [
+  [
+    'a new value',
+    (team, ms) => team.act('ann', (data) => data.register('ann/b').set('new'), ms),
+    { ...BACKED_UP, 'ann/b': 'new' },
+    BACKED_UP,
+  ],
+  [
+    'an overwrite',
+    (team, ms) => team.act('ann', (data) => data.register('ann/a').set('new'), ms),
+    { ...BACKED_UP, 'ann/a': 'new' },
+    BACKED_UP,
+  ],
+  [
+    'a delete',
+    (team, ms) => team.act('ann', (data) => data.register('ann/a').delete(), ms),
+    { 'ann/a#': 10 },
+    BACKED_UP,
+  ],
+  [
+    'a reset',
+    (team, ms) => team.act('ann', (data) => data.counter('ann/a#').reset(), ms),
+    { 'ann/a': 'old' },
+    BACKED_UP,
+  ],
+  [
+    "a reset, and Bob's addition",
+    (team, ms) => {
+      team.act('ann', (data) => data.counter('ann/a#').reset(), ms);
+      team.act('bob', (data) => data.counter('ann/a#').add(1), ms);
+    },
+    { ...BACKED_UP, 'ann/a#': 1 },
+    { ...BACKED_UP, 'ann/a#': 11 },
+  ],
+];
+
+describe.each([
+  ['while the leaves have their tombstones', 0],
+  ['after the leaves have dropped their tombstones', 10_000],
+])('%s', (_, ms) => {
+  describe.each(STORIES)('%s', (_, story, whole, withoutAnn) => {
+    function restored(): Team {
+      const team = new Team();
+      team.act('ann', (data) => [data.register('ann/a').set('old'), data.counter('ann/a#').add(10)]);
+      team.backUp();
+      story(team, ms);
+      team.restore();
+      team.connect('bob');
+      expect([contentsOf(team.member), contentsOf(team.leaves.bob)]).toEqual([withoutAnn, whole]);
+      expect([team.syncOf('bob'), team.isWaiting('bob')]).toEqual(['in sync', true]);
+      return team;
+    }
+
+    test('is kept if Bob reconnects before Ann', () => {
+      const team = restored();
+      team.connect('cat');
+      team.connect('ann');
+      team.expectEverywhere(whole);
+      expect(team.member.count('rules: refused')).toBe(0);
+    });
+
+    test('is given up if Ann does not return, also after a restart', () => {
+      const team = restored();
+      team.restart('bob');
+      team.connect('bob');
+      team.act('bob', (data) => data.register('bob/a').set('later'));
+      expect(contentsOf(team.member)).toEqual({ ...withoutAnn, 'bob/a': 'later' });
+      expect(contentsOf(team.leaves.bob)).toEqual({ ...whole, 'bob/a': 'later' });
+      team.passAuthorWait();
+      team.expectEverywhere({ ...withoutAnn, 'bob/a': 'later' }, ['bob']);
+    });
+  });
+});
+
+test("a leaf's own invalid write is refused while it waits, and does not take another's lost write with it", () => {
+  const team = new Team();
+  team.act('ann', (data) => data.counter('ann/a#').add(10));
+  team.backUp();
+  team.act('cat', (data) => data.counter('ann/a#').add(5));
+  team.restore();
+  team.act('bob', (data) => data.counter('ann/a#').add(-7));
+  team.connect('bob');
+  team.connect('cat');
+  team.connect('ann');
+  team.expectEverywhere({ 'ann/a#': 15 });
+  expect(team.member.count('rules: refused')).toBe(1);
+});
+
+test('nobody waits for a write of the lost member', () => {
+  const team = new Team();
+  team.backUp();
+  team.member.data.register('ann/a').set('by the server');
+  team.world.run(10_000);
+  team.restore();
+  team.connect('bob');
+  team.expectEverywhere({}, ['bob']);
+});
+
+describe('random writes, and any order of reconnecting', () => {
+  function write(team: Team, random: Random, count: number): void {
+    for (let step = 0; step < count; step++) {
+      const user = random.pick(USERS);
+      const own = `${user}/${random.pick(['a', 'b'])}`;
+      const acts: ((data: WireNode['data']) => unknown)[] = [
+        (data) => data.register(own).set(random.int(1_000)),
+        (data) => data.register(own).delete(),
+        (data) => data.counter(`${own}#`).reset(),
+        (data) => data.counter(`${random.pick(KEYS)}#`).add(1 + random.int(9)),
+      ];
+      team.act(user, random.pick(acts), random.pick([0, 100, 5_000]));
+    }
+  }
+
+  function restored(random: Random): { team: Team; whole: object; order: User[] } {
+    const team = new Team();
+    write(team, random, 10);
+    team.backUp();
+    write(team, random, 12);
+    const whole = contentsOf(team.member);
+    team.restore();
+    const order = USERS.map((user) => [random.int(1_000), user] as const).sort((a, b) => a[0] - b[0]);
+    return { team, whole, order: order.map(([, user]) => user) };
+  }
+
+  const seeds = Array.from({ length: runs(5) }, (_, at) => 1_000 * SEED + at);
+
+  test.each(seeds)('every write is back once all leaves are (seed %i)', (seed) => {
+    const random = new Random(seed);
+    const { team, whole, order } = restored(random);
+    for (const user of order) team.connect(user, random.pick([0, 3_000, 8_000, SETTLE_MS]));
+    team.world.run(SETTLE_MS);
+    team.expectEverywhere(whole);
+    expect(team.member.count('rules: refused')).toBe(0);
+  });
+
+  test.each(seeds)('the others converge if one leaf stays away (seed %i)', (seed) => {
+    const random = new Random(seed);
+    const { team, order } = restored(random);
+    const present = order.slice(1);
+    for (const user of present) team.connect(user, random.pick([0, 8_000, SETTLE_MS]));
+    team.world.run(SETTLE_MS);
+    team.passAuthorWait();
+    team.expectEverywhere(contentsOf(team.member), present);
+  });
+});
