@@ -80,7 +80,7 @@ export class Reviews {
   /**
    * - `owed`: the link is newer than the wait, and has completed no review.
    * - `resting`: the next review is due once the leaf awaits no author.
-   * - `withheld`: no round can complete on this link (sender.ts).
+   * - `withheld`: the last round could not complete, and another would not either (sender.ts).
    */
   #state: 'owed' | 'resting' | 'withheld';
   /** The target of the latest review. Null once the member has declined something since that review began. */
@@ -113,9 +113,11 @@ export class Reviews {
   /** Call when any round has completed. */
   completed(target: Clock): void {
     if (target === this.#target) this.#state = 'resting';
+    else if (this.#state === 'withheld') this.#state = 'owed';
     if (target === this.#cleanTarget) this.#wait.end();
   }
 
+  /** Call when any round was withheld. */
   withheld(): void {
     this.#state = 'withheld';
   }

@@ -45,6 +45,8 @@ const CHANGED_PATHS = 1_000;
 const CHANGED_PATHS_MAX = 128_000;
 /** The backoff stops doubling after this many consecutive refusals. With LAN pacing it is then 40 s. */
 const REFUSALS_MAX = 8;
+/** The same while the member only waits for some time to pass. With LAN pacing, the backoff is then 2.4 s. */
+const POSTPONEMENTS_MAX = 4;
 /** The most dots that a prompt round delivers. A peer that lacks more is catching up. */
 const PROMPT_DOTS_MAX = 4_096;
 /** For a member: the most of those dots that other nodes are expected to deliver. Their records may arrive twice. */
@@ -80,6 +82,8 @@ export class Sender {
   readonly #walked = new Clock();
   /** Rounds in a row that the peer refused. */
   #refusals = 0;
+  /** The member's `postponed` when it last refused a round. */
+  #postponed: Link['postponed'] = null;
   /** The peer may have causal context that a prompt round would remove. */
   #isPromptDue = false;
   /** The running round is prompt, large or past its walk, so a prompt one does not replace it. */
@@ -347,7 +351,11 @@ export class Sender {
     // The peer refuses each bad record and then the `complete`. Together they count as one refusal.
     if (this.#round === null && this.#roundMs !== Number.POSITIVE_INFINITY) return;
     this.#round = null;
-    this.#roundMs = now.monoMs + backoffMs(Math.min(this.#refusals, REFUSALS_MAX), this.#later(now) - now.monoMs);
+    const { postponed } = this.#link;
+    const isTimedWait = postponed !== this.#postponed && postponed?.members.size === 0;
+    this.#postponed = postponed;
+    const retries = Math.min(this.#refusals, isTimedWait ? POSTPONEMENTS_MAX : REFUSALS_MAX);
+    this.#roundMs = now.monoMs + backoffMs(retries, this.#later(now) - now.monoMs);
     this.#refusals++;
   }
 

@@ -7,7 +7,7 @@
  *
  *     sent by Bob: { Ann's reset, Bob's +1 }      refused whole ─▶ declined: Ann's reset      judged again: Bob's +1
  */
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
@@ -19,6 +19,7 @@ import { encodeClock } from '../../sync/wire-clock.ts';
 import { lacksCause } from './forwarded.ts';
 import type { Arrival, Verdict } from './judge.ts';
 import { type Change, isCounter } from './rule.ts';
+import { except } from './values.ts';
 
 const NOTHING = new Clock();
 
@@ -30,6 +31,10 @@ export class Declines {
   readonly #link: Link;
   /** The actors of declined events, as far as the leaf has advertised them. */
   readonly #actors = new Set<Actor>();
+  /** The values here that declined events have replaced on the leaf. Its full rounds list them as dead. */
+  readonly #replaced = new Clock();
+  /** Whether the leaf was told of a declined removal since its last `complete`. */
+  #hasToldOfRemoval = false;
 
   constructor(core: Core, link: Link) {
     this.#core = core;
@@ -38,28 +43,50 @@ export class Declines {
 
   /**
    * If the verdict is a refusal that may undo writes of others, declines those and returns the rest of the batch, which
-   * needs a verdict of its own. Otherwise returns null.
+   * needs a verdict of its own. Otherwise the verdict 'stands'.
    */
-  declineOthers({ all, changed, refusal }: Verdict): Arrival[] | null {
-    if (refusal === null || !this.#link.awaitsAuthors) return null;
+  declineOthers({ all, changed, refusal }: Verdict): Arrival[] | 'stands' | 'postpone' {
+    if (refusal === null || !this.#link.awaitsAuthors) return 'stands';
     const dots = new Clock();
-    const mixed = new Set<Path>(changed.filter(isUnexplained).map(({ path }) => path));
+    const forwarding = new Set<Path>();
     for (const { record } of all) {
       for (const { actor, n } of record.entries.filter((entry) => this.#isForwarded(entry))) {
         dots.add(actor, n);
-        mixed.add(record.path);
+        forwarding.add(record.path);
       }
     }
-    if (mixed.size === 0) return null;
+    const mixed = new Set([...forwarding, ...changed.filter(isUnexplained).map(({ path }) => path)]);
+    if (mixed.size === 0) return 'stands';
+
+    const rest: Arrival[] = [];
+    for (const arrival of all) {
+      const own = mixed.has(arrival.record.path) ? this.#ownPartOf(arrival) : arrival;
+      if (own === null) continue;
+      const needsCopy = arrival.wide && !own.wide && !own.ahead.isEmpty;
+      if (needsCopy && this.#link.rewrites?.chargeForCopy(own.ahead.intervalCount) === false) return 'postpone';
+      rest.push(own);
+    }
+    for (const { path, before, after } of changed)
+      if (forwarding.has(path)) this.#replaced.addAll(clockOf(except(before, after)));
     for (const actor of dots.actors()) if (this.#link.peer.ahead.max(actor) > 0) this.#actors.add(actor);
     this.#tell(dots);
-    return all.flatMap((arrival) => (mixed.has(arrival.record.path) ? (this.#ownPartOf(arrival) ?? []) : arrival));
+    return rest;
+  }
+
+  /**
+   * Call before the `dead` dots of a full round are judged. Takes out those that a declined event has replaced. Otherwise
+   * a leaf that may delete a value, but not set it, would turn the author's overwrite into a delete.
+   */
+  spareReplaced(dead: Clock): void {
+    if (!this.#link.awaitsAuthors || !dead.overlaps(this.#replaced)) return;
+    dead.removeAll(this.#replaced);
+    this.#tellOfRemoval();
   }
 
   /** Takes the dots at `paths` out of the `dead` dots of a full round, so that they stay. */
   declineRemovals(paths: readonly Path[], dead: Clock): void {
     for (const path of paths) for (const { actor, n } of this.#core.engine.read(path).entries) dead.remove(actor, n);
-    this.#tell(NOTHING);
+    this.#tellOfRemoval();
   }
 
   /**
@@ -67,6 +94,7 @@ export class Declines {
    * own events may have looked forwarded. The round would add those to the clock without their effect.
    */
   settleRound(target: Clock): boolean {
+    this.#hasToldOfRemoval = false;
     const mistaken = [...this.#actors].filter((actor) => target.max(actor) > 0);
     for (const actor of mistaken) this.#actors.delete(actor);
     return mistaken.length === 0;
@@ -83,7 +111,8 @@ export class Declines {
       return { record: addition, ahead: NOTHING, covered: addition.causalContext ?? NOTHING };
     }
     const entries = record.entries.map((entry) => (this.#isForwarded(entry) ? omitted(entry) : entry));
-    return { ...arrival, record: { ...record, entries } };
+    // The message's shared context has the declined dots, so their author's copy would count as replaced.
+    return { ...arrival, record: { ...record, entries }, wide: null };
   }
 
   #isNew({ kind, actor, n }: Entry): boolean {
@@ -92,6 +121,11 @@ export class Declines {
 
   #isForwarded(entry: Entry): boolean {
     return this.#isNew(entry) && this.#core.identity.nodeOf(entry.actor) !== this.#link.info?.node;
+  }
+
+  #tellOfRemoval(): void {
+    if (!this.#hasToldOfRemoval) this.#tell(NOTHING);
+    this.#hasToldOfRemoval = true;
   }
 
   /** It precedes the acknowledgement, from which the leaf would conclude that this member has the dots. */

@@ -28,6 +28,7 @@ import { byDot } from './values.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { sendPostponed } from '../../sync/upload/receive.ts';
+import { DEPENDS_ON_REFUSED } from './evaluator.ts';
 import { endsChain } from './forwarded.ts';
 import type { Arrival, Judge, JudgeParts, Verdict } from './judge.ts';
 import type { NextStep } from './missing-events.ts';
@@ -268,9 +269,10 @@ export class HeldRecords {
 
   /** With `isWhole`, the leaf has overwritten the events of `target` that have not arrived. */
   #releaseRound(target: Clock, isWhole: boolean): void {
-    // A batch that was written during the round may have arrived in part. The round has brought the leaf's node record, so
-    // an actor that is still unknown is another node's, whose events may never come.
-    const isOpen = this.#link.rights?.ownOf(this.#outstandingEvents().minus(target)).isEmpty === false;
+    // A batch that was written during the round may have arrived in part.
+    const later = this.#outstandingEvents().minus(target);
+    // A whole round has brought the leaf's node record. So an unknown actor is another node's, whose events may never come.
+    const isOpen = !(isWhole ? (this.#link.rights?.ownOf(later) ?? later) : later).isEmpty;
     const isLate = ({ event }: Held): boolean => event !== undefined && !target.has(event.actor, event.n);
     this.#release((batch) => isOpen && batch.some(isLate), isWhole && !isOpen);
     for (const arrival of this.#held) this.#stopHolding(arrival, 'postponed');
@@ -329,7 +331,7 @@ export class HeldRecords {
       event !== undefined && this.#core.identity.nodeOf(event.actor) === this.#link.info?.node;
     const own = batches.filter((batch) => batch.every(isOwn));
     const torn = new Set<readonly Arrival[]>(own.filter((batch) => bordersOn(missing, batch)));
-    const tornBatches = new TornBatches(this.#judge, own);
+    const tornBatches = new TornBatches(this.#judge, this.#parts.runner, own);
     return (batch) => {
       const alone = verdictOn(batch);
       return alone?.refusal && torn.has(batch) ? tornBatches.judgeWithOverwrites(batch, alone) : alone;
@@ -415,7 +417,8 @@ export class HeldRecords {
    */
   judgeRemovals(dead: Clock, isOwn: boolean): boolean {
     const { engine } = this.#core;
-    const { corrections, runner } = this.#parts;
+    const { corrections, notes, runner } = this.#parts;
+    this.#judge.declines.spareReplaced(dead);
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
@@ -424,10 +427,15 @@ export class HeldRecords {
     const readsEnd = runner.chargedReadCount + READS_MAX;
     const byKey = new Map<string, Path[]>();
     for (const path of paths) addToGroup(byKey, nameAt(path, 0), path);
+    const reasonAgainst = (path: Path): string | undefined => {
+      // On the leaf, a refused write may have replaced the value before it arrived here. That is no delete.
+      if (notes.wasRefusedBlindly(this.#link.info?.node ?? '', path)) return DEPENDS_ON_REFUSED;
+      return runner.chargedReadCount < readsEnd ? undefined : UNREAD;
+    };
     for (const ofKey of byKey.values()) {
       const verdict = this.#judge.reachVerdict(
         ofKey.map((path) => ({ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead })),
-        runner.chargedReadCount < readsEnd ? undefined : UNREAD,
+        reasonAgainst(ofKey[0] as Path),
       );
       if (verdict === null) return false;
       if (this.#scheduleVerdict(verdict) === 'postpone') return false;

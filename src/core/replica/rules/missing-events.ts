@@ -100,6 +100,11 @@ export class MissingEvents {
     return wait.state === 'answered' && hasTimedOut ? 'proceed' : 'postpone';
   }
 
+  /** Whether all members were found to lack awaited events, and those are still missing. */
+  get areLost(): boolean {
+    return this.#wait?.state === 'answered' && !this.#parts.core.engine.clock.contains(this.#wait.awaited);
+  }
+
   /** Returns the members that `advance` last waited for, and forgets them. */
   takeAwaitedMembers(): string[] {
     return this.#awaitedMembers.splice(0);

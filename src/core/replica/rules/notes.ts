@@ -4,10 +4,13 @@
  *
  *     e <dot>            this dot is a *reissue* of a value that a refused write had replaced
  *     E <chain> <from>   this stretch of a counter's chain was refused
+ *     Ew <leaf> <hash>   a write of this leaf to the key with this hash was refused *blindly*: other leaves' events were missing
  */
 import { type Actor, type Dot, formatActor } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { fromByteString } from '../../../../crdts/encoding/bytes.ts';
+import { crc32 } from '../../../../crdts/encoding/crc32.ts';
+import { endOfPrefix, keyPrefixOf, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Totals } from '../../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
@@ -15,6 +18,8 @@ import type { Value } from '../../../../crdts/encoding/value.ts';
 
 const REISSUES: Path = `${SYSTEM}e`;
 const SEGMENTS: Path = `${SYSTEM}E`;
+/** Inside `SEGMENTS`, so that members of earlier releases also remove the expired ones. */
+const BLIND_REFUSALS: Path = `${SEGMENTS}w`;
 
 /** A delete that is concurrent with a refusal is recognised if it reaches a member within this time. */
 export const NOTE_MS = 90 * 86_400_000;
@@ -54,6 +59,9 @@ export const isNote = (path: Path): boolean => path.startsWith(REISSUES) || path
 export const isSameDot = (a: Dot, b: Dot | null): boolean => a.actor === b?.actor && a.n === b.n;
 
 const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.`;
+
+const blindRefusalAt = (leaf: string, path: Path): Path =>
+  BLIND_REFUSALS + leaf + crc32(fromByteString(keyPrefixOf(path))).toString(16);
 
 /** Returns what the dot is a reissue of, if it is one. Throws `RecordDamaged`. */
 export const reissueAt = (engine: Engine, dot: Dot): Reissue | undefined =>
@@ -138,6 +146,15 @@ export class Notes {
       to.plus === stretch.from.plus && to.minus === stretch.from.minus;
     const { from } = this.segmentsOf(chain).find(isBefore) ?? stretch;
     this.#put(`${SEGMENTS}${nameOf(chain.actor, chain.n)}${from.plus}.${from.minus}`, { path, from, to: stretch.to });
+  }
+
+  /** Notes the keys of `paths`. The refused write may have replaced a value there that this member gets only later. */
+  refuseBlindly(leaf: string, paths: readonly Path[]): void {
+    for (const note of new Set(paths.map((path) => blindRefusalAt(leaf, path)))) this.#put(note, {});
+  }
+
+  wasRefusedBlindly(leaf: string, path: Path): boolean {
+    return this.mayExist && this.#read(blindRefusalAt(leaf, path)) !== undefined;
   }
 
   #read(path: Path): unknown {

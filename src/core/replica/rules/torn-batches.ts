@@ -12,6 +12,8 @@
 import { nameAt } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Arrival, Judge, Verdict } from './judge.ts';
+import { READS_MAX } from './reader.ts';
+import type { RuleRunner } from './rule-runner.ts';
 
 /** How often each record may be judged again, on average. */
 const REPEATS_MAX = 16;
@@ -21,6 +23,7 @@ type Batch = readonly Arrival[];
 /** Serves the batches that held-records.ts releases together. */
 export class TornBatches {
   readonly #judge: Judge;
+  readonly #runner: RuleRunner;
   /** The leaf's own batches, in the order of writing. A *position* is an index into this list. */
   readonly #batches: readonly Batch[];
   /** The position of the batch that was last judged again. */
@@ -30,8 +33,9 @@ export class TornBatches {
   /** How many records may still be judged again. */
   #budget: number;
 
-  constructor(judge: Judge, batches: readonly Batch[]) {
+  constructor(judge: Judge, runner: RuleRunner, batches: readonly Batch[]) {
     this.#judge = judge;
+    this.#runner = runner;
     this.#batches = batches;
     this.#budget = REPEATS_MAX * batches.reduce((sum, { length }) => sum + length, 0);
   }
@@ -43,8 +47,10 @@ export class TornBatches {
   judgeWithOverwrites(torn: Batch, alone: Verdict): Verdict | null {
     this.#position = this.#batches.indexOf(torn, this.#position);
     const group = new Set([this.#position]);
+    // The leaf's budget is checked only between batches, so the attempts share the limit of one.
+    const readsEnd = this.#runner.chargedReadCount + READS_MAX;
     // A later batch may write other keys too, so the refused key can change.
-    for (let { refusal } = alone; refusal !== null; ) {
+    for (let { refusal } = alone; refusal !== null && this.#runner.chargedReadCount < readsEnd; ) {
       const next = this.#nextWriterOf(refusal.key, group);
       if (next === undefined) break;
       group.add(next);

@@ -12,9 +12,14 @@ import { type WireNode, World } from '../../../../support/wire.ts';
 const USERS = ['ann', 'bob', 'cat'] as const;
 type User = (typeof USERS)[number];
 
-/** A key starts with its owner's name. Everybody may add to a counter, but only its owner may reset it. */
+/** Everybody may delete this key, or write their own name. */
+const SIGNED = 'signed';
+
+/** Any other key starts with its owner's name. Everybody may add to a counter, but only its owner may reset it. */
 const ownersOnly: ReadingRule = ({ token, key, type, oldValue = 0, newValue = 0 }) =>
-  key.startsWith(`${token?.user}/`) || (type === 'counter' && Number(newValue) > Number(oldValue));
+  (key === SIGNED && [0, token?.user].includes(newValue as string)) ||
+  key.startsWith(`${token?.user}/`) ||
+  (type === 'counter' && Number(newValue) > Number(oldValue));
 
 const KEYS = USERS.flatMap((user) => ['a', 'b'].map((name) => `${user}/${name}`));
 
@@ -191,6 +196,54 @@ test("a leaf's own invalid write is refused while it waits, and does not take an
   team.connect('ann');
   team.expectEverywhere({ 'ann/a#': 15 });
   expect(team.member.count('rules: refused')).toBe(1);
+});
+
+const signaturesOn = ({ data }: WireNode): unknown[] => data.register(SIGNED).conflicts().sort();
+
+test('a declined overwrite does not become a delete of a leaf that may delete', () => {
+  const team = new Team();
+  team.act('cat', (data) => data.register(SIGNED).set('cat'));
+  team.backUp();
+  team.act('ann', (data) => data.register(SIGNED).set('ann'));
+  team.restore();
+  team.connect('bob');
+  team.restart('bob');
+  team.connect('bob');
+  expect([team.member, team.leaves.bob].map(signaturesOn)).toEqual([['cat'], ['ann']]);
+  team.passAuthorWait();
+  expect([team.member, team.leaves.bob].map(signaturesOn)).toEqual([['cat'], ['cat']]);
+});
+
+test.each([1, 70])('a lost value survives beside a concurrent one of the sender, after %i runs of Cat', (runCount) => {
+  const team = new Team();
+  team.backUp();
+  // With many actors, the records of a message share one causal context.
+  for (let run = 0; run < runCount; run++) {
+    team.restart('cat');
+    team.connect('cat', 0);
+    team.act('cat', (data) => data.register('cat/a').set(run), 300);
+  }
+  team.leaves.bob.data.register(SIGNED).set('bob');
+  team.act('ann', (data) => data.register(SIGNED).set('ann'));
+  team.restore();
+  team.connect('bob');
+  expect(signaturesOn(team.member)).toEqual(['bob']);
+  team.connect('ann');
+  for (const node of [team.member, team.leaves.ann, team.leaves.bob])
+    expect(signaturesOn(node)).toEqual(['ann', 'bob']);
+});
+
+test('a lost value that a refused edit has replaced is back once its author is, even if the editor may delete it', () => {
+  const team = new Team();
+  team.backUp();
+  team.act('ann', (data) => [data.register('ann/a').set('new'), data.register(SIGNED).set('ann')]);
+  team.restore();
+  team.connect('bob');
+  team.act('bob', (data) => [data.register('ann/a').set('mine'), data.register(SIGNED).set('not bob')], SETTLE_MS);
+  team.connect('ann');
+  team.connect('cat');
+  team.expectEverywhere({ 'ann/a': 'new' });
+  expect([team.member, team.leaves.ann, team.leaves.bob].map(signaturesOn)).toEqual([['ann'], ['ann'], ['ann']]);
 });
 
 test('nobody waits for a write of the lost member', () => {
