@@ -16,9 +16,10 @@
 import { Writer } from '../../../crdts/encoding/bytes.ts';
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Key } from '../../../crdts/ordered/store.ts';
+import type { Identity } from '../cluster/identity.ts';
 import { readChecksummed, withChecksum } from './checksummed.ts';
-import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 
 const SINCE: Key = 'h\0\0sf';
@@ -26,14 +27,21 @@ const SINCE: Key = 'h\0\0sf';
 /** Nothing tells whether an author's device still exists. This outlasts a holiday. */
 export const AUTHOR_WAIT_MS = 30 * 86_400_000;
 
+/** The parts of `Core` that the wait uses. */
+interface WaitCore {
+  readonly engine: Engine;
+  readonly identity: Identity;
+  log(level: 'warn', message: string): void;
+}
+
 /** The wait of one leaf, shared by its links. */
 export class AuthorWait {
-  readonly #core: Core;
+  readonly #core: WaitCore;
   readonly #wallMs: () => number;
   /** When a member first declined something. Null while the wait is off. */
   #sinceMs: number | null;
 
-  constructor(core: Core, wallMs: () => number) {
+  constructor(core: WaitCore, wallMs: () => number) {
     this.#core = core;
     this.#wallMs = wallMs;
     this.#sinceMs = readChecksummed(core.engine.store.get(SINCE), (reader) => reader.varint());

@@ -45,7 +45,7 @@ const CHANGED_PATHS = 1_000;
 const CHANGED_PATHS_MAX = 128_000;
 /** The backoff stops doubling after this many consecutive refusals. With LAN pacing it is then 40 s. */
 const REFUSALS_MAX = 8;
-/** The same while the member only waits for some time to pass. With LAN pacing, the backoff is then 2.4 s. */
+/** The same while the member postpones a verdict, and awaits no other member. Such waits are short. With LAN pacing: 2.4 s. */
 const POSTPONEMENTS_MAX = 4;
 /** The most dots that a prompt round delivers. A peer that lacks more is catching up. */
 const PROMPT_DOTS_MAX = 4_096;
@@ -352,9 +352,9 @@ export class Sender {
     if (this.#round === null && this.#roundMs !== Number.POSITIVE_INFINITY) return;
     this.#round = null;
     const { postponed } = this.#link;
-    const isTimedWait = postponed !== this.#postponed && postponed?.members.size === 0;
+    const isShortWait = postponed !== this.#postponed && postponed?.members.size === 0;
     this.#postponed = postponed;
-    const retries = Math.min(this.#refusals, isTimedWait ? POSTPONEMENTS_MAX : REFUSALS_MAX);
+    const retries = Math.min(this.#refusals, isShortWait ? POSTPONEMENTS_MAX : REFUSALS_MAX);
     this.#roundMs = now.monoMs + backoffMs(retries, this.#later(now) - now.monoMs);
     this.#refusals++;
   }

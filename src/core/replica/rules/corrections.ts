@@ -29,7 +29,7 @@ import { type Change, isCounter, type Refusal } from './rule.ts';
 import { except, type PreJoinState, type ValueCorrections } from './values.ts';
 
 /** Restoring a value takes a note and an event, which cost as much as storing this many dots again. */
-export const REISSUE_DOTS = 64;
+const REISSUE_DOTS = 64;
 
 export interface CorrectionsParts {
   readonly core: Core;

@@ -427,15 +427,16 @@ export class HeldRecords {
     const readsEnd = runner.chargedReadCount + READS_MAX;
     const byKey = new Map<string, Path[]>();
     for (const path of paths) addToGroup(byKey, nameAt(path, 0), path);
-    const reasonAgainst = (path: Path): string | undefined => {
+    const wasRefusedBlindly = notes.blindRefusalsOf(this.#link.info?.node ?? '');
+    const reasonAgainst = (ofKey: readonly Path[]): string | undefined => {
       // On the leaf, a refused write may have replaced the value before it arrived here. That is no delete.
-      if (notes.wasRefusedBlindly(this.#link.info?.node ?? '', path)) return DEPENDS_ON_REFUSED;
+      if (ofKey.some(wasRefusedBlindly)) return DEPENDS_ON_REFUSED;
       return runner.chargedReadCount < readsEnd ? undefined : UNREAD;
     };
     for (const ofKey of byKey.values()) {
       const verdict = this.#judge.reachVerdict(
         ofKey.map((path) => ({ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead })),
-        reasonAgainst(ofKey[0] as Path),
+        reasonAgainst(ofKey),
       );
       if (verdict === null) return false;
       if (this.#scheduleVerdict(verdict) === 'postpone') return false;

@@ -22,7 +22,7 @@ import type { Grant } from '../../cluster/grants.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { ReceiveHooks } from '../../sync/receiver.ts';
-import { type Corrections, REISSUE_DOTS } from './corrections.ts';
+import type { Corrections } from './corrections.ts';
 import { HAS_EXPIRED } from './deadlines.ts';
 import { Declines } from './declines.ts';
 import type { Evaluator } from './evaluator.ts';
@@ -51,7 +51,7 @@ export interface JudgeParts extends MissingEventsParts {
   readonly evaluator: Evaluator;
   readonly runner: RuleRunner;
   readonly corrections: Corrections;
-  readonly notes: Pick<Notes, 'mayExist' | 'originalOf' | 'refuseBlindly' | 'wasRefusedBlindly'>;
+  readonly notes: Pick<Notes, 'mayExist' | 'originalOf' | 'refuseBlindly' | 'blindRefusalsOf'>;
   readonly notices: Pick<Notices, 'hasRoom'>;
   readonly restores: Pick<Restores, 'accepting'> | null;
   readonly happenedTakes: Pick<HappenedTakes, 'accepting'>;
@@ -206,7 +206,13 @@ export class Judge {
     const { happenedTakes, notes, receiveHooks, restores } = this.#parts;
     if (refusal !== null) {
       this.#corrections.revert(changed, refusal, this.#link);
-      if (this.#link.awaitsAuthors && this.missingEvents.areLost) this.#noteBlindRefusal(changed);
+      // The leaf will lack a lost value that it has overwritten. Its full rounds must not delete that (held-records.ts).
+      const isBlind = this.#link.awaitsAuthors && this.missingEvents.areLost;
+      if (isBlind)
+        notes.refuseBlindly(
+          this.#link.info?.node ?? '',
+          changed.map(({ path }) => path),
+        );
     } else {
       const kept = changed.filter((change) => !this.#runner.isDiscarded(change));
       restores?.accepting(kept, this.#token);
@@ -231,14 +237,6 @@ export class Judge {
       this.#link,
       batch.map(({ record }) => record),
     );
-  }
-
-  /** The leaf will lack a lost value that it has overwritten. Its next full round must not delete that (held-records.ts). */
-  #noteBlindRefusal(changes: readonly Change[]): void {
-    const { info, rewrites } = this.#link;
-    const paths = changes.map(({ path }) => path);
-    for (const path of paths) rewrites?.charge(path, REISSUE_DOTS);
-    this.#parts.notes.refuseBlindly(info?.node ?? '', paths);
   }
 
   /** Returns the first refusal: for `reason`, for forged additions, by a ledger, or by the rules. */

@@ -4,13 +4,13 @@
  *
  *     e <dot>            this dot is a *reissue* of a value that a refused write had replaced
  *     E <chain> <from>   this stretch of a counter's chain was refused
- *     Ew <leaf> <hash>   a write of this leaf to the key with this hash was refused *blindly*: other leaves' events were missing
+ *     Ew <leaf>          the paths at which this leaf was refused *blindly*: while other leaves' events were lost
  */
 import { type Actor, type Dot, formatActor } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { fromByteString } from '../../../../crdts/encoding/bytes.ts';
 import { crc32 } from '../../../../crdts/encoding/crc32.ts';
-import { endOfPrefix, keyPrefixOf, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
 import type { Totals } from '../../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
@@ -25,6 +25,9 @@ const BLIND_REFUSALS: Path = `${SEGMENTS}w`;
 export const NOTE_MS = 90 * 86_400_000;
 
 const NOTES_A_SWEEP = 200;
+
+/** A leaf's note of blind refusals has this many paths, the latest. */
+const BLIND_PATHS_MAX = 256;
 
 /** Writes events of this member. Without `time`, an event gets the next timestamp. */
 export type Write = (edit: Edit, time?: number) => void;
@@ -60,8 +63,7 @@ export const isSameDot = (a: Dot, b: Dot | null): boolean => a.actor === b?.acto
 
 const nameOf = (actor: Actor, n: number): string => `${formatActor(actor)}.${n}.`;
 
-const blindRefusalAt = (leaf: string, path: Path): Path =>
-  BLIND_REFUSALS + leaf + crc32(fromByteString(keyPrefixOf(path))).toString(16);
+const hashOf = (path: Path): number => crc32(fromByteString(path));
 
 /** Returns what the dot is a reissue of, if it is one. Throws `RecordDamaged`. */
 export const reissueAt = (engine: Engine, dot: Dot): Reissue | undefined =>
@@ -148,13 +150,21 @@ export class Notes {
     this.#put(`${SEGMENTS}${nameOf(chain.actor, chain.n)}${from.plus}.${from.minus}`, { path, from, to: stretch.to });
   }
 
-  /** Notes the keys of `paths`. The refused write may have replaced a value there that this member gets only later. */
+  /** The refused write may have replaced values at `paths` that this member gets only later. */
   refuseBlindly(leaf: string, paths: readonly Path[]): void {
-    for (const note of new Set(paths.map((path) => blindRefusalAt(leaf, path)))) this.#put(note, {});
+    const noted = this.#blindHashesOf(leaf);
+    const added = paths.map(hashOf).filter((hash) => !noted.includes(hash));
+    if (added.length > 0) this.#put(BLIND_REFUSALS + leaf, { hashes: [...noted, ...added].slice(-BLIND_PATHS_MAX) });
   }
 
-  wasRefusedBlindly(leaf: string, path: Path): boolean {
-    return this.mayExist && this.#read(blindRefusalAt(leaf, path)) !== undefined;
+  /** Returns a test for the paths of `refuseBlindly`. */
+  blindRefusalsOf(leaf: string): (path: Path) => boolean {
+    const hashes = new Set(this.#blindHashesOf(leaf));
+    return (path) => hashes.has(hashOf(path));
+  }
+
+  #blindHashesOf(leaf: string): readonly number[] {
+    return (this.#read(BLIND_REFUSALS + leaf) as { hashes?: number[] } | undefined)?.hashes ?? [];
   }
 
   #read(path: Path): unknown {

@@ -198,7 +198,7 @@ test("a leaf's own invalid write is refused while it waits, and does not take an
   expect(team.member.count('rules: refused')).toBe(1);
 });
 
-const signaturesOn = ({ data }: WireNode): unknown[] => data.register(SIGNED).conflicts().sort();
+const signaturesOn = ({ data }: WireNode): unknown[] => data.register(SIGNED).conflicts().map(String).sort();
 
 test('a declined overwrite does not become a delete of a leaf that may delete', () => {
   const team = new Team();
