@@ -1023,7 +1023,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/replica/rules/judge.ts',
-        'if (refusal !== null) this.#corrections.revert(changed, refusal, this.#link);\n    else {',
+        'if (refusal !== null) this.#revert(changed, refusal);\n    else {',
         '{',
       ),
     ],

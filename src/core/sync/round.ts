@@ -92,7 +92,7 @@ export function beginRound(core: Core, roundPeer: RoundPeer, target: Clock, chan
   const { link, outbox } = roundPeer;
   const { engine, identity, role } = core;
   const actors = role === 'leaf' ? [...target.actors()].filter((actor) => identity.isOwn(actor)) : null;
-  const isSlow = roundPeer.isReview === true || isBelow(link.related(target), engine.watermarks);
+  const isSlow = isBelow(link.related(target), engine.watermarks) || roundPeer.isReview === true;
   if (isSlow) core.count('round: slow');
   const round = new Round(core, roundPeer, target, isSlow, changedMax, now);
   core.count('round: begun');

@@ -17,7 +17,7 @@ import type { Link } from '../../sync/link.ts';
 import { omitted } from '../../sync/outbox.ts';
 import { encodeClock } from '../../sync/wire-clock.ts';
 import { lacksCause } from './forwarded.ts';
-import type { Arrival, Verdict } from './judge.ts';
+import type { Arrival, Verdict } from './verdict.ts';
 import { type Change, isCounter } from './rule.ts';
 import { except } from './values.ts';
 

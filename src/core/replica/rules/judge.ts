@@ -16,8 +16,7 @@ import { Clock, type DotSet } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
-import { join, type SentRecord } from '../../../../crdts/records/record.ts';
-import type { WideContext } from '../../../../crdts/engine/wide-context.ts';
+import { join } from '../../../../crdts/records/record.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -40,6 +39,7 @@ import type { RuleRunner } from './rule-runner.ts';
 import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except } from './values.ts';
 import { checkLedgers } from './stocks.ts';
+import type { Arrival, Verdict } from './verdict.ts';
 
 const UNREAD = 'The write rules have read too many records for this batch.';
 
@@ -56,30 +56,6 @@ export interface JudgeParts extends MissingEventsParts {
   readonly restores: Pick<Restores, 'accepting'> | null;
   readonly happenedTakes: Pick<HappenedTakes, 'accepting'>;
   readonly receiveHooks: ReceiveHooks;
-}
-
-/** A record of a batch. The leaf's clock moves on, so what it covered on arrival is kept with it. */
-export interface Arrival {
-  readonly record: SentRecord;
-  /** The dots that the leaf covered and this member lacked. */
-  readonly ahead: Clock;
-  /** The dots that the leaf covered and this member knew. */
-  readonly covered: DotSet;
-  /** Set if `ahead` is too wide to copy for each record of the message. */
-  readonly wide?: WideContext | null;
-}
-
-export interface Verdict {
-  /** Every record that arrived for the batch. */
-  readonly all: readonly Arrival[];
-  /** Those of `all` that change a record. */
-  readonly batch: readonly Arrival[];
-  /** Each affected record before and after the batch, as the rules see it. */
-  readonly changed: readonly Change[];
-  /** Null if the batch is allowed. */
-  readonly refusal: Refusal | null;
-  /** Edits that remove the expired values which an allowed batch would bring back. */
-  readonly revivals: readonly Edit[];
 }
 
 export class Judge {
@@ -204,16 +180,8 @@ export class Judge {
   carryOut({ all, batch, changed, refusal, revivals }: Verdict): void {
     const { engine } = this.#core;
     const { happenedTakes, notes, receiveHooks, restores } = this.#parts;
-    if (refusal !== null) {
-      this.#corrections.revert(changed, refusal, this.#link);
-      // The leaf will lack a lost value that it has overwritten. Its full rounds must not delete that (held-records.ts).
-      const isBlind = this.#link.awaitsAuthors && this.missingEvents.areLost;
-      if (isBlind)
-        notes.refuseBlindly(
-          this.#link.info?.node ?? '',
-          changed.map(({ path }) => path),
-        );
-    } else {
+    if (refusal !== null) this.#revert(changed, refusal);
+    else {
       const kept = changed.filter((change) => !this.#runner.isDiscarded(change));
       restores?.accepting(kept, this.#token);
       happenedTakes.accepting(kept);
@@ -237,6 +205,15 @@ export class Judge {
       this.#link,
       batch.map(({ record }) => record),
     );
+  }
+
+  #revert(changes: readonly Change[], refusal: Refusal): void {
+    const link = this.#link;
+    this.#corrections.revert(changes, refusal, link);
+    if (!link.awaitsAuthors || !this.missingEvents.areLost) return;
+    // The leaf will lack a lost value that it has overwritten. Its full rounds must not delete that (held-records.ts).
+    const paths = changes.map(({ path }) => path);
+    this.#parts.notes.refuseBlindly(link.info?.node ?? '', paths);
   }
 
   /** Returns the first refusal: for `reason`, for forged additions, by a ledger, or by the rules. */

@@ -152,19 +152,23 @@ export class Notes {
 
   /** The refused write may have replaced values at `paths` that this member gets only later. */
   refuseBlindly(leaf: string, paths: readonly Path[]): void {
-    const noted = this.#blindHashesOf(leaf);
-    const added = paths.map(hashOf).filter((hash) => !noted.includes(hash));
-    if (added.length > 0) this.#put(BLIND_REFUSALS + leaf, { hashes: [...noted, ...added].slice(-BLIND_PATHS_MAX) });
+    const latest = new Set(paths.map(hashOf));
+    const earlier = [...this.#blindHashesOf(leaf)].filter((hash) => !latest.has(hash));
+    this.#put(BLIND_REFUSALS + leaf, { hashes: [...earlier, ...latest].slice(-BLIND_PATHS_MAX) });
   }
 
   /** Returns a test for the paths of `refuseBlindly`. */
   blindRefusalsOf(leaf: string): (path: Path) => boolean {
-    const hashes = new Set(this.#blindHashesOf(leaf));
+    const hashes = this.#blindHashesOf(leaf);
     return (path) => hashes.has(hashOf(path));
   }
 
-  #blindHashesOf(leaf: string): readonly number[] {
-    return (this.#read(BLIND_REFUSALS + leaf) as { hashes?: number[] } | undefined)?.hashes ?? [];
+  /** Two members may have written the note concurrently. */
+  #blindHashesOf(leaf: string): Set<number> {
+    const { entries } = this.#engine.read(BLIND_REFUSALS + leaf);
+    return new Set(
+      entries.flatMap((entry) => (registerValue([entry], 0) as { hashes?: number[] } | undefined)?.hashes ?? []),
+    );
   }
 
   #read(path: Path): unknown {

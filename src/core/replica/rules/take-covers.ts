@@ -12,7 +12,8 @@
  * A postponed take is neither joined nor held, so a device gains nothing from the wait.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import type { Arrival, Judge, JudgeParts, Verdict } from './judge.ts';
+import type { Judge, JudgeParts } from './judge.ts';
+import type { Arrival, Verdict } from './verdict.ts';
 import { stockCoveredBy, stockLackingCover } from './stocks.ts';
 
 /** How long takes wait while the leaf's rounds keep failing. One record that is never valid fails all of those rounds. */

@@ -11,7 +11,8 @@
  */
 import { nameAt } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
-import type { Arrival, Judge, Verdict } from './judge.ts';
+import type { Judge } from './judge.ts';
+import type { Arrival, Verdict } from './verdict.ts';
 import { READS_MAX } from './reader.ts';
 import type { RuleRunner } from './rule-runner.ts';
 
