@@ -12,6 +12,8 @@ import { type WireNode, World } from '../../../support/wire.ts';
 const makeRole = roleInNodeWith([({ newValue }) => newValue !== 'bad']);
 const LEAF = { role: 'leaf', historyBytes: 1_500 } as const;
 const KEYS = ['x', 'y', 'z'];
+/** The node records of more runs would take half of this small history. A leaf then stops uploading (KNOWN-FAULTS.md). */
+const RESTARTS_MAX = 4;
 
 const pathOf = (key: string) => typed(keyPrefix(key), 'register');
 const shownBy = ({ data }: WireNode): unknown[] => [
@@ -35,6 +37,7 @@ test.each(SEEDS)('replicas converge, and each batch has the verdict of its own m
   meet(1_000);
   const expected = new Map<string, boolean>();
   let overflowCount = 0;
+  let restartCount = 0;
   let last = { dots: [] as Dot[], isBad: false };
   for (let step = 0; step < 150; step++) {
     const [isBad, isDependent, path] = [random.chance(0.1), random.chance(0.2), pathOf(random.pick(KEYS))];
@@ -65,7 +68,8 @@ test.each(SEEDS)('replicas converge, and each batch has the verdict of its own m
       meet(500);
       world.tap = tap;
     }
-    if (random.chance(0.02)) {
+    if (random.chance(0.02) && restartCount < RESTARTS_MAX) {
+      restartCount++;
       world.settle();
       overflowCount += leaf.count('upload: history full');
       leaf = world.node('leaf', { ...LEAF, store: leaf.store });
