@@ -249,7 +249,8 @@ function isOfSchema(text: string, { type, enum: choices, minimum, maximum, patte
   if (Array.isArray(choices)) return choices.includes(text);
   if (type === 'boolean') return text === 'true' || text === 'false';
   if (type === 'string') return new RegExp(pattern as string).test(text);
-  return /^\d+$/.test(text) && Number(text) >= (minimum as number) && Number(text) <= (maximum as number);
+  const [least, most] = [minimum ?? 0, maximum ?? Number.MAX_SAFE_INTEGER] as [number, number];
+  return /^\d+$/.test(text) && Number(text) >= least && Number(text) <= most;
 }
 
 interface Taken {
