@@ -121,6 +121,7 @@ test('the offline time starts when a connection is lost, and not in the previous
       return links.length > 0;
     },
     unsentCount: () => 0,
+    keepsLostUntilMs: () => null,
     savedOn: () => [],
     cluster: 'c',
     disconnectedMs: undefined,
