@@ -6,10 +6,11 @@
  * Most tables have only registers. One scan per row then shows both that no field has another type to keep, and which
  * values differ. Any other request is split into cells and takes the general path (table-import.ts).
  *
- * Invariant: both paths make the same edits in the same order.
+ * Invariant: both paths make the same edits in the same order, and report the same error.
  */
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Host } from '../../../../crdts/handles/host.ts';
 import { endOfName, endOfPrefix, keyPrefix, type Path, TYPE_BYTES, typed } from '../../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../../crdts/records/record.ts';
@@ -53,6 +54,27 @@ export async function importPlainRows(
   // A repeated key must see the earlier item's writes.
   if (!items.every(isRow) || new Set(items.map(({ key }) => key)).size < items.length) return undefined;
   const host = batchingHostOf(store);
+  let plan: Plan | undefined;
+  try {
+    plan = planOf(host, items);
+  } catch (error) {
+    // A later row may have another fault, which the general path reports first.
+    if (!(error instanceof HearsayError)) throw error;
+  }
+  if (plan === undefined) return undefined;
+  const { edits, unchanged } = plan;
+  await host.batch(() => void host.write(edits));
+  return { written: edits.length, unchanged, expired: 0 };
+}
+
+interface Plan {
+  readonly edits: readonly Edit[];
+  /** The number of values that are stored already. */
+  readonly unchanged: number;
+}
+
+/** Returns undefined if the rows need the general path. Throws for an invalid key, name or value. */
+function planOf(host: ReturnType<typeof batchingHostOf>, items: readonly RowItem[]): Plan | undefined {
   const columns = new ColumnTypes(host);
   const nowMs = host.nowMs();
   const edits: Edit[] = [];
@@ -73,8 +95,7 @@ export async function importPlainRows(
     }
     for (const edit of editsOfRun(map, fields)) edits.push(edit);
   }
-  await host.batch(() => void host.write(edits));
-  return { written: edits.length, unchanged, expired: 0 };
+  return { edits, unchanged };
 }
 
 /** Returns the records of a key's map, or undefined if the key has any record that is not a register in that map. */

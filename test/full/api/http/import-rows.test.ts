@@ -71,6 +71,21 @@ test('rows and their cells give the same counts, errors and data, also when repe
   await fc.assert(property, { numRuns: 50 });
 }, 120_000);
 
+test('rows with two faults get the same error as their cells', async () => {
+  await using store = await node();
+  await post(store, { items: [{ key: 't/a', type: 'row', names: ['id'], values: ['a'] }] });
+  await post(store, { items: [{ key: 't/a', fields: ['y'], type: 'set', element: 1 }] });
+  const rows = [
+    { key: 't/b', type: 'row', names: ['n'.repeat(1_100), 'id'], values: [1, 'b'] },
+    { key: 't/c', type: 'row', names: ['y', 'id'], values: [1, 'c'] },
+  ];
+  const cells = rows.flatMap(({ key, names, values }) =>
+    names.map((name, at) => ({ key, fields: [name], type: 'register', value: values[at] })),
+  );
+  for (const items of [rows, cells])
+    expect(await post(store, { items, keep: 'types' })).toMatchObject({ code: 'TypeMismatch' });
+});
+
 test('a malformed row or too many values refuse the whole request', async () => {
   await using store = await node();
   const row = { key: 'a', type: 'row', names: ['x'], values: [1] };
