@@ -60,7 +60,7 @@ export function cellOf(type: ColumnType, value: unknown): Cell | undefined {
     case 'numeric':
       return typeof value === 'number' ? String(value) : integerText(value, NUMERIC_BITS_MAX);
     case 'timestamptz':
-      return timeText(typeof value === 'string' ? dateOf(value) : value);
+      return typeof value === 'string' ? isoTimeText(value) : timeText(value);
     case 'bytea':
       return value instanceof Uint8Array ? `\\x${Buffer.from(value).toString('hex')}` : undefined;
     case 'jsonb':
@@ -70,6 +70,12 @@ export function cellOf(type: ColumnType, value: unknown): Cell | undefined {
 
 const integerText = (value: unknown, bits: number): string | undefined =>
   typeof value === 'bigint' && BigInt.asIntN(bits, value) === value ? String(value) : undefined;
+
+/** Keeps microseconds, which Postgres has and a `Date` lacks. Python writes them, for example. */
+function isoTimeText(text: string): string | undefined {
+  const microseconds = /\.\d{3}(\d{1,3})/.exec(text)?.[1] ?? '';
+  return timeText(dateOf(text))?.replace('Z', `${microseconds}Z`);
+}
 
 function dateOf(text: string): Date | undefined {
   if (!ISO_TIME.test(text)) return undefined;
@@ -87,7 +93,10 @@ function timeText(value: unknown): string | undefined {
   return `${String(year > 0 ? year : 1 - year).padStart(4, '0')}${afterYear}${year > 0 ? '' : ' BC'}`;
 }
 
-/** Uses the tags of the HTTP API, such as `{"$date": "…"}`, for what JSON lacks. */
+/**
+ * Uses the tags of the HTTP API, such as `{"$date": "…"}`, for what JSON lacks. Returns undefined if the value cannot be
+ * converted, or has a lone surrogate.
+ */
 export function jsonText(value: unknown): string | undefined {
   const text = taggedText(() => value) ?? taggedText(() => plain(value));
   if (text === undefined || (!text.includes('\\u') && !text.includes('␀'))) return text;

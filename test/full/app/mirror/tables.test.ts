@@ -150,6 +150,18 @@ describe.skipIf(!hasPostgres)('the tables of a mirror', () => {
     });
   });
 
+  test('a time that is given as text keeps its microseconds', async () => {
+    const { sql, store, copy } = await setUp({ collections: ['t'] });
+    const times = ['2030-01-02T03:04:05.678912+02:00', '1969-12-31T23:59:59.999999999Z', '2030-01-02T03:04:05.5Z'];
+    for (const [id, at] of times.entries()) await writeMap(store, `t/${id}`, { at });
+    await copy({ types: { 't.at': 'timestamptz' } });
+    expect(await sql("SELECT (at AT TIME ZONE 'UTC')::text AS at FROM hearsay.t ORDER BY id")).toEqual([
+      { at: '2030-01-02 01:04:05.678912' },
+      { at: '1969-12-31 23:59:59.999999' },
+      { at: '2030-01-02 03:04:05.5' },
+    ]);
+  });
+
   test('values stay data', async () => {
     const { sql, store, copy, problems } = await setUp({ collections: ['t'] });
     const text = `'); DROP TABLE t; -- "\\ {a,b} $1 😀 \\u0000 \\ud800`;
