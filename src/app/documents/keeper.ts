@@ -30,6 +30,9 @@ import { KeeperWriter } from './keeper-writer.ts';
 import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
 import { isEvicted } from './refused-edits.ts';
 
+/** The failures after which a store throws from `watch`, but can still be read. */
+const FAILURE_CODES: readonly unknown[] = ['StorageFull', 'StorageFailed', 'StorageCleared'];
+
 /** Keeps a library's in-memory document equal to its log in the store. */
 export class Keeper {
   readonly #store: DocumentStore;
@@ -150,7 +153,7 @@ export class Keeper {
       // The watch begins before the log is read, so that no change falls between the two.
       watch = this.#store.watch(this.#key);
     } catch (error) {
-      if (codeOf(error) !== 'StorageFull' && codeOf(error) !== 'StorageFailed') throw error;
+      if (!FAILURE_CODES.includes(codeOf(error))) throw error;
       this.#reader.catchUp(undefined, true);
       return this.#failed(error as Error);
     }

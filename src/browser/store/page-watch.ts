@@ -12,11 +12,15 @@ export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
   readonly #begin: (options: WatchOptions) => Watch;
   readonly #options: WatchOptions;
   readonly #ended: () => void;
+  /** The watch at the store's current location. It ends when the store moves. */
   #watch: Watch;
+  /** Where the next watch begins: behind the last delivered item, or before a listing that has not ended. */
   #clock: string;
-  /** `Watch.held` when the current watch began. */
+  /** The prefixes that the store held, within the watched one, when the current watch began. */
   #heldAtBegin: Prefixes;
+  /** True between the delivery of `listing-begins` and that of `listing-ends`. */
   #isListing = false;
+  /** True once this watch has been ended, or has delivered a failure. */
   #isOver = false;
 
   /** `begin` starts a watch at the store's current location. Its errors propagate. */
@@ -48,31 +52,43 @@ export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
     return this;
   }
 
+  /** Like a plain watch, it delivers a failure once, and has ended after that. */
   async next(): Promise<IteratorResult<WatchItem, undefined>> {
-    for (;;) {
-      const result = await this.#next();
-      if (result !== null) return result;
-      const before = eitherOf(this.#heldAtBegin, this.#watch.held);
-      const watch = (this.#watch = this.#begin({ ...this.#options, since: this.#clock }));
-      // A leader of 0.3.0 does not number its evictions, so the cursor may not show one during the move.
-      this.#heldAtBegin = watch.held;
-      watch.held = before;
-      watch.holds(this.#heldAtBegin);
+    try {
+      for (;;) {
+        const watch = this.#watch;
+        const result = await this.#read(watch);
+        if (result !== 'moved') return result;
+        // Several calls may have waited for the old watch. Only the first resumes it, or each would get every change.
+        if (watch === this.#watch && this.isOpen) this.#resume();
+      }
+    } catch (error) {
+      this.end();
+      throw error;
     }
   }
 
-  /** Returns null if the watch ended because the store moved. */
-  async #next(): Promise<IteratorResult<WatchItem, undefined> | null> {
-    const watch = this.#watch;
+  async #read(watch: Watch): Promise<IteratorResult<WatchItem, undefined> | 'moved'> {
     try {
       const result = await watch.next();
       if (result.done !== true) this.#note(result.value);
-      else if (!this.#isOver && this.#options.signal?.aborted !== true) return null;
+      else if (this.isOpen) return 'moved';
       return result;
     } catch (error) {
-      if (error instanceof HearsayError && error.code === 'StorageLocked') return null;
+      if (error instanceof HearsayError && error.code === 'StorageLocked') return 'moved';
       throw error;
     }
+  }
+
+  /** Begins a watch at the store's new location. */
+  #resume(): void {
+    const heldBefore = eitherOf(this.#heldAtBegin, this.#watch.held);
+    this.#watch = this.#begin({ ...this.#options, since: this.#clock });
+    this.#heldAtBegin = this.#watch.held;
+    // The keys must be listed again if the store now holds fewer prefixes than before the move. The cursor may not show
+    // that, because a leader of 0.3.0 does not number its evictions. So the new watch is told of the change itself.
+    this.#watch.held = heldBefore;
+    this.#watch.holds(this.#heldAtBegin);
   }
 
   #note({ type, clock }: WatchItem): void {

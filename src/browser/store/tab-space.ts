@@ -115,7 +115,12 @@ export class TabSpace implements SpaceBackend {
   }
 
   #watch(prefix: string, options: WatchOptions): Watch {
-    return this.#tabs.elsewhere?.watches.begin(prefix, options) ?? this.#tabs.open().watch(prefix, options);
+    const { elsewhere, failure } = this.#tabs;
+    if (elsewhere === null) return this.#tabs.open().watch(prefix, options);
+    const watch = elsewhere.watches.begin(prefix, options);
+    // The mirror of a failed store never changes again, so the watch would wait for ever.
+    if (failure !== undefined) watch.fail(failure);
+    return watch;
   }
 
   share(word: PresenceUpdate): void {

@@ -15,6 +15,7 @@ import type { Edit } from '../../../crdts/engine/engine.ts';
 import { Handles, type Host } from '../../../crdts/handles/handles.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 import { editOf, intentOf } from '../../../src/browser/orders/intent.ts';
+import { Leading } from '../../../src/browser/leader/leading.ts';
 import { open } from '../../../src/browser/open.ts';
 import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb.ts';
 import {
@@ -287,6 +288,55 @@ test('watches, sessions and requests continue after a change of leader', async (
   const items = [];
   for await (const item of b.export()) items.push(item.key);
   expect(items).toEqual(['w1', 'w2', 'w3']);
+});
+
+test('a watch with two waiting readers reports each change once after a change of leader', async () => {
+  const name = newName();
+  const [a, b] = [await newTab(name), await newTab(name)];
+  const watch = b.watch();
+  const waiting = [watch.next(), watch.next()];
+  const arrived = vi.spyOn(Leading.prototype, 'arrived');
+  await close(a);
+  await eventually(() => expect(arrived).toHaveBeenCalled());
+  arrived.mockRestore();
+  for (const key of ['x', 'y', 'z']) await b.register(key).set(1);
+  const results = await Promise.all([...waiting, watch.next()]);
+  expect(results.map(({ value }) => value)).toMatchObject([{ key: 'x' }, { key: 'y' }, { key: 'z' }]);
+});
+
+test.each(['leader', 'follower'])('a watch of a %s reports a failure once, and then ends', async (role) => {
+  const name = newName();
+  const [a, b] = [await newTab(name), await newTab(name)];
+  for (const each of [a, b]) each.on('error', () => {});
+  const tab = role === 'leader' ? a : b;
+  const watch = tab.watch();
+  const waiting = Promise.allSettled([watch.next(), watch.next()]);
+  indexedDB.deleteDatabase(`hearsay: ${name}`);
+  expect(await waiting).toMatchObject([{ reason: { code: 'StorageCleared' } }, { value: { done: true } }]);
+  expect(await watch.next()).toEqual({ done: true, value: undefined });
+  const watchAgain = async (): Promise<unknown> => tab.watch().next();
+  await expect(watchAgain()).rejects.toMatchObject({ code: 'StorageCleared' });
+  for (const each of [a, b]) await close(each).catch(() => {});
+});
+
+test.each(['leader', 'follower'])('a document opens in a %s whose store has failed, and reports that', async (role) => {
+  const name = newName();
+  const [a, b] = [await newTab(name), await newTab(name)];
+  for (const each of [a, b]) each.on('error', () => {});
+  const tab = role === 'leader' ? a : b;
+  const written = new HearsayProvider(tab, 'doc', new Y.Doc());
+  written.doc.getText().insert(0, 'text');
+  await written.saved();
+  written.destroy();
+  indexedDB.deleteDatabase(`hearsay: ${name}`);
+  await eventually(() => expect(tab.status().state).toBe('failed'));
+  const errors: unknown[] = [];
+  const provider = new HearsayProvider(tab, 'doc', new Y.Doc());
+  provider.on('error', (error) => errors.push(error));
+  await eventually(() => expect(errors).toMatchObject([{ code: 'StorageCleared' }]));
+  expect(provider.doc.getText().toJSON()).toBe('text');
+  provider.destroy();
+  for (const each of [a, b]) await close(each).catch(() => {});
 });
 
 test('a follower tab gives the same answers as the leader', async () => {
