@@ -398,6 +398,9 @@ export class TabCoordinator {
 
   #release(failure: HearsayError): void {
     this.#location.here?.leading.end(failure);
+    // The failure may come from outside, as from the store that a named space belongs to. The node must stop then too,
+    // unless it is closing already.
+    if (!this.#isOver) this.#location.here?.node.end(failure);
     this.#following.end(failure);
     this.#location.elsewhere?.watches.end(failure);
     this.#election.end();

@@ -319,10 +319,14 @@ export class GroupCommit {
     commit.succeed();
   }
 
-  /** Fails every commit that will not become durable. Returns how many of the lost writes were not awaited. */
-  fail(error: HearsayError): number {
+  /**
+   * Fails every commit that will not become durable. Returns how many of the lost writes were not awaited. With
+   * `isStorageIntact`, the commits in flight are left to the storage, which may still complete them.
+   */
+  fail(error: HearsayError, { isStorageIntact = false } = {}): number {
+    const keepsInFlight = isStorageIntact || this.#parts.storage.keepsCommits === true;
     let unawaitedCount = 0;
-    for (const commit of [...(this.#parts.storage.keepsCommits ? [] : this.#inFlight.splice(0)), this.#open]) {
+    for (const commit of [...(keepsInFlight ? [] : this.#inFlight.splice(0)), this.#open]) {
       unawaitedCount += commit.unawaitedCount;
       commit.fail(error);
     }

@@ -633,12 +633,12 @@ export class Node extends ReplicaView {
 
   // ---------------------------------------------------------------- closing and failure
 
-  /** Stops at once, like a failure, without another commit. Callers get `error`. */
+  /** Stops at once, like a failure, without another commit. Callers get `error`, except those of a commit in flight. */
   end(error: HearsayError): void {
-    this.#fail(error, error);
+    this.#fail(error, error, { isStorageIntact: true });
   }
 
-  #fail(cause: unknown, failure = failureOf(cause)): void {
+  #fail(cause: unknown, failure = failureOf(cause), { isStorageIntact = false } = {}): void {
     // The storage may roll back uncommitted data without notifying the engine.
     this.#replica.engine.lists.forget('');
     if (this.#state === 'failed' || this.#state === 'closed') return;
@@ -655,7 +655,7 @@ export class Node extends ReplicaView {
     );
     // The pending data may include a partial batch.
     this.#storage.abandon(failure);
-    const lostCount = this.#commits.fail(failure);
+    const lostCount = this.#commits.fail(failure, { isStorageIntact });
     this.#rejectWaiters(failure);
     this.#removals.fail(failure);
     if (failure.code === 'SpaceDeleted') this.#links.closeAll(failure.code, failure.message);

@@ -11,8 +11,9 @@ import { filesOf } from '../../../src/app/files/index.ts';
 import { ROLL_CALL_MS } from '../../../src/browser/spaces/spaces-leader.ts';
 import { StoreProvider, useIsSaved } from '../../../src/app/react/index.ts';
 import { open } from '../../../src/browser/open.ts';
-import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
+import { generateKey, issueToken, type OpenOptions, type Space, type Store } from '../../../src/index.ts';
 import { parseToken } from '../../../src/platform/auth/token.ts';
+import { Database } from '../../../src/platform/storage/indexeddb/indexeddb-frames.ts';
 import { eventually } from '../../support/eventually.ts';
 import { openProxied } from '../../support/files.ts';
 import { fakeLocalStorage } from '../../support/local-storage.ts';
@@ -181,6 +182,50 @@ test('the failure of a space is an error of its store, which stays usable', asyn
   void team.counter('n').add(1);
   for (const error of errors) expect(await error).toMatchObject({ code: 'StorageFailed', facts: { space: 'team' } });
   await (await tabs[1].space('team2')).counter('n').add(1);
+});
+
+test('the failure of a store ends its spaces in every tab', async () => {
+  const { newTab } = await setUp();
+  const tabs = [await newTab(), await newTab()];
+  const teams: Space[] = [];
+  for (const tab of tabs) teams.push((await tab.on('error', () => {}).space('team')).on('error', () => {}));
+  const watched = Promise.allSettled(teams.map((team) => team.watch().next()));
+  const put = Reflect.get(IDBObjectStore.prototype, 'put');
+  vi.spyOn(IDBObjectStore.prototype, 'put').mockImplementation(function (this: IDBObjectStore, ...values) {
+    if (!this.transaction.db.name.includes('"team"')) throw new Error('broken');
+    return put.apply(this, values);
+  });
+  const failure = { code: 'StorageFailed' };
+  await expect(tabs[0]?.counter('n').add(1)).rejects.toMatchObject(failure);
+  await until(() => teams.every((team) => team.status().state === 'failed'));
+  expect(await watched).toMatchObject([{ reason: failure }, { reason: failure }]);
+  for (const team of teams) await expect(async () => team.counter('n').add(1)).rejects.toMatchObject(failure);
+});
+
+test("a space's write that is being stored when its store fails still resolves", async () => {
+  const { newTab } = await setUp();
+  // Without a member, only the writes below cause commits of the space.
+  const tab = (await newTab({ join: [] })).on('error', () => {});
+  const takeOver = vi.spyOn(Database.prototype, 'takeOver');
+  const team = (await tab.space('team')).on('error', () => {});
+  await team.counter('n').add(1);
+  const ofTeam = takeOver.mock.contexts.at(-1);
+  const append = Reflect.get(Database.prototype, 'append');
+  const resumes: (() => void)[] = [];
+  const spy = vi.spyOn(Database.prototype, 'append').mockImplementation(async function (this: Database, frames) {
+    if (this === ofTeam) await new Promise<void>((resolve) => resumes.push(resolve));
+    else if (resumes.length > 0) throw new Error('broken');
+    return append.call(this, frames);
+  });
+  const written = Promise.allSettled([team.counter('n').add(1)]);
+  await until(() => resumes.length > 0);
+  await expect(async () => tab.counter('n').add(1)).rejects.toMatchObject({ code: 'StorageFailed' });
+  await until(() => team.status().state === 'failed');
+  spy.mockRestore();
+  for (const resume of resumes) resume();
+  expect(await written).toMatchObject([{ status: 'fulfilled' }]);
+  await tab.close();
+  expect((await (await newTab()).space('team')).counter('n').get()).toBe(2);
 });
 
 test('over the quota, tabs open, read, drop a space and sign out', async () => {
