@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { MemoryStore } from '../../../../../crdts/ordered/memory.ts';
 import type { OrderedStore } from '../../../../../crdts/ordered/store.ts';
+import type { Grant } from '../../../../../src/core/cluster/grants.ts';
 import { roleInNodeWith } from '../../../../../src/core/replica/roles.ts';
 import type { ReadingRule } from '../../../../../src/core/replica/rules/rule.ts';
 import { AUTHOR_WAIT_MS } from '../../../../../src/core/sync/author-wait.ts';
@@ -42,26 +43,38 @@ function contentsOf({ data }: WireNode): Record<string, unknown> {
 
 class Team {
   readonly world = new World();
-  member = this.#startMember(new MemoryStore());
+  members: WireNode[] = [];
   readonly leaves = Object.fromEntries(USERS.map((user) => [user, this.world.node(user, { role: 'leaf' })])) as Record<
     User,
     WireNode
   >;
-  #backup = new MemoryStore();
+  /** The prefixes that the tokens may write. A leaf learns of a change when it restarts. */
+  writable = [''];
+  #backups: MemoryStore[] = [];
 
-  constructor() {
+  constructor(memberCount = 1) {
+    this.#startMembers(Array.from({ length: memberCount }, () => new MemoryStore()));
     for (const user of USERS) this.connect(user, 1_000);
   }
 
-  #startMember(store: OrderedStore): WireNode {
-    const member = this.world.node('member', { store, makeRole: roleInNodeWith([ownersOnly]) });
-    member.replica.admin.standAlone(this.world.now());
-    return member;
+  get member(): WireNode {
+    return this.members[0] as WireNode;
   }
 
-  connect(user: User, ms = SETTLE_MS): void {
-    const grant = { id: '0'.repeat(16), mode: 'write', prefixes: [''], expiresMs: null, user } as const;
-    this.world.connect(this.leaves[user], this.member, grant);
+  #startMembers(stores: readonly OrderedStore[]): void {
+    const makeRole = roleInNodeWith([ownersOnly]);
+    this.members = stores.map((store, at) => this.world.node(`member ${at}`, { store, makeRole }));
+    if (stores.length === 1) this.member.replica.admin.standAlone(this.world.now());
+    for (const [at, member] of this.members.entries())
+      for (const other of this.members.slice(0, at)) this.world.connect(member, other);
+  }
+
+  #grantOf(user: User): Grant {
+    return { id: '0'.repeat(16), mode: 'write', prefixes: [''], writable: this.writable, expiresMs: null, user };
+  }
+
+  connect(user: User, ms = SETTLE_MS, members = this.members): void {
+    for (const member of members) this.world.connect(this.leaves[user], member, this.#grantOf(user));
     this.world.run(ms);
   }
 
@@ -72,17 +85,23 @@ class Team {
   }
 
   restart(user: User): void {
-    this.leaves[user] = this.world.node(user, { role: 'leaf', store: this.leaves[user].store });
+    this.leaves[user] = this.world.node(user, {
+      role: 'leaf',
+      store: this.leaves[user].store,
+      grant: this.#grantOf(user),
+    });
   }
 
   backUp(): void {
-    this.#backup = copyOf(this.member.store);
+    this.#backups = this.members.map(({ store }) => copyOf(store));
   }
 
   restore(): void {
-    for (const link of [...this.member.links.keys()]) this.world.cut(link);
-    this.world.nodes.splice(this.world.nodes.indexOf(this.member), 1);
-    this.member = this.#startMember(copyOf(this.#backup));
+    for (const member of this.members) {
+      for (const link of [...member.links.keys()]) this.world.cut(link);
+      this.world.nodes.splice(this.world.nodes.indexOf(member), 1);
+    }
+    this.#startMembers(this.#backups.map(copyOf));
   }
 
   passAuthorWait(): void {
@@ -99,7 +118,7 @@ class Team {
   }
 
   expectEverywhere(contents: object, users: readonly User[] = USERS): void {
-    const nodes = [this.member, ...users.map((user) => this.leaves[user])];
+    const nodes = [...this.members, ...users.map((user) => this.leaves[user])];
     expect(nodes.map(contentsOf)).toEqual(nodes.map(() => contents));
     for (const user of users) expect([user, this.syncOf(user), this.isWaiting(user)]).toEqual([user, 'in sync', false]);
   }
@@ -246,6 +265,41 @@ test('a lost value that a refused edit has replaced is back once its author is, 
   expect([team.member, team.leaves.ann, team.leaves.bob].map(signaturesOn)).toEqual([['ann'], ['ann'], ['ann']]);
 });
 
+test('the wait ends although the leaf has lost the right to one of its own writes', () => {
+  const team = new Team();
+  team.backUp();
+  team.act('ann', (data) => data.register('ann/a').set('new'));
+  team.restore();
+  team.connect('bob');
+  team.restart('bob');
+  team.act('bob', (data) => data.register('bob/a').set('withheld'));
+  team.writable = ['ann/'];
+  team.restart('bob');
+  // The leaf hangs up when it withholds the write, and again before its write-off.
+  const redial = (): void => {
+    for (let turn = 0; turn < 3; turn++) if (team.leaves.bob.links.size === 0) team.connect('bob');
+  };
+  redial();
+  expect([contentsOf(team.leaves.bob), team.isWaiting('bob')]).toEqual([{ 'ann/a': 'new' }, true]);
+  team.passAuthorWait();
+  redial();
+  team.expectEverywhere({}, ['bob']);
+});
+
+test('a value whose lost delete was given up can be deleted again', () => {
+  const team = new Team();
+  team.act('ann', (data) => data.register('ann/a').set('old'));
+  team.backUp();
+  team.act('ann', (data) => data.register('ann/a').delete());
+  team.restore();
+  team.connect('bob');
+  team.passAuthorWait();
+  team.connect('ann');
+  team.expectEverywhere({ 'ann/a': 'old' }, ['ann', 'bob']);
+  team.act('ann', (data) => data.register('ann/a').delete());
+  team.expectEverywhere({}, ['ann', 'bob']);
+});
+
 test('nobody waits for a write of the lost member', () => {
   const team = new Team();
   team.backUp();
@@ -256,7 +310,7 @@ test('nobody waits for a write of the lost member', () => {
   team.expectEverywhere({}, ['bob']);
 });
 
-describe('random writes, and any order of reconnecting', () => {
+describe.each([1, 3])('random writes, and any order of reconnecting to a cluster of %i', (memberCount) => {
   function write(team: Team, random: Random, count: number): void {
     for (let step = 0; step < count; step++) {
       const user = random.pick(USERS);
@@ -272,7 +326,7 @@ describe('random writes, and any order of reconnecting', () => {
   }
 
   function restored(random: Random): { team: Team; whole: object; order: User[] } {
-    const team = new Team();
+    const team = new Team(memberCount);
     write(team, random, 10);
     team.backUp();
     write(team, random, 12);
@@ -282,22 +336,26 @@ describe('random writes, and any order of reconnecting', () => {
     return { team, whole, order: order.map(([, user]) => user) };
   }
 
+  const someMembers = ({ members }: Team, random: Random): WireNode[] => [
+    ...new Set([random.pick(members), random.pick(members)]),
+  ];
+
   const seeds = Array.from({ length: runs(5) }, (_, at) => 1_000 * SEED + at);
 
   test.each(seeds)('every write is back once all leaves are (seed %i)', (seed) => {
     const random = new Random(seed);
     const { team, whole, order } = restored(random);
-    for (const user of order) team.connect(user, random.pick([0, 3_000, 8_000, SETTLE_MS]));
+    for (const user of order) team.connect(user, random.pick([0, 3_000, 8_000, SETTLE_MS]), someMembers(team, random));
     team.world.run(SETTLE_MS);
     team.expectEverywhere(whole);
-    expect(team.member.count('rules: refused')).toBe(0);
+    for (const member of team.members) expect(member.count('rules: refused')).toBe(0);
   });
 
   test.each(seeds)('the others converge if one leaf stays away (seed %i)', (seed) => {
     const random = new Random(seed);
     const { team, order } = restored(random);
     const present = order.slice(1);
-    for (const user of present) team.connect(user, random.pick([0, 8_000, SETTLE_MS]));
+    for (const user of present) team.connect(user, random.pick([0, 8_000, SETTLE_MS]), someMembers(team, random));
     team.world.run(SETTLE_MS);
     team.passAuthorWait();
     team.expectEverywhere(contentsOf(team.member), present);
