@@ -194,7 +194,7 @@ async function importExport(
         // An interrupted import has not written these stocks, and a part of a ledger would give a wrong amount.
         if (lineCount <= skip && mayBeOfStock(line)) {
           const item = itemOf(line, lineCount);
-          if (!(item instanceof Failure)) ledgers.take(item);
+          if (!(item instanceof Failure)) ledgers.collect(item);
         }
         if (lineCount <= skip || isBlank(line)) continue;
         if (fault !== undefined) throw fault;
@@ -211,7 +211,7 @@ async function importExport(
         if (kind === 'end') isWhole = skip > 0 || (item.json as { end: unknown }).end === itemCount;
         if (kind !== 'item') continue;
         itemCount++;
-        if (ledgers.take(item)) continue;
+        if (ledgers.collect(item)) continue;
         items.push(item);
         chars += line.length;
         if (items.length >= ITEMS_A_REQUEST || chars >= CHARS_A_REQUEST) await sendAll();

@@ -28,7 +28,7 @@ export class Ledgers {
   readonly #stocks = new Map<string, Stock>();
 
   /** Returns false if the item is no valid record of a stock. */
-  take({ at, json }: Item): boolean {
+  collect({ at, json }: Item): boolean {
     const { key, fields: path, type, value } = json as Record<string, unknown>;
     if (typeof key !== 'string' || !Array.isArray(path)) return false;
     const [name, generation, sign] = RECORD.exec(String(path.at(-1))) ?? [];
@@ -45,7 +45,7 @@ export class Ledgers {
     return true;
   }
 
-  /** Yields an item for each stock that is not deleted. Its line is the first of its records. */
+  /** Yields an item for each stock that is not deleted. Its `at` is the place of the stock's first record in the file. */
   *items(): Generator<Item> {
     for (const { at, key, fields, open, lines } of this.#stocks.values()) {
       let value = 0;

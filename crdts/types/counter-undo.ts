@@ -2,8 +2,8 @@
  * The undo of a counter says which earlier additions it restores or cancels, so that each addition counts at most once.
  *
  * A chain's totals only grow (counter.ts), so a *span* of a total names additions exactly: "A's chain, plus, 0 to 5".
- * An undo writes a chain of one dot with its amount, and just before it an *undo tombstone*, which lists spans. A
- * counter that has any counts the union of the unreset and the restored spans, without the cancelled ones:
+ * An undo writes a chain of one dot with its amount, and just before it an *undo tombstone*, which lists spans. The value
+ * of a counter with undo tombstones is the union of the unreset and the restored spans, without the cancelled ones:
  *
  *     A: +5     B and C each reset, and restore A's 0–5     value: 5
  *     A: +3     B resets, while A cancels A's 0–3           value: 0
@@ -12,8 +12,9 @@
  * reset tombstone's list of chains. A *correction* is what a member writes to revert a write that its rules have
  * refused (docs/internals/WRITE-RULES-PROTOCOL.md).
  *
- * An undo tombstone has the format of a reset tombstone. It names its own chain with totals of 0, so it is kept as long as that
- * dot. Its other items name chains that begin at 0, which do not exist. Earlier releases therefore just add the amount.
+ * An undo tombstone has the format of a reset tombstone. It names the undo's own chain with totals of 0, so it is kept as
+ * long as that chain's dot. Its other items name chains that begin at 0, which do not exist. Earlier releases therefore just
+ * add the amount.
  *
  * Each span takes two items, whose `plus` and `minus` are merely places for numbers. Suppose that A's chain begins at
  * event 7, and B restores its 0–5. B writes this undo tombstone as event 20, and the amount +5 as event 21:
@@ -92,7 +93,7 @@ export function readUndoTombstone({ body }: Entry): Spans {
   return { counted, cancelled };
 }
 
-/** The amount of an undo tombstone's dot: what it restores or, if it only cancels, the opposite of that. */
+/** The amount that is written just after an undo tombstone: what it restores or, if it only cancels, the opposite of that. */
 export const amountOf = (undo: Spans): bigint =>
   undo.counted.length > 0 ? sumOf(undo) : -lengthOf(united(undo.cancelled));
 

@@ -24,7 +24,7 @@ export interface FileColumn {
   /** The stored name of the field, if this column has its stored form. */
   readonly storedName?: string;
   readonly type: 'register' | 'counter' | 'stock' | 'set';
-  /** Of a value, or of an element of a set. For an untyped field, this has the kind of its default, or is empty. */
+  /** Of a value, or of an element of a set. For an untyped field, this is a guess: the kind of its default, or else those that it accepts, if any. */
   readonly kinds: readonly ValueKind[];
   readonly isUntyped?: true;
   /** The default is '', which therefore needs no mark. */

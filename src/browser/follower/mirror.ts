@@ -56,7 +56,7 @@ export class Mirror {
   #nextRead: Promise<void> | undefined;
   #isFolding = false;
 
-  /** `changed` is called after each update with the changed paths, or with null if there are too many to list. */
+  /** `changed` is called after each update with the changed paths, or with null after a reload or if there are too many to list. */
   constructor(options: DatabaseOptions, changed: (paths: readonly Path[] | null) => void) {
     this.#database = new Database(options);
     this.#changed = changed;
@@ -122,7 +122,8 @@ export class Mirror {
   }
 
   /**
-   * Applies frames from the leader, in order. Returns false if an earlier frame is missing, or one is too new: call `catchUp`.
+   * Applies frames from the leader, in order. Returns false if a read is in progress, an earlier frame is missing, or a
+   * frame has a newer format. Then call `catchUp`.
    */
   take(frames: readonly Pick<Frame, 'number' | 'bytes'>[]): boolean {
     if (this.#reading !== undefined || (frames[0]?.number ?? 0) > this.#log.next) return false;
@@ -165,7 +166,7 @@ export class Mirror {
       await (this.last === 0 ? this.#reload() : this.#readNew());
     } catch (error) {
       if (isCleared(error)) throw error;
-      // The log has rolled past the next frame that the mirror needs, so reload everything.
+      // Reload everything. For example, the log may have rolled past the next frame that the mirror needs.
       try {
         await this.#database.again(() => this.#reload());
       } catch (error) {
@@ -203,19 +204,19 @@ export class Mirror {
     this.#shownRecords = undefined;
     const interests = savedIdentity(this.#memory)?.interests ?? null;
     if (JSON.stringify(interests) !== JSON.stringify(this.interests)) this.interests = interests;
-    const { changed, hasNoted } = this.#memory;
+    const { changed, haveRemovalsChanged } = this.#memory;
     this.#memory.changed = new Set();
-    this.#memory.hasNoted = false;
+    this.#memory.haveRemovalsChanged = false;
     // A sliced removal has started to hide records, or the contents were reloaded.
-    if (hasNoted || changed === null) this.lists.forget('');
-    this.#changed(changed && this.#withoutLetGo([...changed]));
+    if (haveRemovalsChanged || changed === null) this.lists.forget('');
+    this.#changed(changed && this.#withoutEvicted([...changed]));
   }
 
   /**
    * Filters out the records that were dropped because the store stopped holding their prefix. That is not a change to
    * the data.
    */
-  #withoutLetGo(changed: readonly Path[]): readonly Path[] {
+  #withoutEvicted(changed: readonly Path[]): readonly Path[] {
     if (this.interests === null) return changed;
     const held = pathsOf(this.interests);
     const isThere = (path: Path): boolean => this.#memory.get(RECORDS + path) !== undefined;
@@ -245,12 +246,12 @@ export const watchedIn = (mirror: Mirror): Watched => ({
   expired: (nowMs, limit, afterMs) => mirror.engine.expired(nowMs, limit, afterMs),
 });
 
-/** Tracks which records have changed. The log also repeats unchanged entries. */
+/** Tracks which records have changed. The log also repeats unchanged entries, so `put` ignores a value that is already stored. */
 class TrackingStore extends LoadedStore implements KeyHook {
   declare changing: KeyHook['changing'];
   changed: Set<Path> | null = new Set();
   /** True if the pending removals have changed. */
-  hasNoted = false;
+  haveRemovalsChanged = false;
   readonly #lists: Lists;
 
   constructor(lists: Lists) {
@@ -275,7 +276,7 @@ class TrackingStore extends LoadedStore implements KeyHook {
   }
 
   #note(key: Key, ...versions: readonly (Uint8Array | undefined)[]): void {
-    if (key.startsWith(REMOVALS)) this.hasNoted = true;
+    if (key.startsWith(REMOVALS)) this.haveRemovalsChanged = true;
     if (!key.startsWith(RECORDS)) return;
     const path = key.slice(RECORDS.length);
     if (!this.#lists.isEmpty) this.#lists.changed(path, ...versions.map(entriesOf));

@@ -11,6 +11,7 @@
  *
  * Invariant: an order, its progress mark and its result (order-results.ts) become durable together. So an order that
  * arrives again, from its tab or from a copy, is not applied twice, and gets the same answer from any leader.
+ * That holds while the tab has a mark: see `TABS_MAX`.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
@@ -54,7 +55,7 @@ const TABS_MAX = 32;
 /** Results per tab, of about 80 bytes each. */
 const RESULTS_MAX = 100_000;
 /** The same for a tab of an earlier release, which does not say which results it still needs. */
-const EARLIER_RESULTS_MAX = 1_000;
+const OLD_RELEASE_RESULTS_MAX = 1_000;
 
 /** Returns true if the order is not at fault, and may succeed later or in another leader. */
 const isTemporary = (code: string): boolean => /^(Storage|Overloaded)/.test(code);
@@ -79,7 +80,7 @@ interface Written {
 type Outcome =
   /** `isNoted` is true if the order has an undo note, and the store has taken that note too. */
   | ({ readonly type: 'written'; readonly isNoted: boolean } & Written)
-  /** The result of a rejected order has an `error`. That of a repeated order has one if it was rejected or skipped. */
+  /** The result of a rejected order has an `error`. So has that of a repeated one, if it was rejected or the mark has passed over it. */
   | { readonly type: 'rejected' | 'repeated'; readonly result: OrderResult };
 
 /** What the edits of one order have made so far. It grows while the store decides them, one after the other. */
@@ -93,7 +94,7 @@ export class Orders {
   /** Orders are written through the host, which checks them like the leader's own writes. */
   readonly #host: StoreHost;
   readonly #node: Node;
-  /** The progress marks, by tab. They are stored with each frame. A name that starts with a space belongs to no tab. */
+  /** The progress marks, by tab. They are stored with each frame. A name that starts with `' '` belongs to no tab. */
   readonly #marks: Marks;
   readonly #engine: Engine;
   /** The stored results of each tab. They are loaded when the tab's first order reaches this leader. */
@@ -212,7 +213,7 @@ export class Orders {
     results.put(result);
     this.#cancelled.save();
     this.mark(tab, number);
-    results.prune(oldest ?? 0, oldest === undefined ? EARLIER_RESULTS_MAX : RESULTS_MAX);
+    results.prune(oldest ?? 0, oldest === undefined ? OLD_RELEASE_RESULTS_MAX : RESULTS_MAX);
     if (this.#isSweepDue) this.#sweep();
   }
 

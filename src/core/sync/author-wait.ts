@@ -7,6 +7,8 @@
  *
  *     off ──a member declines──▶ on ──a review completes, and nothing in it was declined──▶ off
  *
+ * After `AUTHOR_WAIT_MS` the leaf awaits no author any more, but the wait stays on until such a review.
+ *
  * ⚑ decline-ends: the leaf differs from its member while the wait is on, perhaps only by a removal that no clock shows.
  * So it sends a *review*: a full round that offers everything again. It does so on each new link, and as soon as it awaits
  * no author any more. The member then refuses what it cannot accept, and its corrections make the two equal.
@@ -82,11 +84,12 @@ export class AuthorWait {
 }
 
 /** Decides when a round on one link is a review. */
-export class Reviews {
+export class AuthorReviews {
   readonly #wait: AuthorWait;
   readonly #link: Link;
   /**
-   * - `owed`: the link is newer than the wait, and has completed no review.
+   * - `owed`: a review is due while the wait is on. The link is newer than the wait, or a round has completed after a
+   *   withheld one.
    * - `resting`: the next review is due once the leaf awaits no author.
    * - `withheld`: the last round could not complete, and another would not either (sender.ts).
    */
@@ -109,7 +112,8 @@ export class Reviews {
 
   /** Call when a review begins. */
   begun(target: Clock): void {
-    this.#target = this.#cleanTarget = target;
+    this.#target = target;
+    this.#cleanTarget = target;
   }
 
   /** Call when the member has declined something. */

@@ -27,7 +27,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD, type StoredRecord, type SentRecord } from '../../../crdts/records/record.ts';
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Answers } from './answers.ts';
-import { Reviews } from './author-wait.ts';
+import { AuthorReviews } from './author-wait.ts';
 import { type Assignment, type Core, jittered } from './core.ts';
 import { canCatchUp, mayLackDelete } from './joining-round.ts';
 import type { Link } from './link.ts';
@@ -68,7 +68,7 @@ export class Sender {
   readonly #upload: Upload | null;
   #isUploading = false;
   /** Null on a member. */
-  readonly #reviews: Reviews | null;
+  readonly #reviews: AuthorReviews | null;
   readonly #pending = new Set<Path>();
   #round: Round | null = null;
   /** ⚑ joining-round: paths to send before the running round goes on. */
@@ -100,7 +100,7 @@ export class Sender {
     this.#outbox = new Outbox(core, link, (record, sentMs) => this.#sent(record, sentMs));
     this.answers = answersTo === null ? null : new answersTo(core, link, this.#outbox);
     this.#upload = uploads && new Upload(core, link, this.#outbox, uploads, (path) => this.#pending.delete(path));
-    this.#reviews = core.authorWait === undefined ? null : new Reviews(core.authorWait, link);
+    this.#reviews = core.authorWait === undefined ? null : new AuthorReviews(core.authorWait, link);
   }
 
   get hasRound(): boolean {

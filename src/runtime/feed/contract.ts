@@ -17,9 +17,9 @@ export interface FeedScope {
 export interface SessionOptions extends FeedScope {
   /** See `FeedOptions`. */
   readonly from?: string | null | undefined;
-  /** The most keys in one batch. Default: a few thousand, and fewer after a batch has blocked the process for too long. */
+  /** The most keys in one batch. Default: a few thousand. The feed lowers this limit after a batch has blocked the process for too long. */
   readonly changesMax?: number | undefined;
-  /** Throws `FeedInUse` instead of waiting while another process has the feed. Default: false. */
+  /** Throws `FeedInUse` instead of waiting while another process has the feed. A later reconnect always waits. Default: false. */
   readonly ifAvailable?: boolean | undefined;
   /** Ends the wait for the feed, and the iteration. */
   readonly signal?: AbortSignal | undefined;

@@ -14,7 +14,7 @@ const TARGET_MS = 1_000;
 /** A shorter block is not why a session has ended. */
 const HARMFUL_MS = 1_500;
 const SAMPLE_MS = 100;
-/** How many sessions in a row a single change may cost. */
+/** The feed is stuck once this many sessions in a row were lost to a block at a batch size of 1. */
 const LOSSES_MAX = 3;
 
 export class Pace {

@@ -66,6 +66,7 @@ export function takeTurn({ socket, method }: IncomingMessage): Turn {
   let notify = (): void => {};
   const ended = new Promise<void>((resolve) => (notify = resolve));
   line.count++;
+  // A write ends after all earlier requests, even if it is refused early, because responses are sent in order.
   line.all = isSafe ? Promise.all([all, ended]) : ended;
   if (!isSafe) line.writes = ended;
   const end = (): void => {

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { keysPrefix } from '../../../../crdts/encoding/path.ts';
 import { changesBetween } from '../../../runtime/backup/history/changes.ts';
 import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
-import { expiredSince } from '../../../runtime/backup/history/deletes.ts';
+import { scanForExpired } from '../../../runtime/backup/history/deletes.ts';
 import { recordsOf } from '../../../runtime/backup/history/missing.ts';
 import { Schedule } from '../../../runtime/backup/history/schedule.ts';
 import { chooseBackup, KeyTally, Undelete } from '../../../runtime/backup/history/undelete.ts';
@@ -55,7 +55,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
     const { backup, engine: source, release } = await copies.open(id, space);
     try {
       const expired = await schedule.inTurn((closing) =>
-        expiredSince(schedule.shelf, id, recordsOf(source), {
+        scanForExpired(schedule.shelf, id, recordsOf(source), {
           start,
           space,
           signal: AbortSignal.any([signal, closing]),

@@ -159,7 +159,8 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
   const stock = (): MemberStockStatus | undefined => {
     const own = space.replica.stocks.status;
     if (member.copies === null || node.state !== 'open') return own;
-    return tally.sum(own, (name) => member.has(name));
+    tally.prune((name) => member.has(name));
+    return tally.sum(own);
   };
   return {
     open: async (name, options) => (await member.open(name, options)).store as unknown as Space,

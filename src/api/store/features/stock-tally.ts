@@ -68,16 +68,13 @@ export class StockTally {
     this.#node.keepAll(() => this.#node.subject().engine.store.delete(keyOf(space)));
   }
 
-  /**
-   * Deletes the counts of the spaces that the member no longer stores, and then adds the remaining counts to `own`, the
-   * status of the default space. Returns `undefined` if no space has a problem.
-   */
-  sum(own: StockStatus | undefined, isStored: (space: string) => boolean): MemberStockStatus | undefined {
+  /** Deletes the counts of the spaces that the member no longer stores. */
+  prune(isStored: (space: string) => boolean): void {
     for (const space of this.#bySpace.keys()) if (!isStored(space)) this.#forget(space);
-    return this.#totalWith(own);
   }
 
-  #totalWith(own: StockStatus | undefined): MemberStockStatus | undefined {
+  /** Adds the stored counts to `own`, the status of the default space. Returns `undefined` if no space has a problem. */
+  sum(own: StockStatus | undefined): MemberStockStatus | undefined {
     if (this.#bySpace.size === 0) return own;
     const sumOf = (name: keyof StockStatus): number =>
       [...this.#bySpace.values()].reduce((sum, each) => sum + (each[name] ?? 0), own?.[name] ?? 0);

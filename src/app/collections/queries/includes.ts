@@ -29,7 +29,7 @@ import type { TableCursor } from '../reading/table.ts';
 
 type Rows = readonly AnyRow[];
 
-/** With this many more changed rows than the result has, reading all its values again is cheaper than tracing them. */
+/** With this many more changed rows than cached groups, reading all groups again is cheaper than tracing the changes. */
 const CHANGES_MAX = 200;
 
 const NO_ROWS: Rows = Object.freeze([]);

@@ -43,7 +43,8 @@ export class Declines {
 
   /**
    * If the verdict is a refusal that may undo writes of others, declines those and returns the rest of the batch, which
-   * needs a verdict of its own. Otherwise the verdict 'stands'.
+   * needs a verdict of its own. Otherwise the verdict 'stands'. Returns 'postpone', and declines nothing, if the leaf's
+   * budget cannot pay for a copy of the causal context now.
    */
   declineOthers({ all, changed, refusal }: Verdict): Arrival[] | 'stands' | 'postpone' {
     if (refusal === null || !this.#link.awaitsAuthors) return 'stands';
@@ -63,7 +64,10 @@ export class Declines {
       const own = mixed.has(arrival.record.path) ? this.#ownPartOf(arrival) : arrival;
       if (own === null) continue;
       const needsCopy = arrival.wide && !own.wide && !own.ahead.isEmpty;
-      if (needsCopy && this.#link.rewrites?.chargeForCopy(own.ahead.intervalCount) === false) return 'postpone';
+      if (needsCopy) {
+        const isPaid = this.#link.rewrites?.chargeForCopy(own.ahead.intervalCount) ?? true;
+        if (!isPaid) return 'postpone';
+      }
       rest.push(own);
     }
     for (const { path, before, after } of changed)
@@ -128,7 +132,7 @@ export class Declines {
     this.#hasToldOfRemoval = true;
   }
 
-  /** It precedes the acknowledgement, from which the leaf would conclude that this member has the dots. */
+  /** Sends `declined`. It must precede the acknowledgement, or the leaf would conclude that this member has the dots. */
   #tell(dots: Clock): void {
     const core = this.#core;
     core.count('rules: declined');

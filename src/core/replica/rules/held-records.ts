@@ -286,16 +286,16 @@ export class HeldRecords {
   #release(isKept: (batch: readonly Held[]) => boolean, isWhole = this.#outstandingEvents().isEmpty): void {
     assignBatchTimes(this.#held);
     const batches = batchesOf(this.#held);
-    const isUndone = this.#waitForRefusalsElsewhere();
+    const awaitsRefusalElsewhere = this.#waitForRefusalsElsewhere();
     const uncheckedCountBefore = this.#judge.uncheckedCount;
     // Once the rules could not judge a batch, all later batches are postponed, because they may depend on that batch.
     const hasUncheckedBatch = (): boolean => this.#judge.uncheckedCount > uncheckedCountBefore;
     // The same holds once a batch has to wait behind an earlier batch in `#waiting`.
     let isWaiting = false;
     let firstPostponed: Entry | undefined;
-    const judged = batches.filter((batch) => !isKept(batch) && !isUndone(batch));
-    const isPartial = !isWhole || this.#hasPostponedDots || judged.length < batches.length;
-    const withCovers = this.#covers.among(judged, () => isPartial || firstPostponed !== undefined);
+    const judged = batches.filter((batch) => !isKept(batch) && !awaitsRefusalElsewhere(batch));
+    const mayLackBatches = !isWhole || this.#hasPostponedDots || judged.length < batches.length;
+    const withCovers = this.#covers.among(judged, () => mayLackBatches || firstPostponed !== undefined);
     const verdictOn = this.#withOverwrites(judged, withCovers);
 
     this.#held = [];
@@ -307,7 +307,9 @@ export class HeldRecords {
       const events = batch.flatMap(({ event }) => event ?? []);
       const isQueued = this.#waiting.queueIfBlocked(events, this.#core.engine.clock, isWaiting);
       if (isQueued) isWaiting = true;
-      const isBlocked = isWaiting || hasUncheckedBatch() || isUndone(batch);
+      // A batch is postponed without a verdict in three cases. It or an earlier one is queued in `#waiting`, the rules could
+      // not judge an earlier one, or another member may have refused it.
+      const isBlocked = isWaiting || hasUncheckedBatch() || awaitsRefusalElsewhere(batch);
       const outcome = isBlocked ? 'postponed' : this.#decide(batch, verdictOn);
       if (!isWaiting && hasUncheckedBatch()) this.#waiting.beginWith(events, lastMessageOf(batch));
       if (outcome === 'postponed') firstPostponed ??= events[0];
@@ -402,7 +404,8 @@ export class HeldRecords {
     for (const ahead of new Set(batch.map((arrival) => arrival.ahead))) {
       const skipped = (rights?.ownOf(ahead) ?? NOTHING).minus(sent).minus(engine.clock);
       if (skipped.isEmpty) continue;
-      if (rewrites?.chargeForCopy(skipped.intervalCount) === false) return false;
+      const isPaid = rewrites?.chargeForCopy(skipped.intervalCount) ?? true;
+      if (!isPaid) return false;
       const records = batch
         .filter((arrival) => arrival.ahead === ahead && !arrival.record.isPartial)
         .map(({ record: { path } }) => ({ path, entries: [], causalContext: null }));
@@ -413,7 +416,8 @@ export class HeldRecords {
 
   /**
    * Judges the removal of the `dead` dots as deletes, one whole key at a time, and reverts the refused deletes.
-   * While the leaf awaits authors, a delete may be theirs. It is then declined instead, and leaves `dead`.
+   * While the leaf awaits authors, a delete may be theirs. It is then declined instead, and its dots are removed from `dead`.
+   * Without `isOwn`, other nodes made the deletes, so the leaf gets no notice of a refusal.
    * Returns false if a key is postponed. ⚑ dead-last: an allowed removal is left to the round, which may still fail.
    */
   judgeRemovals(dead: Clock, isOwn: boolean): boolean {

@@ -59,7 +59,7 @@ export interface JudgeParts extends MissingEventsParts {
 }
 
 export class Judge {
-  /** How often a batch was postponed because the rules could not judge it. */
+  /** How often a batch was postponed because the rules could not judge it. When it grows, held-records.ts postpones the later ones. */
   uncheckedCount = 0;
   /** The wait for events of other nodes that the leaf has and this member lacks. */
   readonly missingEvents: MissingEvents;
@@ -157,7 +157,7 @@ export class Judge {
   scheduleVerdict({ changed, refusal, revivals }: Verdict, lacking: Clock): NextStep {
     const isUnclear = (change: Change): boolean =>
       this.mayBeCorrection(change) || this.#runner.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
-    // The leaf may know of an extension, by which those values have not expired.
+    // A revival waits too: the leaf may know of an extended deadline, by which the values have not expired.
     const mayWait =
       refusal !== null || revivals.length > 0 || this.#runner.mayBeEarly(changed) || changed.some(isUnclear);
     const lacksRoomForNotice = refusal !== null && !this.#parts.notices.hasRoom(this.#link);
@@ -240,8 +240,8 @@ export class Judge {
   }
 
   /**
-   * Runs the rules on each part of the batch in turn (forwarded.ts). A later part is refused once `chargedReadCount`
-   * has reached `readsEnd`.
+   * Runs the rules on each part of the batch in turn (forwarded.ts). Each part after the first reads its records again, and
+   * the leaf is charged for that. Such a part is refused once `chargedReadCount` has reached `readsEnd`.
    */
   #evaluateParts(changes: readonly Change[], readsEnd: number): Refusal | null {
     const { info, rewrites } = this.#link;

@@ -31,7 +31,7 @@ export class TornBatches {
   #position = 0;
   /** By key: the positions of the batches that write it, ascending. Undefined until it is needed. */
   #writers: Map<string, number[]> | undefined;
-  /** How many records may still be judged again. */
+  /** The work that is left. Each record that is judged again costs 1, and so does each batch that a search passes over. */
   #budget: number;
 
   constructor(judge: Judge, runner: RuleRunner, batches: readonly Batch[]) {
@@ -52,7 +52,7 @@ export class TornBatches {
     const readsEnd = this.#runner.chargedReadCount + READS_MAX;
     // A later batch may write other keys too, so the refused key can change.
     for (let { refusal } = alone; refusal !== null && this.#runner.chargedReadCount < readsEnd; ) {
-      const next = this.#nextWriterOf(refusal.key, group);
+      const next = this.#searchNextWriter(refusal.key, group);
       if (next === undefined) break;
       group.add(next);
       const arrivals = [...group].sort((a, b) => a - b).flatMap((at) => this.#batches[at] ?? []);
@@ -64,7 +64,8 @@ export class TornBatches {
     return alone;
   }
 
-  #nextWriterOf(key: string, group: ReadonlySet<number>): number | undefined {
+  /** Finds the next later batch outside `group` that writes `key`, and charges the search to `#budget`. */
+  #searchNextWriter(key: string, group: ReadonlySet<number>): number | undefined {
     if (this.#budget <= 0) return undefined;
     this.#writers ??= writersIn(this.#batches);
     const positions = this.#writers.get(key) ?? [];

@@ -70,7 +70,7 @@ const TURN_RECORDS = 2_000;
 /** Stands in for a value that the search does not need. */
 const NULL = encodeValue(null);
 
-/** Yields the deletes of one chain at a time, newest first. Throws `AnswerTooLarge`. */
+/** Yields the deletes of one chain at a time, newest first. Marks a corrupt backup as broken. Throws `AnswerTooLarge`. */
 export async function* deletesIn(shelf: Shelf, search: Search): AsyncGenerator<Delete[]> {
   // Chains are visited from newest to oldest, but a chain can only be replayed forwards. The first snapshot of a chain
   // is therefore kept as the successor of the older chain's last snapshot.
@@ -112,7 +112,7 @@ async function keysLostIn(next: Snapshot | undefined, keys: readonly Traced[], s
  * Returns the records of `source`, which is the backup `id`, that have since expired according to a later backup. Once
  * they are swept, nothing else tells them from deleted ones. Marks a corrupt backup as broken on the shelf.
  */
-export async function expiredSince(
+export async function scanForExpired(
   shelf: Shelf,
   id: string,
   source: RecordReader,
@@ -158,7 +158,7 @@ interface Snapshot {
   readonly records: ReadonlyMap<Path, readonly Entry[]>;
   /** The keys that an undelete could bring back from this backup. */
   readonly keys: readonly Traced[];
-  /** The flags of the stocks of rows. Empty `withParts`, because `keys` has them then. */
+  /** The flags of the stocks of rows. Empty if the search has `withParts`, because `keys` then includes them. */
   readonly stocks: readonly Traced[];
 }
 
