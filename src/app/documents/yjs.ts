@@ -204,7 +204,7 @@ export class HearsayProvider {
     return this.#keeper.refusal;
   }
 
-  /** Resolves once all local changes so far are durable. Rejects if the store refuses one; a later call or change tries again. Rejects with `WriteRefused` once `refusal` is set. */
+  /** Resolves once all local changes so far are durable. Rejects if the store refuses one; a later call or change tries again. Rejects with `WriteRefused` once `refusal` is set. Changes after the provider was destroyed, as by closing the store, are neither stored nor awaited. */
   saved(): Promise<void> {
     return this.#keeper.saved();
   }
