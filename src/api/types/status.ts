@@ -15,7 +15,10 @@ export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, Spac
    * Null for a read-only store.
    */
   readonly sync: SyncState | null;
-  /** The node's lifecycle state, or `read-only` for a store opened with `openReadOnly`. */
+  /**
+   * The node's lifecycle state, or `read-only` for a store opened with `openReadOnly`. A store that has `failed` has no
+   * `links`, and is `cut off` if one led to a member. The other fields about peers keep their last values.
+   */
   readonly state: NodeState | 'read-only';
   /** Why writes cannot be stored, or null. Unless `isRetrying` is set, the store has failed. */
   readonly failure: StoreFailure | null;

@@ -5,6 +5,7 @@
  * A report can overtake its data, which must first become durable and reach the mirror. Until then, a follower shows
  * neither `in sync` nor `hasSynced`. The rest of a report, such as a failure, shows at once.
  */
+import { withoutLinks } from '../../api/store/space/local-space.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { LEAF_SPACE_KEY, UNSYNCED_KEY } from '../../core/cluster/identity.ts';
@@ -84,7 +85,7 @@ export class TabStatus {
     const { store, isOver, isDestroyed, termination } = this.#parts;
     let status = store()?.status() ?? this.#asFollower();
     // A commit that is in flight fails when `destroy` deletes the database.
-    if (isDestroyed()) return { ...status, state: 'closed', failure: null };
+    if (isDestroyed()) return { ...withoutLinks(status), state: 'closed', failure: null };
     // A failure drops the pending writes, which the last count may lack.
     if (termination.failure && status.device?.isSaved)
       status = { ...status, device: { ...status.device, isSaved: false, uncounted: 1 } };
@@ -101,9 +102,11 @@ export class TabStatus {
 
   #asFollower(): StoreStatus {
     const { orders, isOver, termination } = this.#parts;
-    const reported = this.#reported && this.#limitedToMirror(this.#reported);
     const error = termination.failure;
-    if (reported === undefined) throw error ?? storeClosed();
+    if (this.#reported === undefined) throw error ?? storeClosed();
+    // A tab that has ended hears no more from the leader.
+    const hasEnded = isOver() || error !== undefined;
+    const reported = this.#limitedToMirror(hasEnded ? withoutLinks(this.#reported) : this.#reported);
     const stall = reported.failure?.isRetrying && !isOver() ? reported.failure : null;
     const failure = error === undefined ? stall : { code: error.code, message: error.message };
     const state = isOver() ? 'closed' : error === undefined ? 'open' : 'failed';

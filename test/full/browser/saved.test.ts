@@ -202,6 +202,19 @@ test('the failure of a store ends its spaces in every tab', async () => {
   for (const team of teams) await expect(async () => team.counter('n').add(1)).rejects.toMatchObject(failure);
 });
 
+test('a store that has failed or was destroyed is cut off in every tab', async () => {
+  for (const ending of ['failed', 'closed']) {
+    const { newTab, databases } = await setUp();
+    const tabs = [await newTab(), await newTab()] as const;
+    for (const tab of tabs) await tab.on('error', () => {}).synced();
+    await until(() => tabs.every((tab) => tab.status().sync === 'in sync'));
+    if (ending === 'closed') await tabs[0].destroy();
+    else for (const { name } of (await databases()) as { name: string }[]) indexedDB.deleteDatabase(name);
+    await until(() => tabs.every((tab) => tab.status().state === ending));
+    for (const tab of tabs) expect(tab.status()).toMatchObject({ sync: 'cut off', links: [] });
+  }
+});
+
 test("a space's write that is being stored when its store fails still resolves", async () => {
   const { newTab } = await setUp();
   // Without a member, only the writes below cause commits of the space.

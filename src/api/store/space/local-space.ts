@@ -350,8 +350,10 @@ export class LocalSpace implements SpaceBackend {
   status(): StoreStatus {
     const { failure, state } = this.node;
     const { kind, pendingBytes, stall, room } = this.storage;
+    const ofReplica = this.readiness.status();
     const status: StoreStatus = {
-      ...this.readiness.status(),
+      // A failure closes all links, but the replica has stopped and does not learn of that.
+      ...(state === 'failed' ? withoutLinks(ofReplica) : ofReplica),
       ...(this.config.role === 'leaf' && { leaf: this.readiness.leaf() }),
       state,
       failure: failureStatusOf(failure, state === 'open' ? (room?.refusal() ?? stall?.error) : undefined),
@@ -463,4 +465,10 @@ function replicaOptionsOf({ config, storage, platform, founding, space, grant }:
     journal: journal ?? undefined,
     isEphemeral: config.storage === 'memory',
   };
+}
+
+/** Returns the status of a store whose links have closed since it had this one. Losing only leaves does not cut it off. */
+export function withoutLinks<Status extends Pick<StoreStatus, 'links' | 'sync'>>(status: Status): Status {
+  const hadMember = status.links.some(({ role }) => role === 'member');
+  return { ...status, links: [], sync: hadMember ? 'cut off' : status.sync };
 }
