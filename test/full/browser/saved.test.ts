@@ -212,6 +212,8 @@ test('a store that has failed or was destroyed is cut off in every tab', async (
     else for (const { name } of (await databases()) as { name: string }[]) indexedDB.deleteDatabase(name);
     await until(() => tabs.every((tab) => tab.status().state === ending));
     for (const tab of tabs) expect(tab.status()).toMatchObject({ sync: 'cut off', links: [] });
+    for (const tab of tabs) await tab.close();
+    for (const tab of tabs) expect(tab.status()).toMatchObject({ state: 'closed', sync: 'cut off', links: [] });
   }
 });
 

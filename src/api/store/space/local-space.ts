@@ -353,7 +353,7 @@ export class LocalSpace implements SpaceBackend {
     const ofReplica = this.readiness.status();
     const status: StoreStatus = {
       // A failure closes all links, but the replica has stopped and does not learn of that.
-      ...(state === 'failed' ? withoutLinks(ofReplica) : ofReplica),
+      ...(failure === undefined ? ofReplica : withoutLinks(ofReplica)),
       ...(this.config.role === 'leaf' && { leaf: this.readiness.leaf() }),
       state,
       failure: failureStatusOf(failure, state === 'open' ? (room?.refusal() ?? stall?.error) : undefined),
