@@ -43,6 +43,13 @@ describe('uploads', () => {
     expect(() => runRuleScript(name, 1)).not.toThrow();
   });
 
+  test.each([5_365, 5_377, 1_862_978_002])(
+    'a reset after a restart cancels what a refused reset has left (seed %i)',
+    (seed) => {
+      expect(() => simulateUploads(seed)).not.toThrow();
+    },
+  );
+
   test('offline batches are judged one by one, and arrive whole', { timeout: 300_000 }, () => {
     let refusedCount = 0;
     for (const seed of Array.from({ length: runs(20) }, (_, at) => 1_000 * (SEED - 1) + at))

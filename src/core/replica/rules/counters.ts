@@ -33,6 +33,7 @@ import {
   spansOf,
   sumOf,
 } from '../../../../crdts/types/counter-undo.ts';
+import type { Identity } from '../../cluster/identity.ts';
 import { type Reissue, isSameDot, type Notes, type ChainSegment, type Write } from './notes.ts';
 import type { Change } from './rule.ts';
 import { byDot, CORRECTION_TIME, except } from './values.ts';
@@ -96,11 +97,13 @@ type Loss = Pick<Reissue, 'original' | 'generation' | 'forerunners'> & {
 
 export class CounterCorrections {
   readonly #engine: Engine;
+  readonly #identity: Identity;
   readonly #notes: Notes;
   readonly #write: Write;
 
-  constructor(engine: Engine, notes: Notes, write: Write) {
+  constructor(engine: Engine, identity: Identity, notes: Notes, write: Write) {
     this.#engine = engine;
+    this.#identity = identity;
     this.#notes = notes;
     this.#write = write;
   }
@@ -233,7 +236,10 @@ export class CounterCorrections {
     const spans = reissues.length > 0 && entries.some(isUndoTombstone) ? spansOf(entries) : null;
     for (const [at, [chain, reissue]] of reissues.entries()) {
       const isSpare = reissues.slice(0, at).some(([, other]) => overlaps(reissue, other));
-      const amount = isSpare ? lengthOf(reissue.stretch) : withUndone(reissue, resetOf(reissue, resets), spans);
+      // The writer of the refused reset had seen all of the amount, perhaps in an earlier reissue.
+      const isResetAgain = resets.some((each) => reissue.refused && this.#follows(each, reissue.refused));
+      const seen = isResetAgain ? lengthOf(reissue.stretch) : resetOf(reissue, resets);
+      const amount = isSpare ? lengthOf(reissue.stretch) : withUndone(reissue, seen, spans);
       if (amount === null) continue;
       due.raise(chain, amount);
       if (sizeOf(above(chain, amount)) === 0) cancelled.push(chain);
@@ -242,6 +248,16 @@ export class CounterCorrections {
     const unwanted = ofKind(entries, 'live').filter((entry) => ended.has(chainOf(entry)));
     const raised = due.all.filter((chain) => ended.has(chain) || sizeOf(above(chain, marks.of(chain))) > 0);
     return { raised, unwanted };
+  }
+
+  /** Whether the writer of `earlier` wrote `event` after it. A restart in between gives the writer another actor. */
+  #follows(event: Dot, earlier: Dot): boolean {
+    if (event.actor === earlier.actor) return event.n > earlier.n;
+    const runs = this.#identity.nodes().get(this.#identity.nodeOf(earlier.actor) ?? '')?.runs ?? [];
+    const at = runs.findIndex(({ actor }) => actor === earlier.actor);
+    // A node that has restarted from a backup may lack `earlier`. That shows only if no other run has recorded the end.
+    const wasKnown = (runs[at]?.ended ?? 0) >= earlier.n;
+    return wasKnown && runs.findIndex(({ actor }) => actor === event.actor) > at;
   }
 
   #subtract(path: Path, marks: readonly Chain[], unwanted: readonly Entry[]): void {
@@ -289,8 +305,6 @@ function resetOf(
   const isAfter = ({ actor, n }: Dot): boolean =>
     [original, ...forerunners].some((first) => actor === first.actor && n > first.n);
   if (others.some(isAfter) || marks.all.map(firstDotOf).some(isAfter)) return lengthOf(stretch);
-  // The writer of the refused reset had seen all of it, perhaps in an earlier reissue.
-  if (others.some(({ actor, n }) => actor === refused?.actor && n > refused.n)) return lengthOf(stretch);
   const markOf = ({ actor, n }: Dot): Totals => marks.of({ actor, begin: n });
   // An earlier reissue counts from the start of its stretch of the original.
   const reached = forerunners

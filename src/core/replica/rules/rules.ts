@@ -91,7 +91,7 @@ export class Rules {
 
     const notes = new Notes(engine, write, wallMs);
     const values = new ValueCorrections(engine, notes, write, (...all) => writing.addAll(...all));
-    const counters = new CounterCorrections(engine, notes, write);
+    const counters = new CounterCorrections(engine, core.identity, notes, write);
     const notices = new Notices({
       engine,
       write,
