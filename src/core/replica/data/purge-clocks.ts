@@ -24,6 +24,7 @@ import { isCorruptionError, unlessMalformed } from '../../../../crdts/errors/cor
 import { type Dot, formatDot } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { dotOfKey, keyOfDot, keyOfNumber } from '../../../../crdts/records/records.ts';
 import { addValue, decodeValue, encodeValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
@@ -32,6 +33,7 @@ import type { Link } from '../../sync/link.ts';
 import { encodeClock } from '../../sync/wire-clock.ts';
 import type { Writing } from '../writing.ts';
 
+/** An actor follows, which may begin with 0xff. So `endOfPrefix(FLAGS)` would miss some of these paths. */
 const FLAGS: Path = `${SYSTEM}vpf`;
 const CLOCKS: Path = `${SYSTEM}vpk`;
 export const PURGE_CLOCKS: PathRange = { start: FLAGS, end: endOfPrefix(CLOCKS) };
@@ -165,7 +167,7 @@ export class PurgeClocks {
   get hasRecords(): boolean {
     try {
       for (const prefix of [FLAGS, CLOCKS])
-        for (const [, { entries }] of this.#engine.records(prefix, endOfPrefix(prefix)))
+        for (const [, { entries }] of this.#engine.records(prefix, endOfKeys(prefix)))
           if (ofKind(entries, 'live').length > 0) return true;
       return false;
     } catch (error) {
@@ -208,7 +210,7 @@ export class PurgeClocks {
 
   /** Returns the records that have live dots, with those dots. */
   #recordsUnder(prefix: Path): [Path, Entry[]][] {
-    return [...this.#engine.records(prefix, endOfPrefix(prefix))]
+    return [...this.#engine.records(prefix, endOfKeys(prefix))]
       .map(([path, { entries }]): [Path, Entry[]] => [path, ofKind(entries, 'live')])
       .filter(([, entries]) => entries.length > 0);
   }
