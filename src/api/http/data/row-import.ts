@@ -74,7 +74,7 @@ interface Plan {
 }
 
 /** Returns undefined if the rows need the general path. Throws for an invalid key, name or value. */
-function planOf(host: ReturnType<typeof batchingHostOf>, items: readonly RowItem[]): Plan | undefined {
+function planOf(host: Host<unknown>, items: readonly RowItem[]): Plan | undefined {
   const columns = new ColumnTypes(host);
   const nowMs = host.nowMs();
   const edits: Edit[] = [];

@@ -255,7 +255,8 @@ export class CounterCorrections {
     if (event.actor === earlier.actor) return event.n > earlier.n;
     const runs = this.#identity.nodes().get(this.#identity.nodeOf(earlier.actor) ?? '')?.runs ?? [];
     const at = runs.findIndex(({ actor }) => actor === earlier.actor);
-    // A node that has restarted from a backup may lack `earlier`. That shows only if no other run has recorded the end.
+    // A run that starts from a backup may lack `earlier`, and then records a lower `ended`. The greatest `ended` counts, so
+    // this misses such a run if another one has started with `earlier`.
     const wasKnown = (runs[at]?.ended ?? 0) >= earlier.n;
     return wasKnown && runs.findIndex(({ actor }) => actor === event.actor) > at;
   }
