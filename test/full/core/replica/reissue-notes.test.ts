@@ -101,8 +101,13 @@ describe.skipIf(!hasCommit(commit))('a reset that has seen only the first of two
 
     const second = await startMember(reader);
     toBob.mend();
+    let readingCount = 0;
     const amounts = async (): Promise<unknown[]> => {
-      for (const leaf of [bob, ann, bob]) await leaf.synced();
+      for (const leaf of [bob, ann]) await leaf.synced();
+      // A leaf's `synced()` covers only what its member has advertised, so ann may still lack bob's reset.
+      const marker = `after the uploads ${++readingCount}`;
+      await second.register(marker).set(true);
+      await until(() => ann.has(marker) && bob.has(marker));
       return [second, ann, bob].map((store) => store.counter('n').get());
     };
     expect(await amounts()).toEqual([amount, amount, amount]);
