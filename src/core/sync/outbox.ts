@@ -32,6 +32,7 @@ import {
 import { FRAME_BYTES_MAX, type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
+import { isIgnoredByMembers } from './replication-backlog.ts';
 import { BACKLOG_BYTES_MAX } from './send-queue.ts';
 import { sizeOf } from './sizes.ts';
 import { isBelow } from './watermarks.ts';
@@ -191,15 +192,21 @@ export class Outbox {
     const mayCompress = reason === 'walk' && this.#link.info?.readsCompressed;
     const compressed = mayCompress ? core.compress?.({ records: sent, bytes, starts }, this.#link) : undefined;
     const told = this.#link.takeUnadvertised(nowMs);
-    const dots = new Clock();
-    for (const { entries } of records)
-      for (const { kind, actor, n } of entries) if (kind !== 'omitted') dots.add(actor, n);
     this.sendDots(
       { type: 'records', shard: core.engine.shard, told, records: bytes, compressed },
-      dots,
+      this.#dotsGivenBy(records),
       reason === 'push',
     );
     for (const record of records) this.#onSent(record, nowMs);
+  }
+
+  /** The dots that the peer has once it has acknowledged these records. */
+  #dotsGivenBy(records: readonly SentRecord[]): Clock {
+    const dots = new Clock();
+    for (const { path, entries } of records)
+      for (const { kind, actor, n } of entries)
+        if (kind !== 'omitted' && !isIgnoredByMembers(this.#core, path, actor)) dots.add(actor, n);
+    return dots;
   }
 
   /** Sends records that the peer must copy regardless of the clocks, after a consistency guard alarm. */

@@ -3,17 +3,27 @@
  *
  * A member sends everything. A leaf sends its own writes, and those of other writers where its access rights allow.
  * Some events in a leaf's clock can therefore reach the peer only from a member: membership records, writes to keys
- * outside the leaf's rights, and events that were overwritten before they reached the leaf. Those are not in the leaf's
- * backlog, so a leaf counts as in sync with a member that lacks only such events. The same holds for the events that a
- * member has declined (author-wait.ts), but `backlogOf` counts those.
+ * outside the leaf's rights, notices, and events that were overwritten before they reached the leaf. Those are not in the
+ * leaf's backlog, so a leaf counts as in sync with a member that lacks only such events. The same holds for the events
+ * that a member has declined (author-wait.ts), but `backlogOf` counts those.
  */
 import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../crdts/causality/dot.ts';
+import type { Path } from '../../../crdts/encoding/path.ts';
+import { NOTICES } from '../cluster/notices.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 import type { PeerClock } from './peer-clock.ts';
 
 /** Events looked up at a time. The search stops at the first one that must be sent. */
 const EVENTS_PER_LOOKUP = 64;
+
+/**
+ * Whether a member that gets this event from here acknowledges it, but does not add it to its clock. After a restore, a
+ * leaf may send a notice that the members have lost. They take only the leaf's own deletes of notices (leaf-trust.ts).
+ */
+export const isIgnoredByMembers = ({ role, identity }: Core, path: Path, actor: Actor): boolean =>
+  role === 'leaf' && path.startsWith(NOTICES) && !identity.isOwn(actor);
 
 export class ReplicationBacklog {
   readonly #core: Core;
@@ -52,7 +62,7 @@ export class ReplicationBacklog {
       rest.forEach((actor, from, to) => identity.isOwn(actor) === isOwn && held.add(actor, from, to));
       while (!held.isEmpty)
         for (const { actor, n, path } of engine.walk(held, EVENTS_PER_LOOKUP)) {
-          if (link.wants(path)) return false;
+          if (link.wants(path) && !isIgnoredByMembers(this.#core, path, actor)) return false;
           notOurs.add(actor, n);
           rest.remove(actor, n, n);
         }

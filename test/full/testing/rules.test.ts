@@ -38,6 +38,10 @@ describe.each([
   });
 });
 
+test.each([910_064, 910_072])('a notice that the members have lost does not break a link (seed %i)', (seed) => {
+  expect(() => simulateRules(seed, { isRollingBack: true })).not.toThrow();
+});
+
 describe('uploads', () => {
   test.each(UPLOAD_SCRIPT_NAMES)('%s', { timeout: 60_000 }, (name) => {
     expect(() => runRuleScript(name, 1)).not.toThrow();

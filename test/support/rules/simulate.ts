@@ -220,7 +220,7 @@ export class RuledCluster {
     return shown(path, engineOf(node).read(path).entries);
   }
 
-  /** Checks that all nodes hold the same live dots, and that no consistency guard had to repair anything. */
+  /** Checks that all nodes hold the same live dots, that no leaf has a backlog, and that no consistency guard had to act. */
   checkConverged(): void {
     const alarms = this.cluster.disasters.hasGoneBack
       ? /^(bug|refused: message)/
@@ -237,9 +237,11 @@ export class RuledCluster {
     const odd = this.cluster.nodes.find((_, at) => contents[at] !== contents[0]);
     if (odd !== undefined) failure('Diverged', `${odd.name} differs from A.`);
     for (const node of this.cluster.nodes) {
-      const { counts } = this.cluster.processes.statusOf(node);
+      const { counts, links } = this.cluster.processes.statusOf(node);
       const alarm = Object.keys(counts).find((name) => alarms.test(name));
       if (alarm !== undefined) failure('Diverged', `${node.name} counted "${alarm}".`);
+      if (node.role === 'leaf' && links.some(({ eventsToSend }) => eventsToSend > 0))
+        failure('Diverged', `${node.name} still has events to send.`);
       // A leaf's clock may have events that were lost with a disk. It cannot pass on those that it does not hold.
       if (node.role === 'leaf' && this.cluster.disasters.hasGoneBack) continue;
       if (!engineOf(this.members[0] as SimulatedNode).clock.contains(engineOf(node).clock))
