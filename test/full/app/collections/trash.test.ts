@@ -381,7 +381,8 @@ describe('work that arrives under a purged row stays for its device', () => {
     expect(listedOn(ann).sort()).toEqual(['insert late', 'insert late', 'update t1']);
     const refused = refusedActions(ann, Object.values(SCHEMA));
     await Promise.all(refused.get().map(({ id }) => refused.dismiss(id)));
-    // A collection removes the leftovers that it reads.
+    // A collection removes the leftovers that it reads, once the end of the purge has reached the device.
+    await until(() => !hasFlags(ann));
     tablesOf(ann).tasks.get('t1');
     await until(() => isPurged(member) && liveRecordsIn(member, PURGE_CLOCKS).length === 0);
   }
