@@ -5,7 +5,7 @@
  *     sent: { ann −4, cat +8 }      asked: 10 → 6, then 6 → 14      not: 10 → 14
  *
  * The records are still joined or reverted whole. All parts are judged with the sender's token, each after the earlier
- * ones, so forged events achieve no more than several batches would.
+ * ones, so forged events achieve no more than several batches would. The lost events of members are an exception (judge.ts).
  */
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';

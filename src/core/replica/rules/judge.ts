@@ -13,7 +13,7 @@
  * if they meet a corrupt record or need an index that is being built.
  */
 import { Clock, type DotSet } from '../../../../crdts/causality/clock.ts';
-import type { Actor } from '../../../../crdts/causality/dot.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { join } from '../../../../crdts/records/record.ts';
@@ -45,6 +45,9 @@ const UNREAD = 'The write rules have read too many records for this batch.';
 
 /** A member removes at most so many expired values for one batch (deadlines.ts). It refuses a batch that leaves more. */
 const REVIVALS_MAX = 10_000;
+
+/** What the rules are asked about, if the records of a batch have events of several batches. */
+type Scope = 'each part' | 'net effect';
 
 /** rules.ts creates these parts, and describes each. */
 export interface JudgeParts extends MissingEventsParts {
@@ -106,7 +109,7 @@ export class Judge {
    * Announces the records to the receive hooks, runs the rules, and charges their reads to the leaf. Joins nothing.
    * With `reason`, the batch is refused without asking the rules. Returns null if the rules cannot judge the batch yet.
    */
-  reachVerdict(all: readonly Arrival[], reason?: string): Verdict | null {
+  reachVerdict(all: readonly Arrival[], reason?: string, scope: Scope = 'each part'): Verdict | null {
     this.#parts.receiveHooks.arriving(all.map(({ record }) => record));
     const { batch, changes } = this.#previewJoin(all);
     const records = batch.map(({ record }) => record);
@@ -114,7 +117,7 @@ export class Judge {
     const changed = this.#withReissues([...changes.values()], batch);
     const readsBefore = this.#runner.chargedReadCount;
     try {
-      const refusal = this.#runChecks(changed, batch, reason);
+      const refusal = this.#runChecks(changed, batch, reason, scope);
       const revivals = refusal === null ? this.#runner.revivalsBy(changed, REVIVALS_MAX + 1) : [];
       return { all, batch, changed, refusal: refusal ?? checkRevivals(revivals), revivals };
     } catch (error) {
@@ -167,13 +170,39 @@ export class Judge {
   }
 
   /**
-   * Returns the verdict to carry out. If a refusal would undo writes of other leaves, this declines those, and judges the
-   * rest again. `reason` is as for `reachVerdict`. Returns null if the batch is postponed.
+   * Returns the verdict to carry out. A refused batch that may carry a lost correction is accepted if its net effect is
+   * allowed. If a refusal would undo writes of other leaves, this declines those, and judges the rest again.
+   * `reason` is as for `reachVerdict`. Returns null if the batch is postponed.
    */
   spareOthers(verdict: Verdict, reason?: string): Verdict | null {
+    if (reason === undefined && this.#mayCarryLostCorrection(verdict)) {
+      const net = this.reachVerdict(verdict.all, undefined, 'net effect');
+      if (net === null || net.refusal === null) return net;
+    }
     const rest = this.declines.declineOthers(verdict);
     if (rest === 'postpone') return null;
     return rest === 'stands' ? verdict : this.reachVerdict(rest, reason);
+  }
+
+  /**
+   * Whether a refused batch has several parts, and the events that it forwards are lost and may all be of members.
+   *
+   * Bob adds 7 to a counter, and his reset of it is refused. The cluster is then restored from an earlier backup. Bob's leaf
+   * has the 7 only in the member's reissue, and sends that beside his reset. Refusing the reset again would revert the
+   * whole record. Together they only add 7, and Bob gains nothing by forging that: he could add 7 himself.
+   * Nothing tells a reissue from a member's ordinary write, so such a write counts too.
+   */
+  #mayCarryLostCorrection({ changed, refusal }: Verdict): boolean {
+    if (refusal === null || !this.missingEvents.areLost) return false;
+    const { identity } = this.#core;
+    const { info, awaitsAuthors } = this.#link;
+    const isOwnOrOfMember = ({ actor }: Dot): boolean => {
+      const node = identity.nodeOf(actor);
+      // The backup lacks the actors of later runs. Such an actor passes for a member's unless the leaf awaits authors.
+      if (node === null) return !awaitsAuthors;
+      return node === info?.node || identity.nodes().get(node)?.entry.role === 'member';
+    };
+    return changed.every(({ added }) => added.every(isOwnOrOfMember)) && this.#partsOf(changed).length > 1;
   }
 
   /** Joins or reverts the batch. */
@@ -217,7 +246,12 @@ export class Judge {
   }
 
   /** Returns the first refusal: for `reason`, for forged additions, by a ledger, or by the rules. */
-  #runChecks(changes: readonly Change[], batch: readonly Arrival[], reason: string | undefined): Refusal | null {
+  #runChecks(
+    changes: readonly Change[],
+    batch: readonly Arrival[],
+    reason: string | undefined,
+    scope: Scope,
+  ): Refusal | null {
     const path = changes[0]?.path;
     if (path === undefined) return null;
     if (reason !== undefined) return { path, key: nameAt(path, 0), reason };
@@ -225,7 +259,8 @@ export class Judge {
     if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
     const overreach = checkLedgers(this.#core, this.#link.info?.node ?? '', changes);
     if (overreach !== null) return overreach;
-    return this.#evaluateParts(changes, this.#runner.chargedReadCount + READS_MAX);
+    const parts = scope === 'net effect' ? [changes] : this.#partsOf(changes);
+    return this.#evaluateParts(changes, parts, this.#runner.chargedReadCount + READS_MAX);
   }
 
   /** Returns a change that names or resets additions to a counter that the leaf cannot have seen. */
@@ -239,14 +274,19 @@ export class Judge {
     });
   }
 
+  /** Separates the leaf's own events from those that it forwards (forwarded.ts). */
+  #partsOf(changes: readonly Change[]): (readonly Change[])[] {
+    return partsOf(changes, (actor) => this.#core.identity.nodeOf(actor) === this.#link.info?.node);
+  }
+
   /**
-   * Runs the rules on each part of the batch in turn (forwarded.ts). Each part after the first reads its records again, and
+   * Runs the rules on each part of the batch in turn. Each part after the first reads its records again, and
    * the leaf is charged for that. Such a part is refused once `chargedReadCount` has reached `readsEnd`.
    */
-  #evaluateParts(changes: readonly Change[], readsEnd: number): Refusal | null {
+  #evaluateParts(changes: readonly Change[], parts: readonly (readonly Change[])[], readsEnd: number): Refusal | null {
     const { info, rewrites } = this.#link;
     let earlier: readonly Change[] = [];
-    for (const part of partsOf(changes, (actor) => this.#core.identity.nodeOf(actor) === info?.node)) {
+    for (const part of parts) {
       for (const { path, before } of earlier.length === 0 ? [] : part) {
         if (this.#runner.chargedReadCount >= readsEnd) return { path, key: nameAt(path, 0), reason: UNREAD };
         rewrites?.charge(path, before.length);

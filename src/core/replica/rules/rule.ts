@@ -94,7 +94,8 @@ export interface ProposedBatch {
   readonly restoreOf?: RestoreOf | undefined;
   /**
    * If the batch is accepted, the member removes what these changes have added, in the same commit. They must replace no
-   * value, except a row's `~edited`. All rules are then asked again, without these changes. Undefined for an HTTP client, and for a batch with events of other writers.
+   * value, except a row's `~edited`. All rules are then asked again, without these changes.
+   * Undefined for an HTTP client, and for a batch that is judged in parts.
    */
   readonly discard?: ((changes: readonly Change[]) => void) | undefined;
   /** All rules of the member. */

@@ -3,7 +3,7 @@ import { cpSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
-import { collection, defineCollection, rowRules, schemaRule } from '../../../../src/app/collections/index.ts';
+import { collection, counter, defineCollection, rowRules, schemaRule } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { startProxy } from '../../../support/proxy.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
@@ -75,4 +75,49 @@ test("Ann's rows survive a restore, although Bob's device passes them on first",
   await until(() => bob.status().leaf?.keepsLostUntilMs === undefined);
   expect([member, ann, bob].map(titlesOn)).toEqual([titles, titles, titles]);
   expect([ann, bob].map((leaf) => refusedWrites(leaf).get())).toEqual([[], []]);
+});
+
+test('accepted writes to a row survive a restore, although its delete was refused after them', async () => {
+  const products = defineCollection('products', { price: z.number(), sold: counter() });
+  const rules = [
+    schemaRule(products),
+    rowRules(products, { insert: () => true, update: () => true, delete: () => false }),
+  ];
+  const [key, dir, backup] = [generateKey(), temporaryDir(), temporaryDir()];
+  const proxy = await startProxy(0);
+  later(() => proxy.close());
+  const startMember = async (from: string): Promise<Store> => {
+    const listen = { port: 0, host: '127.0.0.1' };
+    const member = await openStore({ dir: from, key, listen, addresses: [proxy.url], validate: rules, pace: QUICK });
+    proxy.targetPort = member.port as number;
+    return member;
+  };
+
+  let member = await startMember(dir);
+  const token = issueToken(key, { user: 'bob', write: [''] });
+  const bob = await openStore({ storage: 'memory', role: 'leaf', join: [proxy.url], token, pace: QUICK });
+  const rows = collection(bob, products);
+  rows.insert({ id: 'tea', price: 3 });
+  await bob.synced();
+  await member.close();
+  cpSync(dir, backup, { recursive: true });
+
+  member = await startMember(dir);
+  rows.update('tea', { price: 4, sold: { add: 7 } });
+  await bob.synced();
+  rows.delete('tea');
+  await bob.synced();
+  const refused = refusedWrites(bob).get();
+  expect(refused).not.toEqual([]);
+  await member.close();
+  await until(() => bob.status().sync === 'cut off');
+
+  member = await startMember(backup);
+  await bob.synced();
+  expect(member.map('products/tea').toObject()).toMatchObject({ price: 4, sold: 7 });
+  // A collection holds values back for a while if their causes are missing, and the other lost events never arrive.
+  await until(() => collection(member, products).get('tea')?.sold === 7);
+  const tea = { id: 'tea', price: 4, sold: 7 };
+  expect([member, bob].map((store) => collection(store, products).get('tea'))).toEqual([tea, tea]);
+  expect(refusedWrites(bob).get()).toEqual(refused);
 });

@@ -361,3 +361,41 @@ describe.each([1, 3])('random writes, and any order of reconnecting to a cluster
     team.expectEverywhere(contentsOf(team.member), present);
   });
 });
+
+describe.each<[string, (data: WireNode['data']) => unknown]>([
+  ['a reset', (data) => data.counter('ann/a#').reset()],
+  ['a subtraction', (data) => data.counter('ann/a#').add(-9)],
+])("Bob's addition survives, although the members have lost their correction of %s after it", (_, refused) => {
+  const cases = [0, 10].flatMap((before) =>
+    ['bob ann cat', 'ann bob cat', 'cat bob ann'].flatMap((order) =>
+      [50, 10_000].map((ms) => [before, order, ms] as const),
+    ),
+  );
+  test.each(cases)('from %i, in the order %s, after %i ms', (before, order, ms) => {
+    const team = new Team();
+    if (before > 0) team.act('ann', (data) => data.counter('ann/a#').add(before));
+    team.backUp();
+    team.act('bob', (data) => data.counter('ann/a#').add(7));
+    team.act('bob', refused, ms);
+    team.expectEverywhere({ 'ann/a#': before + 7 });
+    team.restore();
+    for (const user of order.split(' ') as User[]) team.connect(user);
+    team.world.run(SETTLE_MS);
+    team.expectEverywhere({ 'ann/a#': before + 7 });
+  });
+});
+
+test.each([
+  [100, { 'ann/a#': 91 }],
+  // The refusal reverts the member's addition too (KNOWN-FAULTS.md).
+  [5, {}],
+])("a member's lost addition of %i and a forbidden subtraction are judged by their sum", (amount, contents) => {
+  const team = new Team();
+  team.backUp();
+  team.member.data.counter('ann/a#').add(amount);
+  team.world.run(10_000);
+  team.restore();
+  team.act('bob', (data) => data.counter('ann/a#').add(-9));
+  for (const user of ['bob', 'ann', 'cat'] as const) team.connect(user);
+  team.expectEverywhere(contents);
+});
