@@ -7,6 +7,8 @@ import { type Sent, type WireNode, World } from '../../../support/wire.ts';
 
 /** Longer than a member waits before it founds a cluster. */
 const LONG_MS = 6_000;
+/** That wait begins with the first dial, which `Site.run` makes at a random time. It is 8 s late once in 50 million runs. */
+const TURN_MS = 12_000;
 
 /** Nodes that dial their join addresses and all known members, as the mesh does. A node's address is its one-letter name. */
 class Site {
@@ -45,7 +47,7 @@ class Site {
   startInTurn(plan: string): void {
     for (const word of plan.split(' ')) {
       this.start(word[0]!, word.slice(2));
-      this.run(LONG_MS);
+      this.run(TURN_MS);
     }
   }
 
