@@ -1,4 +1,5 @@
 /** One space on one device in `testApp`: the user's work in it, and the app's state while it is open. */
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { keyRange, parsePath } from '../../../crdts/encoding/path.ts';
@@ -60,6 +61,9 @@ export const STATUS_LAG_MS = 1_000;
 export const collectionsOf = (store: Store | Space, { collections }: Version): Collections<Definitions> =>
   Object.fromEntries(Object.entries(collections).map(([name, definition]) => [name, collection(store, definition)]));
 
+const isWithin = ({ writes }: Batch, clock: Clock): boolean =>
+  writes.every(({ entry }) => clock.has(entry.actor, entry.n));
+
 export class Copy {
   readonly space: TestedSpace;
   readonly work: Work;
@@ -117,7 +121,11 @@ export class Copy {
       const { tab } = batch;
       const disk = this.#parts.disk();
       const commit = disk instanceof Disk ? disk.nextCommit : 0;
-      const isDurable = (): boolean => disk instanceof Disk && disk.isDurable(commit);
+      const isDurable = (): boolean => {
+        if (!(disk instanceof Disk)) return false;
+        // The write may have closed the previous commit, and is then part of it (src/runtime/node/group-commit.ts).
+        return disk.isDurable(commit) || (disk.isDurable(commit - 1) && isWithin(batch, disk.read().clock));
+      };
       note(`${batch.name}: ${describe(batch)}`, 'batches written');
       noteMoves(batch, this.batches, version, StoredRows.of(data));
       this.#commits.set(batch, {
@@ -182,7 +190,7 @@ export class Copy {
     const waiting = [...this.#commits].filter(([batch, { isDurable }]) => batch.isApplied && !isDurable());
     const clock = waiting.length === 0 ? undefined : this.#parts.disk()?.read().clock;
     for (const [batch, progress] of waiting) {
-      if (!batch.writes.every(({ entry }) => clock?.has(entry.actor, entry.n))) continue;
+      if (clock === undefined || !isWithin(batch, clock)) continue;
       progress.isDurable = () => true;
       this.forwarded.settled(batch);
     }

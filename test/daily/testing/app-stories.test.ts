@@ -76,3 +76,8 @@ test('a reset that has seen the first reissue of a counter cancels the second', 
   const story = { seed: 795_113_002, runs: 1, replay: [2, 5, 6, 16, 18, 19, 20, 22, 25, 40] };
   expect((await testBoard({ members: 3 }, story)).counts['batches refused']).toBe(3);
 });
+
+test('a batch that has closed its own commit counts as durable with that commit', async () => {
+  const story = { seed: 300_458_002, runs: 1, replay: [9, 22, 36, 38] };
+  expect((await testBoard({ trash: 'none' }, story)).counts).toMatchObject({ crashes: 1 });
+});
