@@ -53,8 +53,8 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     patches: [
       [
         'core/replica/rules/judge',
-        'this.#runChecks(changed, batch, reason)',
-        '(this.#runChecks(changed, batch, reason), null)',
+        'this.#runChecks(changed, batch, reason, scope)',
+        '(this.#runChecks(changed, batch, reason, scope), null)',
       ],
     ],
   },
