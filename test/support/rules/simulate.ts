@@ -338,12 +338,10 @@ export function simulateRules(
     }
     cluster.run(100);
   }
-  // After a restore, members wait for the lost events before each refusal (docs/reference/KNOWN-FAULTS.md).
-  const settleMs = isRollingBack ? 120_000 : 45_000;
   for (let turn = 0; turn < 2; turn++) {
     ruled.connectMembers();
     for (const leaf of leaves) attach(leaf);
-    cluster.run(turn === 0 ? 1_000 : settleMs);
+    cluster.run(turn === 0 ? 1_000 : 45_000);
   }
 
   ruled.checkConverged();

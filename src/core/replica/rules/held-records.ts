@@ -355,7 +355,7 @@ export class HeldRecords {
     };
     if (missing.isEmpty || !this.#held.some(isCorrection)) return () => false;
     const step = this.#judge.missingEvents.advance([], this.#link.peer.ahead);
-    if (step === 'proceed') return () => false;
+    if (step !== 'postpone') return () => false;
     return (batch) => bordersOn(missing, batch);
   }
 

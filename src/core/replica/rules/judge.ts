@@ -76,6 +76,8 @@ export class Judge {
   readonly #corrections: Corrections;
   /** Captures records before a join, so that corrections can follow what the join removes. */
   readonly #preJoinStates: PreJoinStates;
+  /** Whether the wait for missing events had timed out when the last verdict was scheduled. */
+  #hasWaitTimedOut = false;
 
   constructor(parts: JudgeParts, preJoinStates: PreJoinStates) {
     this.#parts = parts;
@@ -166,7 +168,8 @@ export class Judge {
     const lacksRoomForNotice = refusal !== null && !this.#parts.notices.hasRoom(this.#link);
     // The wait advances even if the lack of room postpones the batch anyway.
     const step = mayWait ? this.missingEvents.advance(changed, lacking) : 'proceed';
-    return lacksRoomForNotice ? 'postpone' : step;
+    this.#hasWaitTimedOut = step === 'timed out';
+    return lacksRoomForNotice || step === 'postpone' ? 'postpone' : 'proceed';
   }
 
   /**
@@ -230,6 +233,7 @@ export class Judge {
       for (const { kind, actor, n } of record.entries)
         if (kind === 'live' && !engine.clock.has(actor, n)) replaced.add(actor, n);
     if (!replaced.isEmpty) engine.complete(replaced);
+    if (this.#hasWaitTimedOut) this.missingEvents.ignoreEventsOfBatch();
     receiveHooks.taken(
       this.#link,
       batch.map(({ record }) => record),

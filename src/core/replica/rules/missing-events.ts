@@ -18,7 +18,7 @@ import type { Change } from './rule.ts';
 
 /**
  * Events that all members have lost may come again from their leaf, but nothing tells whether that device still exists.
- * So the events are given up when none of them has arrived for this long.
+ * So the events are given up when none of them has arrived for this long. See `ignoreEventsOfBatch` for an exception.
  */
 const MISSING_EVENTS_WAIT_MS = 5_000;
 
@@ -54,7 +54,7 @@ export class MissingEvents {
   readonly #parts: MissingEventsParts;
   /** The latest wait. It is kept after its events have arrived, to recognise the batches that have waited already. */
   #wait: Wait | null = null;
-  /** How many awaited events were missing at the last attempt, and since when. The timeout runs from `sinceMs`. */
+  /** How many awaited events were missing at the last count, and when the timeout last started. */
   #progress = { missingCount: 0, sinceMs: 0 };
   /** The members that may have a missing event, as of the last attempt. */
   #awaitedMembers: string[] = [];
@@ -66,8 +66,9 @@ export class MissingEvents {
   /**
    * Begins or continues the wait for a batch that makes `changes`. May send questions to other members.
    * `lacking` is what the leaf had seen and this member lacked. An upload leaves out the leaf's unsent events.
+   * With 'timed out', the batch goes on without the events.
    */
-  advance(changes: readonly Change[], lacking: Clock): NextStep {
+  advance(changes: readonly Change[], lacking: Clock): NextStep | 'timed out' {
     const { core, inquiries, link } = this.#parts;
     const { monoMs } = this.#parts.now();
     const leafEvents = link.rights?.ownOf(link.peer.ahead) ?? NOTHING;
@@ -97,7 +98,19 @@ export class MissingEvents {
 
     this.#awaitedMembers = inquiries.possibleHolders(missing, wait.inquiry);
     wait.state = this.#awaitedMembers.length === 0 ? 'answered' : 'asking';
-    return wait.state === 'answered' && hasTimedOut ? 'proceed' : 'postpone';
+    return wait.state === 'answered' && hasTimedOut ? 'timed out' : 'postpone';
+  }
+
+  /**
+   * Call after carrying out a verdict for which `advance` has just returned 'timed out'. Keeps the awaited events that came
+   * with that batch from restarting the timeout.
+   *
+   * After a restore, Bob's leaf resends 30 lost corrections, each in its own batch. The arrival of the first is no
+   * sign that another device is sending. If it counted, each of the other 29 would wait for a timeout of its own.
+   */
+  ignoreEventsOfBatch(): void {
+    if (this.#wait === null) return;
+    this.#progress.missingCount = this.#wait.awaited.minus(this.#parts.core.engine.clock).dotCount;
   }
 
   /** Whether all members were found to lack awaited events, and those are still missing. */

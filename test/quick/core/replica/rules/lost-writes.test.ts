@@ -399,3 +399,25 @@ test.each([
   for (const user of ['bob', 'ann', 'cat'] as const) team.connect(user);
   team.expectEverywhere(contents);
 });
+
+describe.each([1, 3])('a cluster of %i has lost 40 corrections', (memberCount) => {
+  const keys = Array.from({ length: 40 }, (_, at) => `ann/${at}`);
+
+  test.each<[string, (data: WireNode['data'], key: string) => unknown]>([
+    ['subtractions', (data, key) => data.counter(`${key}#`).add(-9)],
+    ['deletes', (data, key) => data.register(key).delete()],
+  ])('a leaf that resends them with its refused %s waits once, not once for each', (_, refused) => {
+    const team = new Team(memberCount);
+    team.act('ann', (data) => keys.map((key) => data.register(key).set('old')));
+    team.backUp();
+    team.act('bob', (data) => keys.map((key) => data.counter(`${key}#`).add(7)));
+    team.act('bob', (data) => keys.map((key) => refused(data, key)));
+    team.restore();
+    team.connect('bob', 20_000);
+    expect(team.syncOf('bob')).toBe('in sync');
+    for (const { data } of [...team.members, team.leaves.bob])
+      expect(keys.map((key) => [data.register(key).get(), data.counter(`${key}#`).get()])).toEqual(
+        keys.map(() => ['old', 7]),
+      );
+  });
+});
