@@ -258,6 +258,14 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     patches: [['app/collections/parts', 'definition.references.some(isCascading)', 'false']],
   },
   {
+    law: 'Law11',
+    fault: 'a leaf does not hand back a saved row, although it sees an earlier delete of the parent',
+    options: { relations: 'all', hasRules: false },
+    seed: 1_410_800_002,
+    replay: [7, 21, 32, 33],
+    patches: [['app/collections/orphans/orphan-rows', 'this.#wasDeletedBefore(reference, parent, entry)', 'false']],
+  },
+  {
     law: 'Law12',
     fault: 'a member accepts a unique value that is taken',
     options: DUPLICATES,

@@ -81,3 +81,13 @@ test('a batch that has closed its own commit counts as durable with that commit'
   const story = { seed: 300_458_002, runs: 1, replay: [9, 22, 36, 38] };
   expect((await testBoard({ trash: 'none' }, story)).counts).toMatchObject({ crashes: 1 });
 });
+
+test("a saved row need not be handed back if its device never gets the tombstone of the parent's delete", async () => {
+  const story = { seed: 1_410_800_002, runs: 1, replay: [7, 21, 32, 33, 34] };
+  expect((await testBoard({ relations: 'all', hasRules: false }, story)).counts['batches accepted']).toBe(12);
+});
+
+test('a saved row goes with a later delete of its parent, although an earlier one arrives afterwards', async () => {
+  const story = { seed: 1_410_800_002, runs: 1, replay: [6, 7, 21, 23, 24, 33, 34, 36] };
+  expect((await testBoard({ relations: 'all', hasRules: false }, story)).counts['batches accepted']).toBe(20);
+});
