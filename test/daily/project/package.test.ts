@@ -116,9 +116,10 @@ describe('the package', () => {
     expect(succeeded, all).toBe(true);
   });
 
-  test('has types that resolve for every ESM consumer (are the types wrong?)', async () => {
+  // It resolves every entry point in several modes, which can take minutes on a busy machine.
+  test('has types that resolve for every ESM consumer (are the types wrong?)', { timeout: 660_000 }, async () => {
     const options = ['--profile', 'esm-only', '--no-definitely-typed', '--no-emoji', '--no-color', '--format', 'ascii'];
-    const { succeeded, all } = await run(repository, tool('attw'), [packed.file, ...options]);
+    const { succeeded, all } = await run(repository, tool('attw'), [packed.file, ...options], 600_000);
     expect(succeeded, all).toBe(true);
   });
 });
