@@ -13,7 +13,7 @@ import {
   unique,
 } from '../../../../src/app/collections/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
-import { undoHistory } from '../../../../src/app/live/index.ts';
+import { liveStatus, undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
 import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
@@ -105,6 +105,8 @@ async function setUp(validate: OpenOptions['validate'], away: 'ann' | 'bob', pla
   await collection(bob, tasks).insert({ id: 'a', author: 'bob' });
   await bob.synced();
   await until(() => collection(ann, tasks).get('a') !== undefined);
+  // A view that is still loading can show half of a batch.
+  await until(() => [ann, bob].every((store) => !liveStatus(store).get().isLoading));
   const hub = space ? ((await member.space(space)) as unknown as Store) : member;
   return { hub, ann, bob, proxy, openAnn };
 }
