@@ -49,28 +49,20 @@ export const isRestoredWithRow = ({ batch, key }: Write): boolean =>
 
 /**
  * Whether a reference may have been saved while its parent was there, so that the row is no lost work. That takes a parent whose
- * deletes are all later than the reference, on the device's member and by their timestamps.
- *
- * An older delete that has arrived later passes too, unless the device had its tombstone when the parent vanished
- * (`knownDeletes`). Members drop a tombstone without waiting for leaves, so a device may learn only that the parent is gone.
+ * deletes are all later than the reference, by their timestamps and on the device's member. An older delete does not
+ * count if it has arrived after such a one, because the row had already gone with its parent.
  */
-export function mayBeSavedBeforeDelete(
-  ledger: Ledger,
-  write: Write,
-  parentKey: string,
-  { isOneMember, knownDeletes }: { readonly isOneMember: boolean; readonly knownDeletes: ReadonlySet<Write> },
-): boolean {
+export function mayBeSavedBeforeDelete(ledger: Ledger, write: Write, parentKey: string, isOneMember: boolean): boolean {
   const ids = idsOf(ledger, parentKey).filter(({ batch }) => batch.isStored);
   const deletes = ids.filter((id) => id.after === NOTHING && id.batch.isAccepted);
   const inForce = deletes.filter((id) => !ids.some((other) => other.after !== NOTHING && other.seen.has(id)));
-  const isLater = (id: Write): boolean => {
-    const hasArrivedLater = (id.batch.verdictNumber ?? 0) > (write.batch.verdictNumber ?? Infinity);
-    const isOlder = isEntered(write.entry) && id.entry.time < write.entry.time;
-    if (isOlder) return hasArrivedLater && !knownDeletes.has(id);
-    // With several members, the order of the verdicts does not say what the device's member had.
-    return hasArrivedLater || !isOneMember;
-  };
-  return write.batch.isStored && ids.length > 0 && inForce.every(isLater);
+  // With several members, the order of the verdicts does not say what the device's member had.
+  const mayFollow = (second: Write, first: Write): boolean =>
+    !isOneMember || (second.batch.verdictNumber ?? 0) > (first.batch.verdictNumber ?? Infinity);
+  const isOlder = ({ entry }: Write): boolean => isEntered(write.entry) && entry.time < write.entry.time;
+  const later = inForce.filter((id) => !isOlder(id) && mayFollow(id, write));
+  const isHarmless = (id: Write): boolean => later.some((other) => other === id || mayFollow(id, other));
+  return write.batch.isStored && ids.length > 0 && inForce.every(isHarmless);
 }
 
 const idsOf = ({ batches }: Ledger, key: string): Write[] =>

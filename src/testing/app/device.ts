@@ -251,10 +251,7 @@ export class Device {
     const opened = copy.open(space, version, this.#parts.app.hasUndo);
     const { process } = this;
     opened.relations = new RelationCheck(`The device of ${this.#where}${copy.space.where}`, space, version);
-    opened.relations.follow(
-      () => copy.tabs.get(process) === opened,
-      () => copy.work.noteDeletes(copy.space.ledger, space),
-    );
+    opened.relations.follow(() => copy.tabs.get(process) === opened);
     const expectSaved: AppDevice['expectSaved'] = (what, isKept, fileKey) => copy.work.expect(what, isKept, fileKey);
     const context = { user: this.user, store, space, collections, random: this.process.random, expectSaved };
     try {

@@ -4,7 +4,7 @@
  */
 import { documentOf, isMarker } from '../../../crdts/documents/chunk-path.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
-import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
+import { typeOf } from '../../../crdts/encoding/path.ts';
 import { dotOfKey } from '../../../crdts/records/records.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';
 import { isAllowancePath, isTransferPath } from '../../../crdts/stocks/stock-path.ts';
@@ -14,7 +14,6 @@ import type { Value } from '../../../crdts/encoding/value.ts';
 import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
 import { isOrphanReason } from '../../app/collections/relations/relations.ts';
-import { sourceOf } from '../../app/live/source.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
 import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
 import { WITHHELD } from '../../core/replica/outcomes/withholding.ts';
@@ -52,10 +51,6 @@ export class Work {
   /** Everything that the lists have ever shown, with the dot that its id names. The app may dismiss items. */
   readonly #items = new Map<Item, Dot>();
   readonly #withheldKeys = new Set<string>();
-  /** The paths of the ids of the rows that were stored at the last `noteDeletes`. */
-  readonly #presentRows = new Set<Path>();
-  /** The deletes whose tombstones the app on this device had when their row vanished. A second delete changes nothing. */
-  readonly #knownDeletes = new Set<Write>();
   #expectations: Expectation[] = [];
 
   constructor(user: string, verdicts: Verdicts) {
@@ -100,18 +95,6 @@ export class Work {
     for (const item of withheldWrites(store).get()) {
       this.#items.set(item, dotOfKey(keyOfId(item.id).slice(WITHHELD.length)));
       this.#withheldKeys.add(item.key);
-    }
-  }
-
-  /** Call after each step of the live values, because a leaf soon drops its tombstones. */
-  noteDeletes(ledger: Ledger, store: Store | Space): void {
-    const source = sourceOf(store);
-    for (const [path, [write]] of ledger.byPath) {
-      if (write === undefined || !isRowId(write)) continue;
-      const entries = source.entries(path);
-      if (entries.some(({ kind }) => kind === 'live')) this.#presentRows.add(path);
-      else if (this.#presentRows.delete(path))
-        for (const removal of entries.flatMap((entry) => ledger.writeOf(entry) ?? [])) this.#knownDeletes.add(removal);
     }
   }
 
@@ -161,12 +144,12 @@ export class Work {
   /** Law 11. Call in the end, with the orphans that the device hides. */
   checkOrphans(ledger: Ledger, store: Store | Space, orphans: readonly Orphan[]): void {
     const isStored = (key: string): boolean => store.map(key).field(ID).register().get() !== undefined;
-    const known = { isOneMember: this.#verdicts.isOneMember, knownDeletes: this.#knownDeletes };
     for (const { key, entry, parentKey } of orphans) {
       // A row under a stored orphan returns with it, or is handed back once that is removed.
       const write = isStored(parentKey) ? undefined : ledger.writeOf(entry);
       if (write === undefined || !this.#batches.includes(write.batch) || this.#wasListed(key)) continue;
-      if (isRestoredWithRow(write) || mayBeSavedBeforeDelete(ledger, write, parentKey, known)) continue;
+      if (isRestoredWithRow(write) || mayBeSavedBeforeDelete(ledger, write, parentKey, this.#verdicts.isOneMember))
+        continue;
       throw violation(11, `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`);
     }
     for (const { id, key, reason } of refusedWrites(store).get()) {

@@ -82,9 +82,11 @@ test('a batch that has closed its own commit counts as durable with that commit'
   expect((await testBoard({ trash: 'none' }, story)).counts).toMatchObject({ crashes: 1 });
 });
 
-test("a saved row need not be handed back if its device never gets the tombstone of the parent's delete", async () => {
+test("law 11 reports the known fault of a saved row whose device never gets the tombstone of the parent's delete", async () => {
   const story = { seed: 1_410_800_002, runs: 1, replay: [7, 21, 32, 33, 34] };
-  expect((await testBoard({ relations: 'all', hasRules: false }, story)).counts['batches accepted']).toBe(12);
+  await expect(testBoard({ relations: 'all', hasRules: false }, story)).rejects.toMatchObject({
+    facts: { violation: 'Law11' },
+  });
 });
 
 test('a saved row goes with a later delete of its parent, although an earlier one arrives afterwards', async () => {
