@@ -50,7 +50,7 @@ export const isRestoredWithRow = ({ batch, key }: Write): boolean =>
 /**
  * Whether a reference may have been saved while its parent was there, so that the row is no lost work. That takes a parent whose
  * deletes are all later than the reference, by their timestamps and on the device's member. An older delete does not
- * count if it has arrived after such a one, because the row had already gone with its parent.
+ * count if it may have arrived after such a one, because the row had already gone with its parent.
  */
 export function mayBeSavedBeforeDelete(ledger: Ledger, write: Write, parentKey: string, isOneMember: boolean): boolean {
   const ids = idsOf(ledger, parentKey).filter(({ batch }) => batch.isStored);
