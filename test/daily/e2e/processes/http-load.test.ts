@@ -230,13 +230,18 @@ test.runIf(isThorough)(
     if (count < wanted) report(`${count} idle connections instead of ${wanted}: no more files may be open here`);
     const before = await memory();
     const sockets = new Set<Socket>();
+    const lifetimesMs: number[] = [];
     const openOne = (first: string): Promise<void> =>
       new Promise((resolve, reject) => {
+        const startMs = performance.now();
         const socket = connect({ host: url.hostname, port: Number(url.port) });
         socket.once('connect', resolve);
         socket.once('error', reject);
         socket.on('error', () => {});
-        socket.once('close', () => sockets.delete(socket));
+        socket.once('close', () => {
+          sockets.delete(socket);
+          lifetimesMs.push(performance.now() - startMs);
+        });
         socket.on('data', () => {});
         if (first !== '') socket.write(first);
         sockets.add(socket);
@@ -269,7 +274,8 @@ test.runIf(isThorough)(
       `${most} idle and slow connections: ${peakMb.toFixed(0)} MiB, the slowest of ${answersMs.length} answers in ` +
         `${slowestMs.toFixed(0)} ms, all ended after ${(endedMs / 1_000).toFixed(1)} s`,
     );
-    expect(most).toBeGreaterThanOrEqual(count);
+    // The node waits 10 s for headers. On a busy machine, the first connections end before the last ones are open.
+    expect(lifetimesMs.filter((ms) => ms >= 10_000).length).toBeGreaterThanOrEqual(count);
     expect(peakMb).toBeLessThan(300);
   },
   120_000,
