@@ -226,7 +226,8 @@ test.runIf(isThorough)(
   async () => {
     const wanted = 10_000;
     const spare = 500;
-    const count = Math.min(wanted, (filesMax() ?? 4_096) - spare);
+    // The node keeps 5 % of its files for the store.
+    const count = Math.min(wanted, Math.floor(0.95 * (filesMax() ?? 4_096)) - spare);
     if (count < wanted) report(`${count} idle connections instead of ${wanted}: no more files may be open here`);
     const before = await memory();
     const sockets = new Set<Socket>();
