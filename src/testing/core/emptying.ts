@@ -4,10 +4,8 @@
  * delete only the dots that existed when it began, and all of those must be gone when it reports completion.
  */
 import type { RemovalId } from '../../core/protocol/terms.ts';
-import { deletedNames } from '../../../crdts/records/deleted-names.ts';
 import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
-import { ofKind } from '../../../crdts/records/record.ts';
-import { type DotId, dotId, type SimulatedEvent } from './event.ts';
+import type { DotId, SimulatedEvent } from './event.ts';
 import type { Oracle } from './oracle.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { failure } from '../kit/failure.ts';
@@ -41,28 +39,10 @@ export class Emptyings {
 
   /** Whether an event that no operation requested belongs to a removal. */
   isPart(event: SimulatedEvent): boolean {
-    const { path, replaces } = this.#firstTombstoneOf(event) ?? event;
+    const { path, replaces } = this.#oracle.firstTombstoneOf(event) ?? event;
     return this.#all.some(
       ({ prefix, dots }) => path.startsWith(prefix) && replaces.length > 0 && replaces.every((id) => dots.has(id)),
     );
-  }
-
-  /**
-   * A leaf that deletes concurrent values writes one tombstone for each (crdts/records/deleted-names.ts). The first replaces all
-   * the values, and the others only name theirs. Returns the first if `event` is one of the others.
-   */
-  #firstTombstoneOf(event: SimulatedEvent): SimulatedEvent | undefined {
-    const { actor, n, path, entry } = event;
-    if (entry.kind !== 'ghost' || event.replaces.length > 0) return undefined;
-    for (let distance = 1; distance < n; distance++) {
-      const earlier = this.#oracle.eventOf(dotId(actor, n - distance));
-      if (earlier.path !== path) return undefined;
-      if (earlier.replaces.length === 0) continue;
-      const replaced = earlier.replaces.map((id) => this.#oracle.eventOf(id).entry);
-      const names = deletedNames(path, ofKind(replaced, 'live'));
-      return names[distance] === entry.expires ? earlier : undefined;
-    }
-    return undefined;
   }
 
   /** ⚑ removal-seen: when a removal completes, none of the dots that it saw remain. */

@@ -12,9 +12,10 @@
 import { dotCountOf, type Clock } from '../../../crdts/causality/clock.ts';
 import { type Actor, type Dot, formatActor } from '../../../crdts/causality/dot.ts';
 import { numberOfKey } from '../../../crdts/engine/engine.ts';
+import { deletedNames } from '../../../crdts/records/deleted-names.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';
 import { type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
-import { type Entry, expiryOf, type StoredRecord } from '../../../crdts/records/record.ts';
+import { type Entry, expiryOf, ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
 import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { NODES } from '../../core/cluster/node-record.ts';
@@ -60,6 +61,24 @@ export class Oracle {
   /** Fails the run if no such event has happened. */
   eventOf(id: DotId): SimulatedEvent {
     return this.#events.get(id) ?? failure('DotFromNowhere', `${this.nameOf(id)} never happened.`);
+  }
+
+  /**
+   * A leaf that deletes concurrent values writes one tombstone for each (crdts/records/deleted-names.ts). The first replaces all
+   * the values, and the others only name theirs. Returns the first if `event` is one of the others.
+   */
+  firstTombstoneOf(event: SimulatedEvent): SimulatedEvent | undefined {
+    const { actor, n, path, entry } = event;
+    if (entry.kind !== 'ghost' || event.replaces.length > 0) return undefined;
+    for (let distance = 1; distance < n; distance++) {
+      const earlier = this.eventOf(dotId(actor, n - distance));
+      if (earlier.path !== path) return undefined;
+      if (earlier.replaces.length === 0) continue;
+      const replaced = earlier.replaces.map((id) => this.eventOf(id).entry);
+      const names = deletedNames(path, ofKind(replaced, 'live'));
+      return names[distance] === entry.expires ? earlier : undefined;
+    }
+    return undefined;
   }
 
   name(actor: Actor): string {

@@ -15,7 +15,7 @@ import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
 import { DEBT, FINAL, WITHHELD, WITHHELD_END } from '../../core/replica/outcomes/withholding.ts';
 import { failure } from '../kit/failure.ts';
 import { isPathHeld } from './operations.ts';
-import type { DotId, ProcessRun, SimulatedEvent } from './event.ts';
+import { type DotId, dotId, type ProcessRun, type SimulatedEvent } from './event.ts';
 import type { Oracle } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -112,6 +112,11 @@ export class Rights {
       if (isDelivered || !(listed.has(id) || replacedByWithheld.has(id))) continue;
       withoutEffect.add(event.actor, event.n);
       for (const each of replaces) replacedByWithheld.add(each);
+      // A delete with several tombstones is listed once, by its last.
+      if (this.#oracle.firstTombstoneOf(event) === undefined) continue;
+      const previous = dotId(event.actor, event.n - 1);
+      replaced.add(previous);
+      replacedByWithheld.add(previous);
     }
     return withoutEffect;
   }
