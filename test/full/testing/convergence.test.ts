@@ -120,15 +120,25 @@ describe('a shop that gets deliveries of 5', () => {
     expect(idleActions).toEqual([]);
   });
 
-  test.each(Object.keys(PROFILES).filter((name) => !name.startsWith('aged')) as ProfileName[])(
+  const sales = {
+    setup: (store) => store.stock('teapots').add(9),
+    actions: {
+      sell: (store) => store.withStock(() => [store.counter('sold').add(1), store.stock('teapots').take()]),
+    },
+    read: (store) => ({ left: store.stock('teapots').get(), sold: store.counter('sold').get() }),
+  };
+
+  // A disk can destroy the only copy of one record of a sale, so the two amounts may differ.
+  test('runs a sale with withStock in the profile rot, and all replicas agree', () => {
+    const { idleActions } = testConvergence({ ...sales, profile: 'rot', seed: SEED, runs: runs(2) });
+    if (isDefaultSeed) expect(idleActions).toEqual([]);
+  });
+
+  test.each(Object.keys(PROFILES).filter((name) => !name.startsWith('aged') && name !== 'rot') as ProfileName[])(
     'runs a sale with withStock in the profile %s, and no order lacks its take',
     (profile) => {
       const { idleActions } = testConvergence({
-        setup: (store) => store.stock('teapots').add(9),
-        actions: {
-          sell: (store) => store.withStock(() => [store.counter('sold').add(1), store.stock('teapots').take()]),
-        },
-        read: (store) => ({ left: store.stock('teapots').get(), sold: store.counter('sold').get() }),
+        ...sales,
         // A disk that is rolled back or cloned can overdraw.
         invariant: ({ left, sold }) =>
           left + sold === 9 || (left === 0 && sold > 9 && 'restore' in PROFILES[profile].does),
