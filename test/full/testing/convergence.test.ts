@@ -120,7 +120,7 @@ describe('a shop that gets deliveries of 5', () => {
     expect(idleActions).toEqual([]);
   });
 
-  const sales = {
+  const sales: ConvergenceOptions<{ left: number; sold: number }> = {
     setup: (store) => store.stock('teapots').add(9),
     actions: {
       sell: (store) => store.withStock(() => [store.counter('sold').add(1), store.stock('teapots').take()]),
