@@ -4,22 +4,12 @@
  *
  * Limits: under WebDriver it persists nothing after it exits, and a tab cannot be crashed, only closed.
  */
-import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BrowserProcess, type Tab } from './browser.ts';
-import { listen } from './sync-server.ts';
+import { freePort } from './ports.ts';
 import { findTool, hasTool } from './tools.ts';
 
 export const findWebKit = (): string | undefined => (hasTool('Xvfb') ? findTool('WebKitWebDriver') : undefined);
-
-/** The driver does not report its port, so the test has to choose one. */
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await listen(server);
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 export class WebKit extends BrowserProcess {
   readonly #screen = new BrowserProcess('Xvfb');
@@ -32,6 +22,7 @@ export class WebKit extends BrowserProcess {
 
   async start(): Promise<void> {
     const display = await this.#screen.launch(['-displayfd', '2', '-nolisten', 'tcp'], /^(\d+)\n/m);
+    // The driver does not report its port, so the test has to choose one.
     const port = await freePort();
     const env = { ...process.env, DISPLAY: `:${display}`, HOME: this.folder, XDG_RUNTIME_DIR: this.folder };
     const child = this.run([`--port=${port}`], env);

@@ -14,6 +14,7 @@ import { SUBPROTOCOL } from '../../../../src/platform/transport/contract.ts';
 import { type DevNodeOptions, hearsay, offline } from '../../../../src/app/vite/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { ask } from '../../../support/http-fake.ts';
+import { reservePort } from '../../../support/ports.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -116,6 +117,7 @@ test('the console keeps its port across restarts, unless another program has tak
   };
   const server = await start();
   const [port] = ports as [number];
+  await reservePort(port);
   await server.restart();
   await until(() => ports.length === 2);
   await server.close();
