@@ -7,8 +7,9 @@
  *
  * The law: a saved row disappears only if somebody has deleted it, or a parent that it still belongs to, and has not taken that
  * back. A row also belongs to the parent into which the deleting user has moved it, even if that move is refused. A delete falls
- * with its author's refused move out of that parent, and an undo of a delete that stands is never refused. A purge is final,
- * so a move that reaches the member after it finds its row erased, and is refused or handed back.
+ * with its author's refused move out of that parent, unless the author has since erased the moved row. An undo of a delete that
+ * stands is never refused. A purge is final, so a move that reaches the member after it finds its row erased, and is refused or
+ * handed back.
  */
 export type User = 0 | 1;
 
@@ -120,10 +121,11 @@ export interface Outcome {
   readonly shown: ReadonlySet<string>;
   /** The rows that each device lists as not saved. */
   readonly listed: readonly [ReadonlySet<string>, ReadonlySet<string>];
+  readonly hasTrash: boolean;
 }
 
 /** Returns how the outcome breaks the law. */
-export function violationsOf({ steps, refused, shown, listed }: Outcome): string[] {
+export function violationsOf({ steps, refused, shown, listed, hasTrash }: Outcome): string[] {
   const accepted = steps.filter((step) => !refused.has(step));
   const isTakenBack = (step: Step): boolean =>
     accepted.some(
@@ -161,7 +163,8 @@ export function violationsOf({ steps, refused, shown, listed }: Outcome): string
     const { user, op, row, reverts } = step;
     const earlier = steps.slice(0, steps.indexOf(step)).filter((each) => each.user === user);
     const move = earlier.findLast(isMove);
-    const isEmptied = move && refused.has(move) && move.view.rows.get('task')![0] === row;
+    const isTaskErased = !hasTrash && !isShownIn(step.view, 'task');
+    const isEmptied = !isTaskErased && move && refused.has(move) && move.view.rows.get('task')![0] === row;
     if (op === 'delete' && isEmptied && !refused.has(step)) found.push(`the delete of ${row} stands without the move`);
     if (refused.has(step) && !listed[user].has(row)) found.push(`the refused ${op} of ${row} is not listed`);
     if (reverts?.op === 'delete' && refused.has(step) && !refused.has(reverts) && !mayBeGone(row, reverts))

@@ -3,6 +3,7 @@
  *
  * Offline, a user moves the tasks out of a project and deletes the emptied project. If a member refuses the moves, the tasks are
  * back in that project, and its delete must not stand. So the delete depends on those moves (`Edit.dependsOn`).
+ * The move of a row that the device has since erased does not count, because the user wants that row gone either way.
  *
  * Only a row's last move counts: if that is accepted, the row is in none of its earlier parents. The store does not keep
  * those, so they are known only for the moves that this tab has made through `update`. Any other move, such as one from before a

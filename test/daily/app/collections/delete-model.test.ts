@@ -159,6 +159,7 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
       refused,
       shown,
       listed: [boards[0]![at]!.listed, boards[1]![at]!.listed],
+      hasTrash,
     });
     if (boards.some((own) => [...own[at]!.shown].join() !== [...shown].join())) violations.push('the replicas differ');
     found.push(...violations.map((text) => `${textOf(story)} ${text}`));
@@ -220,6 +221,11 @@ test.each([true, false])('a move or an undo that meets a purge is listed (rules:
 
 test('a delete falls with the undo of a move that was made in the same commit', async () => {
   expect(await playAll([{ turns: [['delete old'], ['move to own', 'undo', 'delete own']] }], false, true)).toEqual([]);
+});
+
+test('a delete stands without a refused move if its author has since erased the moved row', async () => {
+  const story: Story = { turns: [['delete task'], ['move to own', 'delete own', 'delete old']] };
+  expect(await playAll([story], false, true)).toEqual([]);
 });
 
 test('a project stays if the move into it is refused, and its delete was undone', async () => {
