@@ -1,7 +1,7 @@
 /**
  * A delete stands or falls with its device's moves out of the deleted row. A *move* changes a cascading reference of a row that
  * exists. Law 9 lets members refuse a delete with such a move, and law 5 demands that they do.
- * A delete may also fall with the last move of a child that it erases.
+ * A delete may also fall with the last move of a child that it erases, or with any from before that child was brought back.
  *
  * A tab knows which parent a row has left only for the moves that it has made with `update`. So any other move may take a
  * delete with it, if its collection can cascade from the deleted one.
@@ -37,7 +37,10 @@ export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Vers
     const isLast = !earlier.some(({ intended }) => intended.some(({ seen }) => seen.has(write)));
     const mayCascadeTo = (other: (typeof deleted)[number]): boolean =>
       other.key !== row.key && cascadingOf(row).some(({ parent }) => parent.name === other.definition.name);
-    if (isLast && erased.has(row.key) && deleted.some(mayCascadeTo)) batch.movesOfErased.push(write);
+    const isBroughtBack = earlier
+      .slice(earlier.indexOf(write.batch))
+      .some(({ intended }) => intended.some((later) => later.key === row.key && isRowId(later)));
+    if ((isLast || isBroughtBack) && erased.has(row.key) && deleted.some(mayCascadeTo)) batch.movesOfErased.push(write);
     if (!rows.hasId(row)) continue;
     const left = [...write.seen].find(({ after }) => after === write.before && after !== NOTHING);
     const leftId = left && decodeValue(left.entry.body);

@@ -4,6 +4,8 @@
  * Offline, a user moves the tasks out of a project and deletes the emptied project. If a member refuses the moves, the tasks are
  * back in that project, and its delete must not stand. So the delete depends on those moves (`Edit.dependsOn`).
  * The move of a row that the device has since erased does not count, because the user wants that row gone either way.
+ * It counts again once an undo brings the row back. The store no longer has that move, so this works only for the last one that
+ * this tab has made through `update`.
  *
  * Only a row's last move counts: if that is accepted, the row is in none of its earlier parents. The store does not keep
  * those, so they are known only for the moves that this tab has made through `update`. Any other move, such as one from before a
@@ -36,6 +38,10 @@ interface Move {
   readonly write: Write | undefined;
 }
 
+interface Unjudged extends Pick<Move, 'left'> {
+  readonly dots: readonly Dot[];
+}
+
 const UNKNOWN: Move = { left: null, write: undefined };
 
 export class UnsentMoves {
@@ -60,7 +66,7 @@ export class UnsentMoves {
     const unsent = this.#unsent();
     const left = changed.map((reference) => {
       const path = pathOf(reference);
-      const earlier = this.#unjudgedAt(path, unsent)?.left;
+      const earlier = this.#countingAt(path, unsent)?.left;
       const parent = parentIdOf(parentsOf(this.#table.hub).records, reference, id);
       return earlier === null ? null : [...new Set([...(earlier ?? []), ...(parent === undefined ? [] : [parent])])];
     });
@@ -89,9 +95,9 @@ export class UnsentMoves {
     const dots: Dot[] = [];
     for (const [path, { left }] of this.#moves) {
       if (!path.endsWith(suffix) || left?.some(isDeleted) === false) continue;
-      const move = this.#unjudgedAt(path, unsent);
-      if (move === undefined) this.#moves.delete(path);
-      else dots.push(...move.dots);
+      const move = this.#countingAt(path, unsent);
+      if (move !== undefined) dots.push(...move.dots);
+      else if (this.#madeAt(path, unsent) === undefined) this.#moves.delete(path);
     }
     return dots;
   }
@@ -102,7 +108,7 @@ export class UnsentMoves {
     const paths = this.#references.map((reference) => this.#table.pathOf(id) + suffixOfReference(reference));
     return paths
       .filter((path) => this.#moves.has(path))
-      .flatMap((path) => this.#unjudgedAt(path, this.#unsent())?.dots ?? []);
+      .flatMap((path) => this.#countingAt(path, this.#unsent())?.dots ?? []);
   }
 
   get #observed(): Observed | undefined {
@@ -126,19 +132,28 @@ export class UnsentMoves {
     const suffixes = this.#references.map(suffixOfReference);
     for (const { path, ...dot } of found) {
       const isReference = path.startsWith(this.#table.prefix) && suffixes.includes(path.slice(endOfName(path, 0) + 1));
-      if (isReference && this.#moves.get(path)?.write?.hasMade(dot) !== true) this.#moves.set(path, UNKNOWN);
+      if (!isReference || this.#moves.get(path)?.write?.hasMade(dot) === true) continue;
+      // Neither the delete of a moved row nor its undo is another move.
+      const isOtherMoveStored = this.#unjudgedAt(path, unsent)?.left === null;
+      if (isOtherMoveStored || this.#madeAt(path, unsent) === undefined) this.#moves.set(path, UNKNOWN);
     }
   }
 
   #prune(unsent: Clock): void {
-    for (const path of this.#moves.keys()) if (this.#unjudgedAt(path, unsent) === undefined) this.#moves.delete(path);
+    for (const path of this.#moves.keys())
+      if ((this.#unjudgedAt(path, unsent) ?? this.#madeAt(path, unsent)) === undefined) this.#moves.delete(path);
     this.#pruneAt = Math.max(PRUNED_FROM, 2 * this.#moves.size);
   }
 
+  /** Returns the move of a reference that a delete has to depend on. */
+  #countingAt(path: Path, unsent: Clock): Unjudged | undefined {
+    return this.#unjudgedAt(path, unsent) ?? this.#restoredAt(path, unsent);
+  }
+
   /** Returns the last move of a reference, unless a member has it, or has replaced it with a correction. */
-  #unjudgedAt(path: Path, unsent: Clock): (Pick<Move, 'left'> & { readonly dots: readonly Dot[] }) | undefined {
+  #unjudgedAt(path: Path, unsent: Clock): Unjudged | undefined {
     const { source } = this.#table.hub;
-    const ids = source.entries(path.slice(0, endOfName(path, 0) + 1) + ID_SUFFIX);
+    const ids = source.entries(idPathOf(path));
     if (!ids.some(({ kind }) => kind === 'live')) return undefined;
     const entries = source.entries(path);
     const { left, write } = this.#moves.get(path) ?? UNKNOWN;
@@ -149,7 +164,24 @@ export class UnsentMoves {
     const moves = entries.filter((entry) => isUnsent(entry) && !ids.some((id) => cameWith(entry, id)));
     return moves.length === 0 ? undefined : { left: null, dots: moves.map(({ actor, n }) => ({ actor, n })) };
   }
+
+  /** Returns this tab's last move of a reference if no member has it, even if the row was erased since. */
+  #madeAt(path: Path, unsent: Clock): Unjudged | undefined {
+    const { left, write } = this.#moves.get(path) ?? UNKNOWN;
+    const dots = write?.currentDots.slice(-1) ?? [];
+    return dots.some(({ actor, n }) => unsent.has(actor, n)) ? { left, dots } : undefined;
+  }
+
+  /** Returns that move if the device has erased the row and brought it back. */
+  #restoredAt(path: Path, unsent: Clock): Unjudged | undefined {
+    const { source } = this.#table.hub;
+    const ids = source.entries(idPathOf(path)).filter(({ kind, actor, n }) => kind === 'live' && unsent.has(actor, n));
+    const isRestored = source.entries(path).some((value) => !isEntered(value) && ids.some((id) => cameWith(value, id)));
+    return isRestored ? this.#madeAt(path, unsent) : undefined;
+  }
 }
+
+const idPathOf = (field: Path): Path => field.slice(0, endOfName(field, 0) + 1) + ID_SUFFIX;
 
 /**
  * Whether an insert, or the undo of a delete, has written both. On a leaf, the entered values of a batch share their timestamp,

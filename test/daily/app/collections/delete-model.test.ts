@@ -14,6 +14,7 @@ import {
   stepsOf,
   stories,
   textOf,
+  type Verb,
   violationsOf,
 } from '../../../support/delete-model.ts';
 import { EFFORT, SEED } from '../../../support/effort.ts';
@@ -223,9 +224,17 @@ test('a delete falls with the undo of a move that was made in the same commit', 
   expect(await playAll([{ turns: [['delete old'], ['move to own', 'undo', 'delete own']] }], false, true)).toEqual([]);
 });
 
-test('a delete stands without a refused move if its author has since erased the moved row', async () => {
+test('the law ignores a refused move if its author has since erased the moved row', async () => {
   const story: Story = { turns: [['delete task'], ['move to own', 'delete own', 'delete old']] };
   expect(await playAll([story], false, true)).toEqual([]);
+});
+
+test.each<[string, Verb[]]>([
+  ['once', ['move to new', 'delete new', 'undo', 'delete old']],
+  ['twice', ['move to new', 'delete new', 'undo', 'delete new', 'undo', 'delete old']],
+  ['after another delete', ['move to new', 'delete new', 'delete old', 'undo', 'undo', 'delete old']],
+])('a delete falls with the refused move of a row that was erased and brought back %s', async (_, verbs) => {
+  expect(await playAll([{ turns: [['delete new'], verbs] }], false, true)).toEqual([]);
 });
 
 test('a project stays if the move into it is refused, and its delete was undone', async () => {
