@@ -114,7 +114,10 @@ test.each(['disk', 'memory'])('a leaf on %s opens spaces offline, and its handle
 test('the failure of a space is an error of its store, which stays usable', async () => {
   const leaf = await openLeaf(null, OFFLINE);
   const team = await leaf.space('team:1');
+  // A failed space shows the last counts that it has reported, and it reports once per turn.
+  const reported = new Promise<void>((resolve) => team.on('status', ({ local }) => local?.unsent === 2 && resolve()));
   for (const name of ['x', 'y']) await team.register(name).set(1);
+  await reported;
   const error = new Promise((resolve) => leaf.on('error', resolve));
   const storage = hostOf(team).context?.observed?.engine.store ?? expect.unreachable();
   vi.spyOn(storage, 'put').mockImplementation(() => {
