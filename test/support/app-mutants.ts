@@ -263,7 +263,13 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { relations: 'all', hasRules: false },
     seed: 1_410_800_002,
     replay: [7, 21, 32, 33],
-    patches: [['app/collections/orphans/orphan-rows', 'this.#wasDeletedBefore(reference, parent, entry)', 'false']],
+    patches: [
+      [
+        'app/collections/orphans/orphan-rows',
+        'this.#wasDeletedBefore(mapOf(reference.parent, parent), entry)',
+        'false',
+      ],
+    ],
   },
   {
     law: 'Law12',

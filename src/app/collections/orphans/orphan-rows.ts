@@ -49,6 +49,9 @@ export class OrphanRows implements OrphanFinder {
   /** Those that are still to be searched for references. */
   #unsearched = new Clock();
   readonly #saved: SavedReferences;
+  /** Saved references that are handed back all the same, once their parent is removed. */
+  readonly #late: SavedReferences;
+  #isLateUnstored = false;
   /** By the id of the row: this leaf's references that lead to no row and are not saved. */
   readonly #unsaved = new Map<string, Entry[]>();
   hasNews = false;
@@ -57,6 +60,7 @@ export class OrphanRows implements OrphanFinder {
     this.#table = table;
     this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
     this.#saved = new SavedReferences(this.#refusals, table.definition.name);
+    this.#late = new SavedReferences(this.#refusals, table.definition.name, 'late');
   }
 
   get isSearching(): boolean {
@@ -70,6 +74,7 @@ export class OrphanRows implements OrphanFinder {
   search(observed: Observed): Path[] {
     this.#own = ownEventsOf(observed);
     this.#saved.load();
+    this.#late.load();
     return observed.engine.walk(this.#unsearched, TURN_DOTS).map(({ path }) => path);
   }
 
@@ -110,33 +115,53 @@ export class OrphanRows implements OrphanFinder {
         continue;
       }
       if (!isSaved) this.#unsaved.set(id, [...(this.#unsaved.get(id) ?? []), entry]);
-      if (hasId(records, reference.parent, parent)) continue;
-      if (!isSaved || wasFound || this.#wasDeletedBefore(reference, parent, entry))
+      const isLate = this.#late.events.has(entry.actor, entry.n);
+      if (hasId(records, reference.parent, parent)) {
+        if (isSaved && !isLate) this.#noteIfLate(reference, parent, entry);
+        continue;
+      }
+      if (!isSaved || isLate || wasFound || this.#wasDeletedBefore(mapOf(reference.parent, parent), entry))
         orphan ??= this.#orphanOf(reference, id, entry);
     }
     return orphan;
   }
 
   /** Returns who has purged the parent, or else a row that it cascades from. Members are then removing the children. */
-  #purgerOf({ parent }: Reference, parentId: string): 'self' | 'other' | undefined {
+  #purgerOf(reference: Reference, parentId: string): 'self' | 'other' | undefined {
+    for (const map of this.#rowsAbove(reference, parentId)) {
+      const flags = ofKind(this.#table.hub.source.entries(map + PURGED_SUFFIX), 'live');
+      if (flags.length > 0) return flags.some(({ actor, n }) => this.#own.has(actor, n)) ? 'self' : 'other';
+    }
+    return undefined;
+  }
+
+  /** Yields the map of the parent, and then those of the rows that it cascades from. */
+  *#rowsAbove({ parent }: Reference, parentId: string): Generator<Path> {
     const { records } = parentsOf(this.#table.hub);
     const reached = new Map([[mapOf(parent, parentId), { definition: parent, id: parentId }]]);
     for (const [map, { definition, id }] of reached) {
-      const flags = ofKind(this.#table.hub.source.entries(map + PURGED_SUFFIX), 'live');
-      if (flags.length > 0) return flags.some(({ actor, n }) => this.#own.has(actor, n)) ? 'self' : 'other';
+      yield map;
       for (const reference of definition.references.filter(isCascading)) {
         const above = parentIdOf(records, reference, id);
         if (above !== undefined)
           reached.set(mapOf(reference.parent, above), { definition: reference.parent, id: above });
       }
     }
-    return undefined;
+  }
+
+  /** The parent is a stored orphan. When it is dismissed, the tombstone that tells the time of the delete above it is long gone. */
+  #noteIfLate(reference: Reference, parentId: string, entry: Entry): void {
+    if (![...this.#rowsAbove(reference, parentId)].some((map) => this.#wasDeletedBefore(map, entry))) return;
+    this.#late.events.add(entry.actor, entry.n);
+    this.#isLateUnstored = true;
+    this.hasNews = true;
   }
 
   /** A device that was offline may deliver its delete long after the row was saved. Its user has never seen the row. */
-  #wasDeletedBefore({ parent }: Reference, parentId: string, entry: Entry): boolean {
-    const tombstones = ofKind(this.#table.hub.source.entries(mapOf(parent, parentId) + ID_SUFFIX), 'ghost');
-    return isEntered(entry) && tombstones.some(({ time }) => time < entry.time);
+  #wasDeletedBefore(map: Path, entry: Entry): boolean {
+    const ids = this.#table.hub.source.entries(map + ID_SUFFIX);
+    if (!isEntered(entry) || rivals(ids, Date.now()).length > 0) return false;
+    return ofKind(ids, 'ghost').some(({ time }) => time < entry.time);
   }
 
   /** `entry` is the value of the reference. Returns undefined if an undo has restored the row, because that has entered nothing. */
@@ -163,6 +188,8 @@ export class OrphanRows implements OrphanFinder {
     const events = this.#own.clone();
     for (const { actor, n } of [...this.#unsaved.values()].flat()) events.remove(actor, n, n);
     this.#saved.add(events);
+    if (this.#isLateUnstored) this.#late.add(this.#late.events.clone());
+    this.#isLateUnstored = false;
     this.hasNews = false;
   }
 

@@ -5,6 +5,7 @@
  *
  * The events are a clock, which is stored as one unlisted refusal per collection. Without it, all orphans are handed back.
  *
+ * A second clock has the *late* references: they were saved, but an offline device had already deleted a row above their parent.
  * orphan-documents.ts has such a clock too, for the chunks that refer to a row by their key.
  */
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
@@ -21,7 +22,7 @@ export class SavedReferences {
   readonly #key: string;
   readonly #id: string;
 
-  constructor(refusals: Refusals, collection: string, kind: 'saved' | 'chunks' = 'saved') {
+  constructor(refusals: Refusals, collection: string, kind: 'saved' | 'late' | 'chunks' = 'saved') {
     this.#refusals = refusals;
     this.#key = `${collection}/`;
     this.#id = `${UNLISTED}${kind}-${hashOf(collection, 1)}-${hashOf(collection, 2)}`;

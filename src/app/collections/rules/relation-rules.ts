@@ -122,9 +122,10 @@ function restoresRow(batch: ProposedBatch): boolean {
 function isCleared(row: ProposedRow, { reader }: ProposedBatch): boolean {
   return row.changes.every(({ path, before, after }) => {
     const reference = clearingAt(row, path);
+    if (reference === undefined) return false;
     const [first] = rivals(except(before, after), 0);
     const parent = first && decodeValue(first.body);
-    return reference !== undefined && (!isId(parent) || isErasedAfter(reader, reference.parent, parent));
+    return !isId(parent) || isErasedAfter(reader, reference.parent, parent);
   });
 }
 

@@ -194,6 +194,34 @@ test('the comment on an orphan is handed back once that is dismissed, although t
   await until(() => listedOn(ann)[0]?.['task'] === 'b');
 });
 
+test('a saved comment is handed back after its task, if an offline delete above that came first', async () => {
+  const { ann, bob, proxy, openAnn } = await setUp(undefined, 'bob');
+  const hasNote = (kind: string): boolean =>
+    refusalsOf(hostOf(ann).context).unlisted.some(({ id, key }) => key === 'comments/' && id.includes(kind));
+  proxy.cut();
+  await collection(bob, tasks).delete('a');
+  await nextMs();
+  await collection(ann, tasks).insert({ id: 'b', above: 'a' });
+  await collection(ann, comments).insert({ ...COMMENT, task: 'b' });
+  await until(() => hasNote('saved-'));
+  proxy.mend();
+  await until(() => listedOn(ann).length === 1 && hasNote('late-'));
+  await ann.close();
+  const again = await openAnn();
+  for (const definition of [tasks, comments]) collection(again, definition as typeof tasks);
+  await until(() => listedOn(again).length === 1);
+  await refusedOn(again).dismiss(refusedOn(again).get()[0]!.id);
+  await until(() => listedOn(again)[0]?.['task'] === 'b');
+  expect(listedOn(again)).toEqual([{ ...COMMENT, task: 'b' }]);
+});
+
+test('rules judge a removal from a row with references, also if it is no register', async () => {
+  const { hub, ann } = await setUp(RULES, 'bob');
+  await verdictOn(collection(ann, comments).insert({ ...COMMENT, id: 'c' }));
+  expect(await verdictOn(ann.map('comments/c').field('tags').set().remove('late'))).toBe('accepted');
+  expect(collection(hub, comments).get('c')?.tags).toEqual([]);
+});
+
 test("the task's rules judge a cascade over other users' rows, and its undo", async () => {
   const { hub, ann, bob } = await setUp(RULES, 'bob');
   await ann.batch(() => {
