@@ -61,7 +61,7 @@ export class Readiness {
     const isOffline = !hasMember(links);
     const storedMs = Math.max(this.#node.metMs ?? 0, this.#memory?.metMs ?? 0);
     const sinceMs = this.#node.disconnectedMs ?? (storedMs || this.#reopenedMs);
-    const waitingFor = onlyHere === 0 ? [] : this.#node.awaitedMembers();
+    const waitingFor = this.#node.awaitedMembers();
     const keepsLostUntilMs = this.#node.keepsLostUntilMs();
     return {
       onlyHere,

@@ -111,6 +111,19 @@ test.each([undefined, 'team:7'])('a leaf that is reopened offline knows its last
   expect(offline.status().leaf?.offlineSinceMs).toBe(leaf?.offlineSinceMs);
 });
 
+test('a leaf names the member that it waits for, also if that member had confirmed all its writes', () => {
+  const node = {
+    status: () => ({ links: [], members: [] }),
+    members: () => [],
+    unsentCount: () => 0,
+    awaitedMembers: () => ['lost'],
+    keepsLostUntilMs: () => null,
+    savedOn: () => [],
+  } as unknown as Node;
+  const config = { join: ['http://127.0.0.1:1'], discovery: null, swarm: null } as unknown as Config;
+  expect(new Readiness(config, node).leaf()).toMatchObject({ onlyHere: 0, waitingFor: ['lost'] });
+});
+
 test('the offline time starts when a connection is lost, and not in the previous run', () => {
   const member = { link: 1, role: 'member', state: 'equal', node: 'a' };
   let links: unknown[] = [];
@@ -121,6 +134,7 @@ test('the offline time starts when a connection is lost, and not in the previous
       return links.length > 0;
     },
     unsentCount: () => 0,
+    awaitedMembers: () => [],
     keepsLostUntilMs: () => null,
     savedOn: () => [],
     cluster: 'c',
