@@ -50,6 +50,8 @@ const answer = (till: Till, text?: string): void => void till.page.once('dialog'
 
 const ordersIn = (store: Store) => Array.from(store.scan('sales/'), ({ value }) => value());
 
+const ticketsIn = (store: Store) => store.map('products/ticket').field('left').stock();
+
 test("the template's own test passes", async () => {
   const project = join(temporaryDir(), 'shop');
   await newShop(project);
@@ -160,8 +162,10 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
 
     // The operator takes Ben's till for lost, and reclaims its reservation.
     const alone = await shop.openAlone();
-    const holders = Object.keys(alone.map('products/ticket').field('left').stock().shares());
+    const holders = Object.keys(ticketsIn(alone).shares());
     await alone.reclaimStock(holders.find((each) => each.startsWith(bensId)) as string);
+    // Otherwise the refill of Ben's reserve may fetch the ticket before his order is judged, and so cover it.
+    await ticketsIn(alone).take(1);
     await alone.close();
     await shop.restart();
     await ben.shows('#standing', 'Some changes were not saved');
@@ -181,6 +185,8 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
     await ben.page.getByRole('button', { name: 'Dismiss' }).click();
     await ben.shows('#standing', 'Saved on 1 machine');
 
+    await ticketsIn(shop.node).add(1);
+    await eventually(() => expect(ticketsIn(shop.node).share).toBe(0));
     for (const till of [ann, ben]) await till.stock('ticket', 'End the reservation', 1);
     for (const till of [ann, ben]) await till.has('ticket', '1 left');
   });
