@@ -23,13 +23,12 @@ import { nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { type Entry, type SentRecord } from '../../../../crdts/records/record.ts';
 import { WideContext } from '../../../../crdts/engine/wide-context.ts';
-import { isEntered } from '../../../../crdts/causality/timestamp.ts';
-import { byDot } from './values.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { sendPostponed } from '../../sync/upload/receive.ts';
 import { DEPENDS_ON_REFUSED } from './evaluator.ts';
 import { endsChain } from './forwarded.ts';
+import { assignBatchTimes, batchesOf, type RecordWithEvent } from './held-batches.ts';
 import type { Judge, JudgeParts } from './judge.ts';
 import type { Arrival, Verdict } from './verdict.ts';
 import type { NextStep } from './missing-events.ts';
@@ -75,11 +74,9 @@ interface Message {
   isRefused: boolean;
 }
 
-interface Held extends Arrival {
+interface Held extends Arrival, RecordWithEvent {
   /** The message that brought the record. */
   readonly message: Message;
-  /** The record's latest new event, which identifies its batch. Undefined if the record has no new event. */
-  event: Entry | undefined;
 }
 
 /** How a record stops being held. See the diagram above. */
@@ -94,27 +91,6 @@ const lastMessageOf = (batch: readonly Held[]): number =>
 /** Whether one of the `missing` events directly precedes or follows an event of the batch. */
 const bordersOn = (missing: Clock, batch: readonly Held[]): boolean =>
   batch.some(({ event }) => event && (missing.has(event.actor, event.n - 1) || missing.has(event.actor, event.n + 1)));
-
-/** Gives each default the timestamp of its batch, which is that of the event before it (crdts/records/origin.ts). */
-function assignBatchTimes(held: readonly Held[]): void {
-  let last: Entry | undefined;
-  for (const each of held.filter(({ event }) => event).sort((a, b) => byDot(a.event!, b.event!))) {
-    const event = each.event!;
-    if (isEntered(event)) last = event;
-    else each.event = { ...event, time: last?.actor === event.actor ? last.time : event.time };
-  }
-}
-
-/** Groups records by the actor and timestamp of their event, oldest first. Records without an event go by path. */
-function batchesOf(held: readonly Held[]): Held[][] {
-  const batches = new Map<string, Held[]>();
-  for (const arrival of held.toSorted((a, b) => (a.event?.time ?? 0) - (b.event?.time ?? 0))) {
-    const { event, record } = arrival;
-    const name = event === undefined ? record.path : event.actor + event.time;
-    addToGroup(batches, name, arrival);
-  }
-  return [...batches.values()];
-}
 
 export class HeldRecords {
   readonly #parts: HeldRecordsParts;

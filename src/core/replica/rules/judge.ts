@@ -24,6 +24,7 @@ import type { ReceiveHooks } from '../../sync/receiver.ts';
 import type { Corrections } from './corrections.ts';
 import { HAS_EXPIRED } from './deadlines.ts';
 import { Declines } from './declines.ts';
+import type { Digests } from './digests.ts';
 import type { Evaluator } from './evaluator.ts';
 import { lacksCause, partsOf } from './forwarded.ts';
 import { addRepeatedRemovals } from './late-removals.ts';
@@ -39,15 +40,25 @@ import type { RuleRunner } from './rule-runner.ts';
 import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except } from './values.ts';
 import { checkLedgers } from './stocks.ts';
+import { restoresRow, undoStepsOf } from './undo-steps.ts';
 import type { Arrival, Verdict } from './verdict.ts';
 
 const UNREAD = 'The write rules have read too many records for this batch.';
 
+/** No leaf gets this reason: the batch's first refusal stands. */
+const NO_STEPS = 'The batch has no steps.';
+
 /** A member removes at most so many expired values for one batch (deadlines.ts). It refuses a batch that leaves more. */
 const REVIVALS_MAX = 10_000;
 
-/** What the rules are asked about, if the records of a batch have events of several batches. */
-type Scope = 'each part' | 'net effect';
+/**
+ * What the rules are asked about:
+ *
+ * - `each part`: the events of each writer's batch that the records carry (forwarded.ts). Usually there is one part.
+ * - `net effect`: all parts together.
+ * - `undo steps`: the steps of the undo of a delete (undo-steps.ts).
+ */
+type Scope = 'each part' | 'net effect' | 'undo steps';
 
 /** rules.ts creates these parts, and describes each. */
 export interface JudgeParts extends MissingEventsParts {
@@ -57,6 +68,7 @@ export interface JudgeParts extends MissingEventsParts {
   readonly notes: Pick<Notes, 'mayExist' | 'originalOf' | 'refuseBlindly' | 'blindRefusalsOf'>;
   readonly notices: Pick<Notices, 'hasRoom'>;
   readonly restores: Pick<Restores, 'accepting'> | null;
+  readonly digests: Digests;
   readonly happenedTakes: Pick<HappenedTakes, 'accepting'>;
   readonly receiveHooks: ReceiveHooks;
 }
@@ -173,18 +185,24 @@ export class Judge {
   }
 
   /**
-   * Returns the verdict to carry out. A refused batch that may carry a lost correction is accepted if its net effect is
-   * allowed. If a refusal would undo writes of other leaves, this declines those, and judges the rest again.
+   * Returns the verdict to carry out. A refused batch is accepted if the rules allow it in another scope that applies to it.
+   * If a refusal would undo writes of other leaves, this declines those, and judges the rest again.
    * `reason` is as for `reachVerdict`. Returns null if the batch is postponed.
    */
   spareOthers(verdict: Verdict, reason?: string): Verdict | null {
-    if (reason === undefined && this.#mayCarryLostCorrection(verdict)) {
-      const net = this.reachVerdict(verdict.all, undefined, 'net effect');
-      if (net === null || net.refusal === null) return net;
+    for (const scope of reason === undefined ? this.#furtherScopesOf(verdict) : []) {
+      const further = this.reachVerdict(verdict.all, undefined, scope);
+      if (further === null || further.refusal === null) return further;
     }
     const rest = this.declines.declineOthers(verdict);
     if (rest === 'postpone') return null;
     return rest === 'stands' ? verdict : this.reachVerdict(rest, reason);
+  }
+
+  /** Yields the scopes in which a refused batch is judged again. */
+  *#furtherScopesOf(verdict: Verdict): Generator<Scope> {
+    if (this.#mayCarryLostCorrection(verdict)) yield 'net effect';
+    if (verdict.refusal !== null && restoresRow(verdict.changed)) yield 'undo steps';
   }
 
   /**
@@ -263,8 +281,15 @@ export class Judge {
     if (forged !== undefined) return { path: forged, key: nameAt(forged, 0), reason: UNKNOWN_ADDITIONS };
     const overreach = checkLedgers(this.#core, this.#link.info?.node ?? '', changes);
     if (overreach !== null) return overreach;
-    const parts = scope === 'net effect' ? [changes] : this.#partsOf(changes);
+    const parts = this.#partsIn(scope, changes);
+    if (parts === undefined) return { path, key: nameAt(path, 0), reason: NO_STEPS };
     return this.#evaluateParts(changes, parts, this.#runner.chargedReadCount + READS_MAX);
+  }
+
+  /** Returns what the rules are asked about in turn, or undefined if the scope does not apply to the changes. */
+  #partsIn(scope: Scope, changes: readonly Change[]): (readonly Change[])[] | undefined {
+    if (scope === 'each part') return this.#partsOf(changes);
+    return scope === 'net effect' ? [changes] : undoStepsOf(changes, this.#parts.digests);
   }
 
   /** Returns a change that names or resets additions to a counter that the leaf cannot have seen. */

@@ -25,7 +25,7 @@ import { encodeValue } from '../../../../crdts/types/register.ts';
 import { userOf } from '../../cluster/fair-share.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import { DELETE_NOTES, type DeleteNote, DeleteNotes, type DeleteNotesParts, unitOf } from './delete-notes.ts';
-import { type Digest, Digests } from './digests.ts';
+import type { Digest, Digests } from './digests.ts';
 import type { RecordSource, SpaceReader, PathEntries } from './reader.ts';
 import { incarnationOf, ReplacedValues } from './replaced-values.ts';
 import { type Change, isCounter, type Restore, type RestoreOf } from './rule.ts';
@@ -37,8 +37,11 @@ const VALUES_MAX = 10_000;
 /** A spent note keeps its values if there are at most this many. They may be references that a delete has cleared. */
 const CLEARED_MAX = 16;
 
+/** Names the batch that is being judged, in a note that is not stored. No digest is empty. */
+const SAME_BATCH: Digest = '';
+
 export interface RestoresParts extends DeleteNotesParts {
-  readonly hash: (bytes: Uint8Array) => Uint8Array;
+  readonly digests: Digests;
   /** Returns the records as users see them now. */
   readonly records: () => RecordSource;
 }
@@ -63,20 +66,27 @@ export class Restores {
   constructor(parts: RestoresParts) {
     this.#engine = parts.engine;
     this.#records = parts.records;
-    this.#digests = new Digests(parts.hash, parts.wallMs);
+    this.#digests = parts.digests;
     this.#notes = new DeleteNotes(parts, this.#digests);
     this.#replaced = new ReplacedValues(parts.engine, this.#digests);
   }
 
   // ---------------------------------------------------------------- verifying
 
-  /** Returns the answers for one batch. Each unit is verified when it is first asked about. */
-  in(changes: readonly Change[], token: Grant | null, { records }: SpaceReader): RestoreOf {
+  /**
+   * Returns the answers for one part of a batch. Each unit is verified when it is first asked about.
+   * A delete among the `earlier` parts counts as noted (undo-steps.ts).
+   */
+  in(changes: readonly Change[], token: Grant | null, reader: SpaceReader, earlier: readonly Change[]): RestoreOf {
+    const { records } = reader;
     const units = unitsOf(changes);
+    const notesOf = this.#notesAfter(earlier, token, reader);
+    const openNoteOf = (unit: Path): DeleteNote | undefined => this.#openNoteAmong(notesOf(unit), token);
     const answers = new Map<Path, Verified | undefined>();
     const verified = (unit: Path): Verified | undefined => {
       const change = units.get(unit);
-      if (change !== undefined && !answers.has(unit)) answers.set(unit, this.#verify(change, token, records));
+      if (change !== undefined && !answers.has(unit))
+        answers.set(unit, this.#verify(change, openNoteOf(unit), records));
       return answers.get(unit);
     };
     const restoreOf = (path: Path, row?: Path): Restore | undefined => {
@@ -88,10 +98,10 @@ export class Restores {
     };
     const wasClearedWith = ({ path, added }: Change, row: Path): boolean => {
       const note = verified(row)?.note;
-      const own = this.#notes.of(unitOf(path)).find(({ batch }) => note?.kind === 'row' && batch === note.batch);
+      const own = notesOf(unitOf(path)).find(({ batch }) => note?.kind === 'row' && batch === note.batch);
       return own !== undefined && this.#valuesIn(path, added).every((value) => own.values.includes(value));
     };
-    const wasDeletedByUser = (path: Path): boolean => this.#openNoteOf(unitOf(path), token) !== undefined;
+    const wasDeletedByUser = (path: Path): boolean => openNoteOf(unitOf(path)) !== undefined;
     return Object.assign(restoreOf, { wasClearedWith, wasDeletedByUser });
   }
 
@@ -101,12 +111,27 @@ export class Restores {
     return this.#notes.of(row).find(({ kind, state }) => kind === 'spent' && state === incarnation);
   }
 
-  #openNoteOf(unit: Path, token: Grant | null): DeleteNote | undefined {
-    return this.#notes.of(unit).find(({ kind, user }) => kind !== 'spent' && user === this.#userOf(token));
+  /** Returns a function that gives a unit's notes, with that of a delete among the `earlier` parts of the batch. */
+  #notesAfter(earlier: readonly Change[], token: Grant | null, reader: SpaceReader): (unit: Path) => DeleteNote[] {
+    const units = unitsOf(earlier);
+    const pending = new Map<Path, DeleteNote[]>();
+    return (unit) => {
+      const change = units.get(unit);
+      if (change === undefined || !this.#earnsNote(change)) return this.#notes.of(unit);
+      if (!pending.has(unit)) {
+        const contents = this.#contentsOf(change, this.#records());
+        reader.countReads(contents?.values.length ?? VALUES_MAX);
+        pending.set(unit, contents ? [{ ...contents, batch: SAME_BATCH, user: this.#userOf(token) }] : []);
+      }
+      return pending.get(unit) ?? [];
+    };
   }
 
-  #verify({ unit, changes }: UnitChange, token: Grant | null, stored: RecordSource): Verified | undefined {
-    const note = this.#openNoteOf(unit, token);
+  #openNoteAmong(notes: readonly DeleteNote[], token: Grant | null): DeleteNote | undefined {
+    return notes.find(({ kind, user }) => kind !== 'spent' && user === this.#userOf(token));
+  }
+
+  #verify({ unit, changes }: UnitChange, note: DeleteNote | undefined, stored: RecordSource): Verified | undefined {
     if (note === undefined || !changes.some(addsValue)) return undefined;
     const values = new Set(note.values);
     if (!changes.every((change) => readStored(change.path, () => this.#isAmong(values, change)))) return undefined;
@@ -154,18 +179,14 @@ export class Restores {
       const { unit, changes } = change;
       const id = changes.find(({ path }) => path === unit + ID_SUFFIX);
       if (changes.some(addsValue)) {
-        const restore = id && unlessDamaged(() => this.#verify(change, token, records));
+        const restore =
+          id && unlessDamaged(() => this.#verify(change, this.#openNoteAmong(this.#notes.of(unit), token), records));
         if (id && restore) this.#spend(unit, restore.note, incarnationOf(id.after));
         else this.#overwritten(unit, id !== undefined);
-      } else if (changes.some(removesValue)) {
-        const isRow = id !== undefined && hasValue(id.before) && !hasValue(id.after);
-        // Removing a deleted row's leftovers must not replace its note.
-        if (!isRow && this.#notes.of(unit).some(({ kind }) => kind === 'row')) continue;
-        const contents = unlessDamaged(() =>
-          isRow ? this.#ofRow(change, id.before, records) : this.#ofValues(changes),
-        );
+      } else if (this.#earnsNote(change)) {
+        const contents = unlessDamaged(() => this.#contentsOf(change, records));
         batch ??= this.#digests.of([...namesOf(all.flatMap(({ added }) => added))].sort().join());
-        if (contents === undefined || contents.values.length > VALUES_MAX) this.#overwritten(unit, true);
+        if (contents === undefined) this.#overwritten(unit, true);
         else this.#notes.put(unit, { ...contents, batch, user: this.#userOf(token) });
       }
     }
@@ -192,6 +213,20 @@ export class Restores {
   #spend(unit: Path, note: DeleteNote, incarnation: string): void {
     const values = note.kind === 'values' && note.values.length <= CLEARED_MAX ? note.values : [];
     this.#notes.put(unit, { ...note, kind: 'spent', state: this.#digests.of(incarnation), values, paths: [] });
+  }
+
+  /** Whether the change is a delete that gets a note. Removing a deleted row's leftovers must not replace the row's note. */
+  #earnsNote(change: UnitChange): boolean {
+    const { unit, changes } = change;
+    if (changes.some(addsValue) || !changes.some(removesValue)) return false;
+    return deletedIdOf(change) !== undefined || !this.#notes.of(unit).some(({ kind }) => kind === 'row');
+  }
+
+  /** Returns what the note of a delete holds, or undefined if the unit is too large. */
+  #contentsOf(change: UnitChange, records: RecordSource): Contents | undefined {
+    const id = deletedIdOf(change);
+    const contents = id === undefined ? this.#ofValues(change.changes) : this.#ofRow(change, id, records);
+    return contents !== undefined && contents.values.length <= VALUES_MAX ? contents : undefined;
   }
 
   #ofValues(changes: readonly Change[]): Contents {
@@ -246,6 +281,12 @@ const hasValue = (entries: readonly Entry[]): boolean => entries.some(({ kind })
 const addsValue = ({ added }: Change): boolean => hasValue(added);
 
 const removesValue = ({ before, after }: Change): boolean => hasValue(except(before, after));
+
+/** If the change deletes a row, returns the record of its id before that. */
+function deletedIdOf({ unit, changes }: UnitChange): readonly Entry[] | undefined {
+  const id = changes.find(({ path }) => path === unit + ID_SUFFIX);
+  return id !== undefined && hasValue(id.before) && !hasValue(id.after) ? id.before : undefined;
+}
 
 /** Whether a value is from the batch that wrote the row's id. Defaults and restored values have no batch's timestamp. */
 const isInsertedWith = (id: readonly Entry[], entries: readonly Entry[]): boolean =>

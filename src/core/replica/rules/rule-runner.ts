@@ -138,8 +138,8 @@ export class RuleRunner {
     if (first === undefined) return null;
 
     const records = recordsAt(nowMs);
-    const stored =
-      earlier.length === 0 ? records : overlaid(records, recordsAfter(deadlines?.forRules(earlier) ?? earlier));
+    const allowed = deadlines?.forRules(earlier) ?? earlier;
+    const stored = allowed.length === 0 ? records : overlaid(records, recordsAfter(allowed));
     this.indexes?.prepare();
     const judging = { indexes: this.indexes, readCount: 0, awaitsIndex: false };
     const reader = readerOf(stored, () => recordsAfter(changes), nowMs, judging);
@@ -149,7 +149,7 @@ export class RuleRunner {
       changes: changes.filter(isAsked),
       reader,
       isOwn: (entry) => this.#writerOf(entry) === leaf,
-      restoreOf: restores?.in(changes, token, reader),
+      restoreOf: restores?.in(changes, token, reader, allowed),
       discard: mayDiscard ? this.#markDiscarded : undefined,
       rules: this.#rules,
     };

@@ -21,6 +21,7 @@ import type { Links } from '../links/links.ts';
 import { ClientEdits } from './client-edits.ts';
 import { Corrections } from './corrections.ts';
 import { CounterCorrections } from './counters.ts';
+import { Digests } from './digests.ts';
 import { DocumentBarriers } from './document-barriers.ts';
 import { Evaluator } from './evaluator.ts';
 import { LinkGate } from './gate.ts';
@@ -68,6 +69,8 @@ export class Rules {
   readonly #parts: RulesParts;
   /** What members remember about their corrections. */
   readonly #notes: Notes;
+  /** Tells whether records read the same. */
+  readonly #digests: Digests;
   /** Tells leaves of their refused batches. */
   readonly #notices: Notices;
   /** The bytes that count against quotas. */
@@ -103,7 +106,8 @@ export class Rules {
     const barriers = new DocumentBarriers(core, write, wallMs);
     const needsRestores = rules.some((rule) => rule.needsRestores);
     const records = (): RecordSource => recordsAt(wallMs());
-    const restores = needsRestores ? new Restores({ engine, write, wallMs, hash, records }) : null;
+    const digests = new Digests(hash, wallMs);
+    const restores = needsRestores ? new Restores({ engine, write, wallMs, digests, records }) : null;
     const usage = new Usage(engine);
     const stored = recordsForQuotas(parts);
 
@@ -117,6 +121,7 @@ export class Rules {
     this.restores = restores;
     this.#parts = parts;
     this.#notes = notes;
+    this.#digests = digests;
     this.#notices = notices;
     this.#usage = usage;
     this.#unsettled = new Unsettled(core, linksTo);
@@ -138,6 +143,7 @@ export class Rules {
       inquiries,
       happenedTakes,
       restores,
+      digests: this.#digests,
       notes: this.#notes,
       notices: this.#notices,
       holding: this.#holding,

@@ -1,16 +1,18 @@
 /** What members take for a restore, in the simulator. The leaves write raw records. */
 import { expect, test } from 'vitest';
+import { ENTERED, rankOf, RESTORED } from '../../../../crdts/causality/timestamp.ts';
 import { elementPath, keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { removalOf } from '../../../../crdts/handles/host.ts';
+import { ofKind } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { addToCounter } from '../../../../crdts/types/counter.ts';
-import { setRegister } from '../../../../crdts/types/register.ts';
+import { addValue, encodeValue, setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import type { AnyRule, Rule } from '../../../../src/core/replica/rules/rule.ts';
 import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.ts';
-import { RuledCluster } from '../../../support/rules/simulate.ts';
+import { engineOf, RuledCluster } from '../../../support/rules/simulate.ts';
 
 const MAP = typed(keyPrefix('notes/a'), 'map');
 const [ID, TEXT, VOTES] = [MAP + ID_SUFFIX, MAP + suffixOf('text', 'register'), MAP + suffixOf('votes', 'counter')];
@@ -192,4 +194,27 @@ test('a plain rule sees the restore of a counter once', () => {
   const { leaf, write, read } = start(plain);
   write(leaf, [removalOf(VOTES)], [addToCounter(VOTES, 5)], [addToCounter(VOTES, 5)]);
   expect(read(VOTES)).toBe('5');
+});
+
+const NO_DELETES = rowRules(notes, { restore: () => true });
+const NO_RESTORES = rowRules(notes, { delete: () => true, restore: () => false });
+const REWRITE = [ranked(set(ID, 'a')), ranked(set(TEXT, 'tea'))];
+
+test.each([
+  ['with the same values', ONLY_RESTORES, REWRITE, true],
+  ['with another value', ONLY_RESTORES, REWRITE.with(1, ranked(set(TEXT, 'forged'))), false],
+  [
+    'with a hidden value',
+    ONLY_RESTORES,
+    [...REWRITE, { ...addValue(TEXT, encodeValue('x'), 0), origin: 'default' }],
+    false,
+  ],
+  ['without the right to delete', NO_DELETES, REWRITE, false],
+  ['without the right to restore', NO_RESTORES, REWRITE, false],
+] as const)('an undo whose delete the member has missed is judged in steps (%s)', (_, rule, edits, isAccepted) => {
+  const { a, leaf, write, read } = start(rule);
+  write(leaf, edits);
+  expect(read(TEXT)).toContain('tea');
+  const ids = ofKind(engineOf(a).read(ID).entries, 'live');
+  expect(ids.map(({ time }) => rankOf(time))).toEqual([isAccepted ? RESTORED : ENTERED]);
 });
