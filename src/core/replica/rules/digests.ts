@@ -4,6 +4,7 @@
  */
 import { toByteString, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
+import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { endOfName, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
@@ -71,5 +72,15 @@ export class Digests {
     const file = descriptionIn(value);
     if (file === undefined || file.storedMs > this.#wallMs() + STORED_AHEAD_MS_MAX) return body;
     return encodeValue({ ...(value as object), storedMs: 0 });
+  }
+}
+
+/** Returns undefined if `read` meets a corrupt record. */
+export function unlessDamaged<Result>(read: () => Result): Result | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (isCorruptionError(error)) return undefined;
+    throw error;
   }
 }

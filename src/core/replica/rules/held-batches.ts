@@ -7,9 +7,11 @@
  *
  *     written: … edit │ tombstone, id, tombstone, title, ~edited        sent: … edit │ id, title, ~edited
  *
- * A wrong guess splits or merges batches. The leaf could have written them that way, so it allows nothing new.
+ * A wrong guess splits or merges batches. That allows nothing new, because the leaf could have written them so. But a batch
+ * that is merged with a refused one is reverted with it. So only the values of rows are placed by later events.
  */
 import { isEntered, type Timestamp } from '../../../../crdts/causality/timestamp.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Entry, SentRecord } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
@@ -29,35 +31,41 @@ type WithEvent = RecordWithEvent & { event: Entry };
 export function assignBatchTimes(held: readonly RecordWithEvent[]): void {
   const sorted = held.filter((each): each is WithEvent => each.event !== undefined);
   sorted.sort((a, b) => byDot(a.event, b.event));
-  const undoTimes = undoTimesOf(sorted);
-  let previous: Entry | undefined;
+  const restoredIds = sorted.filter(({ record, event }) => record.path.endsWith(ID_SUFFIX) && isRestored(event));
+  const restoredRows = new Set(restoredIds.map(({ record }) => unitOf(record.path)));
+  const undoTimes = undoTimesOf(sorted, restoredRows);
+  // The latest event that the following ones may belong to. It has the timestamp of its batch.
+  let anchor: Entry | undefined;
   for (const each of sorted) {
-    const { event } = each;
+    const { record, event } = each;
     if (!isEntered(event)) {
-      const previousTime = previous?.actor === event.actor ? previous.time : undefined;
-      each.event = { ...event, time: undoTimes.get(each) ?? previousTime ?? event.time };
+      const anchorTime = anchor?.actor === event.actor ? anchor.time : undefined;
+      each.event = { ...event, time: undoTimes.get(each) ?? anchorTime ?? event.time };
     }
-    previous = each.event;
+    if (isEntered(event) || restoredRows.has(unitOf(record.path))) anchor = each.event;
   }
 }
 
-/** Returns the timestamps for the values of undos, where the next entered event of their actor is one that an undo writes. */
-function undoTimesOf(sorted: readonly WithEvent[]): Map<WithEvent, Timestamp> {
-  const restoredIds = sorted.filter(({ record, event }) => record.path.endsWith(ID_SUFFIX) && isRestored(event));
-  const restoredRows = new Set(restoredIds.map(({ record }) => unitOf(record.path)));
+/** Returns the timestamps of the values that belong to the same undo as the next entered event of their actor. */
+function undoTimesOf(sorted: readonly WithEvent[], restoredRows: ReadonlySet<Path>): Map<WithEvent, Timestamp> {
+  const marks = sorted.filter(({ record }) => isEditedMark(record));
+  const markTimes = new Map(marks.map(({ record, event }) => [unitOf(record.path), event.time]));
   const times = new Map<WithEvent, Timestamp>();
   let next: WithEvent | undefined;
   for (const each of sorted.toReversed()) {
     const { record, event } = each;
-    // A default that an undo restores is still a default, so only its row tells.
-    const isOfUndo = isRestored(event) || restoredRows.has(unitOf(record.path));
     if (isEntered(event)) next = each;
-    else if (isOfUndo && next?.event.actor === event.actor && mayBeOfUndo(next)) times.set(each, next.event.time);
+    if (isEntered(event) || next?.event.actor !== event.actor || !mayBeOfUndo(next)) continue;
+    const row = unitOf(record.path);
+    // A restored default keeps the rank of a default, so it counts if its row's id is restored. A row that was not deleted
+    // counts if the same batch has marked it. An undo writes such a row to refill a reference that the delete had cleared.
+    const isOfUndo = restoredRows.has(row) || (isRestored(event) && markTimes.get(row) === next.event.time);
+    if (isOfUndo) times.set(each, next.event.time);
   }
   return times;
 }
 
-/** Whether an entered event is a row's `~edited`, which ends an undo, or the tombstone before a restored value. */
+/** Whether an entered event is a row's `~edited`, which an undo writes after the values, or the tombstone before such a value. */
 function mayBeOfUndo({ record, event }: WithEvent): boolean {
   const followsEvent = (entry: Entry): boolean => entry.actor === event.actor && entry.n === event.n + 1;
   return isEditedMark(record) || record.entries.some((entry) => followsEvent(entry) && isRestored(entry));

@@ -185,24 +185,32 @@ export class Judge {
   }
 
   /**
-   * Returns the verdict to carry out. A refused batch is accepted if the rules allow it in another scope that applies to it.
-   * If a refusal would undo writes of other leaves, this declines those, and judges the rest again.
-   * `reason` is as for `reachVerdict`. Returns null if the batch is postponed.
+   * Returns the verdict to carry out. A refused batch that may carry a lost correction is accepted if its net effect is
+   * allowed, and an undo if its steps are. If a refusal would undo writes of other leaves, this declines those, and judges
+   * the rest again. `reason` is as for `reachVerdict`. Returns null if the batch is postponed.
    */
   spareOthers(verdict: Verdict, reason?: string): Verdict | null {
-    for (const scope of reason === undefined ? this.#furtherScopesOf(verdict) : []) {
-      const further = this.reachVerdict(verdict.all, undefined, scope);
-      if (further === null || further.refusal === null) return further;
+    if (reason === undefined && this.#mayCarryLostCorrection(verdict)) {
+      const net = this.reachVerdict(verdict.all, undefined, 'net effect');
+      if (net === null || net.refusal === null) return net;
     }
+    const whole = this.#retryInSteps(verdict, reason);
+    if (whole === null || whole.refusal === null) return whole;
     const rest = this.declines.declineOthers(verdict);
     if (rest === 'postpone') return null;
-    return rest === 'stands' ? verdict : this.reachVerdict(rest, reason);
+    if (rest === 'stands') return verdict;
+    const own = this.reachVerdict(rest, reason);
+    return own === null ? null : this.#retryInSteps(own, reason);
   }
 
-  /** Yields the scopes in which a refused batch is judged again. */
-  *#furtherScopesOf(verdict: Verdict): Generator<Scope> {
-    if (this.#mayCarryLostCorrection(verdict)) yield 'net effect';
-    if (verdict.refusal !== null && restoresRow(verdict.changed)) yield 'undo steps';
+  /** Judges the refused undo of a delete again, in steps. Returns `verdict` unless those are allowed, and null to postpone. */
+  #retryInSteps(verdict: Verdict, reason: string | undefined): Verdict | null {
+    const { all, changed, refusal } = verdict;
+    if (refusal === null || reason !== undefined || !restoresRow(changed)) return verdict;
+    // The steps would add up the events of several writers, so that one's vote could hide another's.
+    if (this.#partsOf(changed).length > 1) return verdict;
+    const inSteps = this.reachVerdict(all, undefined, 'undo steps');
+    return inSteps === null || inSteps.refusal === null ? inSteps : verdict;
   }
 
   /**

@@ -15,7 +15,7 @@ import { isHidden } from '../../../../crdts/deadlines/hidden.ts';
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { isDotName } from '../../../../crdts/records/deleted-names.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
-import { type Engine, isCorruptionError } from '../../../../crdts/engine/engine.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { type Entry, namesOf, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
@@ -25,7 +25,7 @@ import { encodeValue } from '../../../../crdts/types/register.ts';
 import { userOf } from '../../cluster/fair-share.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import { DELETE_NOTES, type DeleteNote, DeleteNotes, type DeleteNotesParts, unitOf } from './delete-notes.ts';
-import type { Digest, Digests } from './digests.ts';
+import { type Digest, type Digests, unlessDamaged } from './digests.ts';
 import type { RecordSource, SpaceReader, PathEntries } from './reader.ts';
 import { incarnationOf, ReplacedValues } from './replaced-values.ts';
 import { type Change, isCounter, type Restore, type RestoreOf } from './rule.ts';
@@ -168,7 +168,7 @@ export class Restores {
     else if (path.startsWith(DELETE_NOTES)) this.#notes.changed(before, after);
   }
 
-  /** Call before a leaf's allowed batch is joined. */
+  /** Call before a leaf's allowed batch is joined. A corrupt record does not stop that. */
   accepting(all: readonly Change[], token: Grant | null): void {
     let batch: Digest | undefined;
     const records = this.#records();
@@ -310,14 +310,4 @@ function fieldsOf(row: Path, source: RecordSource): PathEntries[] | undefined {
   const records: PathEntries[] = [];
   for (const record of source.scan(row, endOfPrefix(row))) if (records.push(record) > VALUES_MAX) return undefined;
   return records.filter(([path, entries]) => hasValue(entries) && path !== row + EDITED_SUFFIX);
-}
-
-/** The batch is allowed, so a corrupt record must not stop it. */
-function unlessDamaged<Result>(read: () => Result): Result | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (isCorruptionError(error)) return undefined;
-    throw error;
-  }
 }

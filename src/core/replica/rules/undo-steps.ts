@@ -20,7 +20,7 @@ import { type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { unitOf } from './delete-notes.ts';
-import type { Digests } from './digests.ts';
+import { type Digests, unlessDamaged } from './digests.ts';
 import type { Change } from './rule.ts';
 import { except } from './values.ts';
 
@@ -31,9 +31,9 @@ const NO_ENTRIES: readonly Entry[] = [];
 /** Whether the batch brings back a row. Only such a batch has steps. */
 export const restoresRow = (changes: readonly Change[]): boolean => changes.some(restoresId);
 
-/** Returns the steps in order, or undefined if neither case applies. Throws `RecordDamaged`. */
+/** Returns the steps in order, or undefined if neither case applies. */
 export const undoStepsOf = (changes: readonly Change[], digests: Digests): Step[] | undefined =>
-  stepsWithMissedDelete(changes, digests) ?? stepsWithUncoveredValues(changes);
+  unlessDamaged(() => stepsWithMissedDelete(changes, digests)) ?? stepsWithUncoveredValues(changes);
 
 /** Deletes and restores the records that read as before, and then changes the others. */
 function stepsWithMissedDelete(changes: readonly Change[], digests: Digests): Step[] | undefined {
@@ -41,8 +41,13 @@ function stepsWithMissedDelete(changes: readonly Change[], digests: Digests): St
     hasValue(before) && digests.ofState([[path, before]]) === digests.ofState([[path, after]]);
   const rewritten = new Set(changes.filter((change) => !isEditedMark(change) && readsAsBefore(change)));
   if (!restoresRow([...rewritten])) return undefined;
-  const removal = [...rewritten].map(({ path, before }) => ({ path, before, after: NO_ENTRIES, added: NO_ENTRIES }));
-  const restore = [...rewritten].map(({ path, after }) => ({ path, before: NO_ENTRIES, after, added: after }));
+  const removal: Change[] = [];
+  const restore: Change[] = [];
+  for (const { path, before, after, added } of rewritten) {
+    const kept = except(after, added);
+    if (kept.length < before.length) removal.push({ path, before, after: kept, added: NO_ENTRIES });
+    restore.push({ path, before: kept, after, added });
+  }
   // Every undo turns on `~edited`. On its own, that would be an update of the row.
   const rows = new Set([...rewritten].map(({ path }) => unitOf(path)));
   const marks = new Set(changes.filter((change) => isEditedMark(change) && rows.has(unitOf(change.path))));

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { collection, counter, defineCollection, ref, rowRules, set } from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { generateKey, issueToken, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { startProxy } from '../../../support/proxy.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -28,7 +28,7 @@ const own = {
   update: ({ user, before }: Request<'before'>) => before.author === user || 'Not yours.',
   delete: ({ user, before }: Request<'before'>) => before.author === user || 'Not yours.',
 };
-const RULES = [
+const validate = [
   rowRules(tasks, { ...own, update: (row) => (row.changed.includes('author') ? 'Keep the author.' : own.update(row)) }),
   rowRules(comments, { ...own, update: ({ before }) => !before.isLocked || 'It is locked.' }),
   rowRules(pins, own),
@@ -55,7 +55,7 @@ function nextMs(): Promise<void> {
 }
 
 /** Bob has a task, with a comment and a pin of Ann's. */
-async function start(validate: OpenOptions['validate'] = RULES) {
+async function start() {
   const [dir, backup] = [temporaryDir(), temporaryDir()];
   const [toAnn, toBob] = [await startProxy(0), await startProxy(0)];
   later(() => Promise.all([toAnn.close(), toBob.close()]));
@@ -163,7 +163,7 @@ describe('if a restored member has missed a delete and its undo', () => {
     await expect.poll(() => rowsOn(ann)).toEqual(rows);
     await restore();
     await Promise.all([ann.synced(), bob.synced()]);
-    expect([ann, bob].map(reasonsOn)).toEqual([[], []]);
     await expect.poll(() => [member(), ann, bob].map(rowsOn), { timeout: 60_000 }).toEqual([rows, rows, rows]);
+    expect([ann, bob].map(reasonsOn)).toEqual([[], []]);
   });
 });
