@@ -267,15 +267,21 @@ describe('a counter', () => {
   });
 
   test.each([
-    [1, 5, false],
-    [1, 6, true],
-    [2, 1, true],
-  ])('an undo tombstone to chain %i up to %i names future additions: %s', (begin, to, expected) => {
-    const { actor, clock, votes: before } = new Device('a').write(addToCounter('votes', 5));
-    const added = new Device('b').write({
-      ...addToCounter('votes', to),
-      origin: { counted: [[actor, begin, 0, 0, to]], cancelled: [] },
-    }).votes;
-    expect(namesFutureAdditions({ path: 'votes', before, after: [...before, ...added], added }, clock)).toBe(expected);
-  });
+    [1, 5, false, false],
+    [1, 6, false, true],
+    [1, 6, true, true],
+    [2, 1, false, true],
+    [2, 1, true, false],
+  ])(
+    'an undo tombstone to chain %i up to %i (leaf ahead: %s) names future additions: %s',
+    (begin, to, isAhead, expected) => {
+      const { actor, clock, votes: before } = new Device('a').write(addToCounter('votes', 5));
+      const added = new Device('b').write({
+        ...addToCounter('votes', to),
+        origin: { counted: [[actor, begin, 0, 0, to]], cancelled: [] },
+      }).votes;
+      const change = { path: 'votes', before, after: [...before, ...added], added };
+      expect(namesFutureAdditions(change, clock, () => isAhead)).toBe(expected);
+    },
+  );
 });

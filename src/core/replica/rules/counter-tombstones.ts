@@ -13,7 +13,10 @@ import { type Change, isCounter } from './rule.ts';
 
 export const UNKNOWN_ADDITIONS = 'The reset or undo names additions that were not made.';
 
-export function namesFutureAdditions({ after, added }: Change, clock: Clock): boolean {
+/** Tells whether the leaf may have seen additions of this writer that never got here, as after a restore of the member. */
+type MayKnowMore = (actor: Actor) => boolean;
+
+export function namesFutureAdditions({ after, added }: Change, clock: Clock, mayKnowMore: MayKnowMore): boolean {
   const undos = added.filter(isUndoTombstone);
   if (undos.length === 0) return false;
   const chains = greatest(ofKind(after, 'live').map(chainOf));
@@ -23,17 +26,18 @@ export function namesFutureAdditions({ after, added }: Change, clock: Clock): bo
       const chain = chains.get(chainKey({ actor, begin }));
       if (chain !== undefined) return to > (total % 2 === 0 ? chain.plus : chain.minus);
       if (actor === undo.actor) return begin >= undo.n;
-      // Rules see the whole amount that is restored in an unknown writer's name, but nothing of what is cancelled.
-      return (at >= counted.length || clock.max(actor) > 0) && begin > clock.max(actor);
+      if (begin <= clock.max(actor)) return false;
+      // Rules see the whole amount that is restored of an unknown chain, but nothing of what is cancelled.
+      const isCancelled = at >= counted.length;
+      return isCancelled || (clock.max(actor) > 0 && !mayKnowMore(actor));
     });
   });
 }
 
-/** `mayKnowMore` tells whether the leaf may have seen additions of this writer that never got here. */
 export function resetsFutureAdditions(
   { path, before, added }: Change,
   clock: Clock,
-  mayKnowMore: (actor: Actor) => boolean,
+  mayKnowMore: MayKnowMore,
 ): boolean {
   // An undo tombstone is read as a reset too.
   const marks = isCounter(path) ? ofKind(added, 'ghost').flatMap(({ body }) => readMark(body)) : [];

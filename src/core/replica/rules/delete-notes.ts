@@ -40,8 +40,9 @@ export interface DeleteNote {
   readonly user: Digest;
   /** How the row, or else the deleted records, read before. For a row that was restored since, its incarnation. */
   readonly state: Digest;
-  /** The values and amounts that may return, or the origins of such values, and the paths that must. */
+  /** The values and amounts that may return, or their origins. Also the marks of values that the delete has uncovered. */
   readonly values: readonly Digest[];
+  /** The records that must return. */
   readonly paths: readonly Digest[];
 }
 

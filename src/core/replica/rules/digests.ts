@@ -52,6 +52,11 @@ export class Digests {
     return this.of(path, 'origin', incarnation);
   }
 
+  /** Marks a value that had lost a conflict until a delete removed the winner. No value has this digest. */
+  ofUncovered(value: Digest): Digest {
+    return this.of('uncovered', value);
+  }
+
   /** Equal for records that read the same. Throws `RecordDamaged`. */
   ofState(records: readonly PathEntries[]): Digest {
     const digests = records.flatMap(([path, entries]) => readStored(path, () => this.#visibleIn(path, entries)));

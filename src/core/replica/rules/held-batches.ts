@@ -8,10 +8,11 @@
  *     written: … edit │ tombstone, id, tombstone, title, ~edited        sent: … edit │ id, title, ~edited
  *
  * A wrong guess splits or merges batches. That allows nothing new, because the leaf could have written them so. But a batch
- * that is merged with a refused one is reverted with it. So only the values of rows are placed by later events.
+ * that is merged with a refused one is reverted with it. So only the undo of a row's delete is placed by later events.
  */
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { isEntered, type Timestamp } from '../../../../crdts/causality/timestamp.ts';
-import type { Path } from '../../../../crdts/encoding/path.ts';
+import { type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Entry, SentRecord } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
@@ -31,45 +32,73 @@ type WithEvent = RecordWithEvent & { event: Entry };
 export function assignBatchTimes(held: readonly RecordWithEvent[]): void {
   const sorted = held.filter((each): each is WithEvent => each.event !== undefined);
   sorted.sort((a, b) => byDot(a.event, b.event));
-  const restoredIds = sorted.filter(({ record, event }) => record.path.endsWith(ID_SUFFIX) && isRestored(event));
-  const restoredRows = new Set(restoredIds.map(({ record }) => unitOf(record.path)));
-  const undoTimes = undoTimesOf(sorted, restoredRows);
-  // The latest event that the following ones may belong to. It has the timestamp of its batch.
-  let anchor: Entry | undefined;
+  const undone = valuesOfUndoneDeletes(sorted);
+  const undoTimes = undoTimesOf(sorted, undone);
+  // By actor: the timestamp of the first such value that no entered event can place. The others share it.
+  const firstTimes = new Map<Actor, Timestamp>();
+  let lastEntered: Entry | undefined;
   for (const each of sorted) {
-    const { record, event } = each;
-    if (!isEntered(event)) {
-      const anchorTime = anchor?.actor === event.actor ? anchor.time : undefined;
-      each.event = { ...event, time: undoTimes.get(each) ?? anchorTime ?? event.time };
+    const { event } = each;
+    if (isEntered(event)) {
+      lastEntered = event;
+      continue;
     }
-    if (isEntered(event) || restoredRows.has(unitOf(record.path))) anchor = each.event;
+    let time = undoTimes.get(each) ?? (lastEntered?.actor === event.actor ? lastEntered.time : undefined);
+    if (time === undefined && undone.has(each)) {
+      time = firstTimes.get(event.actor) ?? event.time;
+      firstTimes.set(event.actor, time);
+    }
+    each.event = { ...event, time: time ?? event.time };
   }
 }
 
-/** Returns the timestamps of the values that belong to the same undo as the next entered event of their actor. */
-function undoTimesOf(sorted: readonly WithEvent[], restoredRows: ReadonlySet<Path>): Map<WithEvent, Timestamp> {
-  const marks = sorted.filter(({ record }) => isEditedMark(record));
-  const markTimes = new Map(marks.map(({ record, event }) => [unitOf(record.path), event.time]));
+/** Returns the records that were written by the undo of a row's delete, as far as they show it. */
+function valuesOfUndoneDeletes(sorted: readonly WithEvent[]): Set<WithEvent> {
+  const restoredIds = sorted.filter(({ record, event }) => record.path.endsWith(ID_SUFFIX) && isRestored(event));
+  const restoredRows = new Set(restoredIds.map(({ record }) => unitOf(record.path)));
+  const values = new Set<WithEvent>();
+  let following: WithEvent | undefined;
+  for (const each of sorted.toReversed()) {
+    const { record, event } = each;
+    // This includes defaults, which keep their rank when they are restored.
+    const isInRestoredRow = restoredRows.has(unitOf(record.path)) && (!isEntered(event) || isTombstoneOfValue(each));
+    // The undo also refills the references of other rows. The undo of an edit would have a `~edited` after its values.
+    const isRefill =
+      isRestored(event) &&
+      isMapField(record.path) &&
+      following !== undefined &&
+      values.has(following) &&
+      directlyPrecedes(event, following.event);
+    if (isInRestoredRow || isRefill) values.add(each);
+    following = each;
+  }
+  return values;
+}
+
+const isMapField = (path: Path): boolean => unitOf(path).endsWith(TYPE_BYTES.map);
+
+/** Whether nothing was written between two events, except the tombstone of `next` if that is a value of an undo. */
+const directlyPrecedes = (event: Entry, next: Entry): boolean =>
+  event.actor === next.actor && next.n === event.n + (isEntered(next) ? 1 : 2);
+
+/** Gives each of the `undone` values the timestamp of its actor's next entered event, if an undo may have written that. */
+function undoTimesOf(sorted: readonly WithEvent[], undone: ReadonlySet<WithEvent>): Map<WithEvent, Timestamp> {
   const times = new Map<WithEvent, Timestamp>();
   let next: WithEvent | undefined;
   for (const each of sorted.toReversed()) {
-    const { record, event } = each;
-    if (isEntered(event)) next = each;
-    if (isEntered(event) || next?.event.actor !== event.actor || !mayBeOfUndo(next)) continue;
-    const row = unitOf(record.path);
-    // A restored default keeps the rank of a default, so it counts if its row's id is restored. A row that was not deleted
-    // counts if the same batch has marked it. An undo writes such a row to refill a reference that the delete had cleared.
-    const isOfUndo = restoredRows.has(row) || (isRestored(event) && markTimes.get(row) === next.event.time);
-    if (isOfUndo) times.set(each, next.event.time);
+    if (isEntered(each.event)) next = each;
+    else if (undone.has(each) && next?.event.actor === each.event.actor && mayBeOfUndo(next))
+      times.set(each, next.event.time);
   }
   return times;
 }
 
-/** Whether an entered event is a row's `~edited`, which an undo writes after the values, or the tombstone before such a value. */
-function mayBeOfUndo({ record, event }: WithEvent): boolean {
-  const followsEvent = (entry: Entry): boolean => entry.actor === event.actor && entry.n === event.n + 1;
-  return isEditedMark(record) || record.entries.some((entry) => followsEvent(entry) && isRestored(entry));
-}
+/** An undo writes a tombstone before each value, and the `~edited` of its rows after all of them. */
+const mayBeOfUndo = (held: WithEvent): boolean => isEditedMark(held.record) || isTombstoneOfValue(held);
+
+/** Whether the record has a restored value directly after its event. A counter keeps that tombstone. */
+const isTombstoneOfValue = ({ record, event }: WithEvent): boolean =>
+  record.entries.some((entry) => entry.actor === event.actor && entry.n === event.n + 1 && isRestored(entry));
 
 /** Groups records by the actor and timestamp of their event, oldest first. Records without an event go by path. */
 export function batchesOf<Held extends RecordWithEvent>(held: readonly Held[]): Held[][] {

@@ -67,7 +67,7 @@ export interface JudgeParts extends MissingEventsParts {
   readonly corrections: Corrections;
   readonly notes: Pick<Notes, 'mayExist' | 'originalOf' | 'refuseBlindly' | 'blindRefusalsOf'>;
   readonly notices: Pick<Notices, 'hasRoom'>;
-  readonly restores: Pick<Restores, 'accepting'> | null;
+  readonly restores: Pick<Restores, 'accepting' | 'uncoveredBy'> | null;
   readonly digests: Digests;
   readonly happenedTakes: Pick<HappenedTakes, 'accepting'>;
   readonly receiveHooks: ReceiveHooks;
@@ -297,7 +297,9 @@ export class Judge {
   /** Returns what the rules are asked about in turn, or undefined if the scope does not apply to the changes. */
   #partsIn(scope: Scope, changes: readonly Change[]): (readonly Change[])[] | undefined {
     if (scope === 'each part') return this.#partsOf(changes);
-    return scope === 'net effect' ? [changes] : undoStepsOf(changes, this.#parts.digests);
+    if (scope === 'net effect') return [changes];
+    const { digests, restores } = this.#parts;
+    return undoStepsOf(changes, digests, restores?.uncoveredBy(this.#token));
   }
 
   /** Returns a change that names or resets additions to a counter that the leaf cannot have seen. */
@@ -307,7 +309,10 @@ export class Judge {
     return changes.find((change) => {
       const mayKnowMore = (actor: Actor): boolean =>
         identity.nodeOf(actor) === this.#link.info?.node || (aheads.get(change.path)?.max(actor) ?? 0) > 0;
-      return namesFutureAdditions(change, engine.clock) || resetsFutureAdditions(change, engine.clock, mayKnowMore);
+      return (
+        namesFutureAdditions(change, engine.clock, mayKnowMore) ||
+        resetsFutureAdditions(change, engine.clock, mayKnowMore)
+      );
     });
   }
 

@@ -16,12 +16,12 @@ import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { isDotName } from '../../../../crdts/records/deleted-names.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, namesOf, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../crdts/types/counter.ts';
-import { encodeValue } from '../../../../crdts/types/register.ts';
+import { byPrecedence, encodeValue } from '../../../../crdts/types/register.ts';
 import { userOf } from '../../cluster/fair-share.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import { DELETE_NOTES, type DeleteNote, DeleteNotes, type DeleteNotesParts, unitOf } from './delete-notes.ts';
@@ -29,6 +29,7 @@ import { type Digest, type Digests, unlessDamaged } from './digests.ts';
 import type { RecordSource, SpaceReader, PathEntries } from './reader.ts';
 import { incarnationOf, ReplacedValues } from './replaced-values.ts';
 import { type Change, isCounter, type Restore, type RestoreOf } from './rule.ts';
+import type { IsUncovered } from './undo-steps.ts';
 import { except } from './values.ts';
 
 /** A unit with more records or values gets no note. A note then stays below the limit for a value. */
@@ -103,6 +104,17 @@ export class Restores {
     };
     const wasDeletedByUser = (path: Path): boolean => openNoteOf(unitOf(path)) !== undefined;
     return Object.assign(restoreOf, { wasClearedWith, wasDeletedByUser });
+  }
+
+  /** Returns a test for the values that this user's deletes of rows have uncovered. It serves one batch. */
+  uncoveredBy(token: Grant | null): IsUncovered {
+    const noted = new Map<Path, ReadonlySet<Digest>>();
+    return (path, entry) => {
+      const unit = unitOf(path);
+      const values = noted.get(unit) ?? new Set(this.#openNoteAmong(this.#notes.of(unit), token)?.values);
+      noted.set(unit, values);
+      return values.has(this.#digests.ofUncovered(this.#digests.ofValue(path, entry)));
+    };
   }
 
   /** Returns the note of the delete whose restore has created the stored row. */
@@ -242,6 +254,7 @@ export class Restores {
     const incarnation = incarnationOf(id);
     const held = fields.flatMap(([path, entries]) => this.#valuesIn(path, entries));
     const seen = changes.flatMap((change) => readStored(change.path, () => this.#seenBy(change, incarnation)));
+    const uncovered = changes.flatMap((change) => this.#uncoveredIn(change));
     // The device cannot bring back a field that an edit has added without its knowledge.
     const isEdited = hasValue(records.entries(unit + EDITED_SUFFIX));
     const deleted = new Set(changes.map(({ path }) => path));
@@ -249,9 +262,18 @@ export class Restores {
     return {
       kind: 'row',
       state: this.#digests.ofState(fields),
-      values: [...new Set([...held, ...seen])],
+      values: [...new Set([...held, ...seen, ...uncovered])],
       paths: known.map(([path]) => this.#digests.of(path)),
     };
+  }
+
+  /** Returns a mark for each other value that a delete leaves in a register, if it removes the winner. */
+  #uncoveredIn({ path, before, after }: Change): Digest[] {
+    const [winner] = typeOf(path) === 'register' ? ofKind(before, 'live').toSorted(byPrecedence) : [];
+    if (winner === undefined || except([winner], after).length === 0) return [];
+    const shown = this.#digests.ofValue(path, winner);
+    const others = this.#valuesIn(path, after).filter((value) => value !== shown);
+    return others.map((value) => this.#digests.ofUncovered(value));
   }
 
   /** Returns what the device has deleted, if an edit had got here first. For a value that was never here, it returns the origin. */

@@ -9,14 +9,14 @@
  *
  *     stored: { title a, votes 5 }    sent: { title a, votes 6 }      asked: delete │ restore │ votes 5 → 6
  *
- * **The delete has uncovered a value.** Bob's edit had won against Ann's concurrent one, which his device never received.
+ * **The delete has uncovered a value.** Bob's edit had won against Ann's concurrent one, which his device had not received yet.
  * His delete leaves her value, and that wins against his restored one (crdts/causality/timestamp.ts). So the row does not
  * read as it did, and the restore is not exact (restores.ts):
  *
  *     stored: { text ann }            sent: { id, text bob }          asked: restore with bob │ text bob → ann
  */
-import { isEntered, rankOf, RESTORED, wallMsOf } from '../../../../crdts/causality/timestamp.ts';
-import { type Path, typeOf } from '../../../../crdts/encoding/path.ts';
+import { rankOf, RESTORED } from '../../../../crdts/causality/timestamp.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { unitOf } from './delete-notes.ts';
@@ -26,14 +26,24 @@ import { except } from './values.ts';
 
 export type Step = readonly Change[];
 
+/** Whether a value had lost a conflict until the sender's delete of its row removed the winner. Throws `RecordDamaged`. */
+export type IsUncovered = (path: Path, value: Entry) => boolean;
+
 const NO_ENTRIES: readonly Entry[] = [];
 
 /** Whether the batch brings back a row. Only such a batch has steps. */
 export const restoresRow = (changes: readonly Change[]): boolean => changes.some(restoresId);
 
-/** Returns the steps in order, or undefined if neither case applies. */
-export const undoStepsOf = (changes: readonly Change[], digests: Digests): Step[] | undefined =>
-  unlessDamaged(() => stepsWithMissedDelete(changes, digests)) ?? stepsWithUncoveredValues(changes);
+/** Returns the steps in order, or undefined if neither case applies. `isUncovered` is undefined if deletes are not noted. */
+export function undoStepsOf(
+  changes: readonly Change[],
+  digests: Digests,
+  isUncovered: IsUncovered | undefined,
+): Step[] | undefined {
+  return unlessDamaged(
+    () => stepsWithMissedDelete(changes, digests) ?? (isUncovered && stepsWithUncoveredValues(changes, isUncovered)),
+  );
+}
 
 /** Deletes and restores the records that read as before, and then changes the others. */
 function stepsWithMissedDelete(changes: readonly Change[], digests: Digests): Step[] | undefined {
@@ -55,35 +65,25 @@ function stepsWithMissedDelete(changes: readonly Change[], digests: Digests): St
   return [removal, [...restore, ...marks], rest];
 }
 
-/** Restores the rows without the uncovered values, and then writes those. */
-function stepsWithUncoveredValues(changes: readonly Change[]): Step[] | undefined {
-  const rows = restoredRowsIn(changes);
+/** Restores the rows without the uncovered values, and then writes those. An undo that has seen such a value writes a copy. */
+function stepsWithUncoveredValues(changes: readonly Change[], isUncovered: IsUncovered): Step[] | undefined {
+  const rows = new Set(changes.filter(restoresId).map(({ path }) => unitOf(path)));
   const restore: Change[] = [];
   const update: Change[] = [];
   for (const change of changes) {
-    const uncovered = rows.has(unitOf(change.path)) ? uncoveredIn(change) : NO_ENTRIES;
+    const { path, before, after, added } = change;
+    const values = rows.has(unitOf(path)) ? ofKind(after, 'live') : NO_ENTRIES;
+    const uncovered = values.filter((value) => isUncovered(path, value));
     if (uncovered.length === 0) {
       restore.push(change);
       continue;
     }
-    const between = except(change.after, uncovered);
-    restore.push({ ...change, after: between });
-    update.push({ path: change.path, before: between, after: change.after, added: uncovered });
+    const between = except(after, uncovered);
+    restore.push({ path, before, after: between, added: except(added, uncovered) });
+    update.push({ path, before: between, after, added: uncovered });
   }
   return update.length === 0 ? undefined : [restore, update];
 }
-
-/** Returns the stored values of a register that win against a restored one, although they had lost against its original. */
-function uncoveredIn({ path, after, added }: Change): readonly Entry[] {
-  if (typeOf(path) !== 'register') return NO_ENTRIES;
-  const originalMs = added.filter(isRestored).reduce((latest, { time }) => Math.max(latest, wallMsOf(time)), -1);
-  const winners = except(ofKind(after, 'live'), added).filter(isEntered);
-  // A restored value keeps only the millisecond of its original. A wrong guess makes the first step inexact.
-  return winners.every(({ time }) => wallMsOf(time) <= originalMs) ? winners : NO_ENTRIES;
-}
-
-const restoredRowsIn = (changes: readonly Change[]): Set<Path> =>
-  new Set(changes.filter(restoresId).map(({ path }) => unitOf(path)));
 
 const restoresId = ({ path, added }: Change): boolean => path.endsWith(ID_SUFFIX) && added.some(isRestored);
 

@@ -18,6 +18,7 @@ const comments = defineCollection('comments', {
   text: '',
   isLocked: false,
   likes: counter(),
+  stars: counter(),
   tags: set<string>(),
 });
 const pins = defineCollection('pins', { task: ref(tasks, { onDelete: 'clear' }), author: '' });
@@ -35,7 +36,7 @@ const validate = [
 ];
 
 const TASK = { id: 'a', author: 'bob', title: 'Tea', votes: 5 };
-const COMMENT = { id: 'c', task: 'a', author: 'ann', text: 'first', isLocked: false, likes: 2, tags: ['x'] };
+const COMMENT = { id: 'c', task: 'a', author: 'ann', text: 'first', isLocked: false, likes: 2, stars: 0, tags: ['x'] };
 const PIN = { id: 'p', task: 'a', author: 'ann' };
 
 const rowsOn = (store: Store) => [
@@ -77,13 +78,13 @@ async function start() {
   for (const id of ['b', 'd']) collection(bob, tasks).insert({ id, author: 'bob' });
   await bob.synced();
   await until(() => collection(ann, tasks).count().get() === 3);
-  collection(ann, comments).insert(COMMENT);
+  collection(ann, comments).insert({ ...COMMENT, stars: undefined });
   collection(ann, pins).insert(PIN);
   await ann.synced();
   await until(() => rowsOn(bob).every((row) => row !== undefined));
   const restartMember = async (from: string, meanwhile = () => {}): Promise<void> => {
     await member.close();
-    await until(() => [ann, bob].every((leaf) => leaf.status().sync === 'cut off'));
+    await until(() => bob.status().sync === 'cut off');
     meanwhile();
     member = await startMember(from);
   };
@@ -118,11 +119,19 @@ describe('if a delete uncovers a value that had lost a conflict', () => {
   }
 
   test.each([
-    ['a text', { text: 'by ann' }, { text: 'by bob' }, 'a'],
-    ['a move', { task: 'd' }, { task: 'b' }, 'b'],
-  ])('the undo is accepted, and shows that value (%s)', async (_, ofAnn, ofBob, deleted) => {
+    ['a text', 'offline', { text: 'by ann' }, { text: 'by bob' }, 'a'],
+    ['a text', 'after the sync', { text: 'by ann' }, { text: 'by bob' }, 'a'],
+    ['a move', 'offline', { task: 'd' }, { task: 'b' }, 'b'],
+    ['a move', 'after the sync', { task: 'd' }, { task: 'b' }, 'b'],
+  ])('the undo is accepted, and shows that value (%s, %s)', async (_, when, ofAnn, ofBob, deleted) => {
     const { ann, bob, member, toBob } = await startWithConflict(ofAnn, ofBob);
-    deleteAndUndo(bob, deleted);
+    const history = undoHistory(bob);
+    collection(bob, tasks).delete(deleted);
+    if (when !== 'offline') {
+      toBob.mend();
+      await bob.synced();
+    }
+    expect(history.undo()).toBeDefined();
     toBob.mend();
     await bob.synced();
     expect(reasonsOn(bob)).toEqual([]);
@@ -165,5 +174,24 @@ describe('if a restored member has missed a delete and its undo', () => {
     await Promise.all([ann.synced(), bob.synced()]);
     await expect.poll(() => [member(), ann, bob].map(rowsOn), { timeout: 60_000 }).toEqual([rows, rows, rows]);
     expect([ann, bob].map(reasonsOn)).toEqual([[], []]);
+  });
+
+  test("the rows are accepted with another user's lost addition, whose device is off", {
+    timeout: 120_000,
+  }, async () => {
+    const { ann, bob, member, backUp, restore } = await start();
+    await backUp();
+    // Without a chain at the backup, Ann's addition begins one that the restored member has never seen.
+    collection(ann, comments).update('c', { stars: { add: 1 } });
+    await until(() => collection(bob, comments).get('c')?.stars === 1);
+    await ann.close();
+    rename(bob);
+    undo(bob);
+    await bob.synced();
+    await restore();
+    await bob.synced();
+    const rows = [{ ...TASK, title: 'Rice' }, { ...COMMENT, stars: 1 }, PIN];
+    await expect.poll(() => [member(), bob].map(rowsOn), { timeout: 60_000 }).toEqual([rows, rows]);
+    expect(reasonsOn(bob)).toEqual([]);
   });
 });

@@ -44,10 +44,10 @@ test('the undo of a cascade is one batch, with its defaults and a refilled refer
     [field('tasks/a', 'count'), 6, UNDO, 'ghost'],
     [field('tasks/a', 'id'), 9, RESTORED],
     [field('comments/c', 'id'), 11, RESTORED_OTHER],
-    [mark('pins/p'), 12, UNDO],
+    [mark('tasks/a'), 13, UNDO],
     [register('later'), 15, LATER],
   );
-  expect(batches).toEqual([[1], [3, 5, 6, 9, 11, 12], [15]]);
+  expect(batches).toEqual([[1], [3, 5, 6, 9, 11, 13], [15]]);
 });
 
 test('restored rows stay together if later edits have replaced their marks', () => {
@@ -66,4 +66,18 @@ test('undos of values outside rows are merged neither with each other nor with a
     [register('c'), 5, LATER, 'ghost'],
   );
   expect(batches).toEqual([[2], [4], [5]]);
+});
+
+test('the undo of an edit is not merged with a later undo that has replaced its mark', () => {
+  const batches = batchesIn(
+    [field('tasks/a', 'title'), 2, RESTORED],
+    [field('tasks/a', 'colour'), 4, LATER, 'ghost'],
+    [mark('tasks/a'), 6, LATER],
+  );
+  expect(batches).toEqual([[2], [4, 6]]);
+});
+
+test('a value outside rows does not join the restored row before it', () => {
+  const batches = batchesIn([field('tasks/a', 'id'), 2, RESTORED], [register('b'), 5, RESTORED_OTHER]);
+  expect(batches).toEqual([[2], [5]]);
 });
