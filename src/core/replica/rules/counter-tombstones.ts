@@ -27,7 +27,8 @@ export function namesFutureAdditions({ after, added }: Change, clock: Clock, may
       if (chain !== undefined) return to > (total % 2 === 0 ? chain.plus : chain.minus);
       if (actor === undo.actor) return begin >= undo.n;
       if (begin <= clock.max(actor)) return false;
-      // Rules see the whole amount that is restored of an unknown chain, but nothing of what is cancelled.
+      // An undo may restore a chain that the members have lost, where a reset may name it too. Rules see the restored sum,
+      // but nothing of what is cancelled.
       const isCancelled = at >= counted.length;
       return isCancelled || (clock.max(actor) > 0 && !mayKnowMore(actor));
     });

@@ -3,20 +3,23 @@
  *
  * The events of a batch have one actor and one timestamp, except defaults and restored values (crdts/records/origin.ts).
  * Those belong to the batch of the event before them. For a value that an undo wrote, that event is a tombstone, which the
- * leaf drops once members have it. After a restore of the member, such a value must be placed by the events after it:
+ * leaf drops once members have it. After a restore of the member, such a value must be placed by the event after it:
  *
  *     written: … edit │ tombstone, id, tombstone, title, ~edited        sent: … edit │ id, title, ~edited
  *
- * A wrong guess splits or merges batches. That allows nothing new, because the leaf could have written them so. But a batch
- * that is merged with a refused one is reverted with it. So only the undo of a row's delete is placed by later events.
+ * That is a guess, because later writes may have replaced any of these events. A wrong one splits or merges batches, which
+ * allows nothing new: the leaf could have written them so. But a batch that is merged with a refused one is reverted with it.
+ * So this guesses only beside a row that was brought back, whose undo the rules would refuse in parts (undo-steps.ts).
+ *
+ * test/quick/core/replica/rules/held-batches.test.ts has the model.
  */
-import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { isEntered, type Timestamp } from '../../../../crdts/causality/timestamp.ts';
-import { type Path, TYPE_BYTES } from '../../../../crdts/encoding/path.ts';
+import type { Path } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Entry, SentRecord } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { unitOf } from './delete-notes.ts';
+import { isCounter } from './rule.ts';
 import { isEditedMark, isRestored } from './undo-steps.ts';
 import { byDot } from './values.ts';
 
@@ -28,77 +31,64 @@ export interface RecordWithEvent {
 
 type WithEvent = RecordWithEvent & { event: Entry };
 
+/** The defaults and restored values between two events of one actor that have the timestamp of their batch. */
+interface Run {
+  readonly previous: WithEvent | undefined;
+  readonly values: WithEvent[];
+  next: WithEvent | undefined;
+}
+
+const unitOfHeld = ({ record }: WithEvent): Path => unitOf(record.path);
+
 /** Gives each default and restored value the timestamp of its batch. */
 export function assignBatchTimes(held: readonly RecordWithEvent[]): void {
   const sorted = held.filter((each): each is WithEvent => each.event !== undefined);
   sorted.sort((a, b) => byDot(a.event, b.event));
-  const undone = valuesOfUndoneDeletes(sorted);
-  const undoTimes = undoTimesOf(sorted, undone);
-  // By actor: the timestamp of the first such value that no entered event can place. The others share it.
-  const firstTimes = new Map<Actor, Timestamp>();
-  let lastEntered: Entry | undefined;
-  for (const each of sorted) {
-    const { event } = each;
-    if (isEntered(event)) {
-      lastEntered = event;
-      continue;
-    }
-    let time = undoTimes.get(each) ?? (lastEntered?.actor === event.actor ? lastEntered.time : undefined);
-    if (time === undefined && undone.has(each)) {
-      time = firstTimes.get(event.actor) ?? event.time;
-      firstTimes.set(event.actor, time);
-    }
-    each.event = { ...event, time: time ?? event.time };
-  }
-}
-
-/** Returns the records that were written by the undo of a row's delete, as far as they show it. */
-function valuesOfUndoneDeletes(sorted: readonly WithEvent[]): Set<WithEvent> {
   const restoredIds = sorted.filter(({ record, event }) => record.path.endsWith(ID_SUFFIX) && isRestored(event));
-  const restoredRows = new Set(restoredIds.map(({ record }) => unitOf(record.path)));
-  const values = new Set<WithEvent>();
-  let following: WithEvent | undefined;
-  for (const each of sorted.toReversed()) {
-    const { record, event } = each;
-    // This includes defaults, which keep their rank when they are restored.
-    const isInRestoredRow = restoredRows.has(unitOf(record.path)) && (!isEntered(event) || isTombstoneOfValue(each));
-    // The undo also refills the references of other rows. The undo of an edit would have a `~edited` after its values.
-    const isRefill =
-      isRestored(event) &&
-      isMapField(record.path) &&
-      following !== undefined &&
-      values.has(following) &&
-      directlyPrecedes(event, following.event);
-    if (isInRestoredRow || isRefill) values.add(each);
-    following = each;
+  const restoredRows = new Set(restoredIds.map(unitOfHeld));
+  for (const run of runsOf(sorted)) {
+    const undoTime = undoTimeOf(run, restoredRows);
+    for (const each of run.values) {
+      // A default keeps its rank when it is restored. Outside a restored row, it belongs to the insert before the run.
+      const isOfUndo = isRestored(each.event) || restoredRows.has(unitOfHeld(each));
+      const time = (isOfUndo ? undoTime : undefined) ?? run.previous?.event.time ?? each.event.time;
+      each.event = { ...each.event, time };
+    }
   }
-  return values;
 }
 
-const isMapField = (path: Path): boolean => unitOf(path).endsWith(TYPE_BYTES.map);
-
-/** Whether nothing was written between two events, except the tombstone of `next` if that is a value of an undo. */
-const directlyPrecedes = (event: Entry, next: Entry): boolean =>
-  event.actor === next.actor && next.n === event.n + (isEntered(next) ? 1 : 2);
-
-/** Gives each of the `undone` values the timestamp of its actor's next entered event, if an undo may have written that. */
-function undoTimesOf(sorted: readonly WithEvent[], undone: ReadonlySet<WithEvent>): Map<WithEvent, Timestamp> {
-  const times = new Map<WithEvent, Timestamp>();
-  let next: WithEvent | undefined;
-  for (const each of sorted.toReversed()) {
-    if (isEntered(each.event)) next = each;
-    else if (undone.has(each) && next?.event.actor === each.event.actor && mayBeOfUndo(next))
-      times.set(each, next.event.time);
+function runsOf(sorted: readonly WithEvent[]): Run[] {
+  const runs: Run[] = [];
+  let run: Run | undefined;
+  let last: WithEvent | undefined;
+  for (const each of sorted) {
+    if (last?.event.actor !== each.event.actor) [run, last] = [undefined, undefined];
+    if (isEntered(each.event)) {
+      if (run !== undefined) run.next = each;
+      run = undefined;
+    } else {
+      if (run === undefined) runs.push((run = { previous: last, values: [], next: undefined }));
+      run.values.push(each);
+    }
+    last = each;
   }
-  return times;
+  return runs;
 }
 
-/** An undo writes a tombstone before each value, and the `~edited` of its rows after all of them. */
-const mayBeOfUndo = (held: WithEvent): boolean => isEditedMark(held.record) || isTombstoneOfValue(held);
-
-/** Whether the record has a restored value directly after its event. A counter keeps that tombstone. */
-const isTombstoneOfValue = ({ record, event }: WithEvent): boolean =>
-  record.entries.some((entry) => entry.actor === event.actor && entry.n === event.n + 1 && isRestored(entry));
+/** Returns the timestamp of the undo that has written the run, or undefined unless the run is beside a restored row. */
+function undoTimeOf({ previous, values, next }: Run, restoredRows: ReadonlySet<Path>): Timestamp | undefined {
+  const isInRestoredRow = (each: WithEvent | undefined): boolean =>
+    each !== undefined && restoredRows.has(unitOfHeld(each));
+  if (!values.some(isInRestoredRow) && !isInRestoredRow(next)) return undefined;
+  const first = values[0] as WithEvent;
+  // The delete has removed the row's earlier events, so this one was written with the values.
+  if (previous !== undefined && isInRestoredRow(first) && unitOfHeld(previous) === unitOfHeld(first))
+    return previous.event.time;
+  // Of an undo's events in rows, only those of counters and the final `~edited` keep its timestamp.
+  if (next !== undefined && (isEditedMark(next.record) || (isCounter(next.record.path) && isInRestoredRow(next))))
+    return next.event.time;
+  return (previous ?? first).event.time;
+}
 
 /** Groups records by the actor and timestamp of their event, oldest first. Records without an event go by path. */
 export function batchesOf<Held extends RecordWithEvent>(held: readonly Held[]): Held[][] {

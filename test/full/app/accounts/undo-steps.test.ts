@@ -11,7 +11,7 @@ import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../
 afterEachTidy();
 
 const key = generateKey();
-const tasks = defineCollection('tasks', { author: '', title: '', votes: counter() });
+const tasks = defineCollection('tasks', { author: '', hours: counter(), title: '', votes: counter() });
 const comments = defineCollection('comments', {
   task: ref(tasks, { onDelete: 'cascade' }),
   author: '',
@@ -35,7 +35,7 @@ const validate = [
   rowRules(pins, own),
 ];
 
-const TASK = { id: 'a', author: 'bob', title: 'Tea', votes: 5 };
+const TASK = { id: 'a', author: 'bob', hours: 0, title: 'Tea', votes: 5 };
 const COMMENT = { id: 'c', task: 'a', author: 'ann', text: 'first', isLocked: false, likes: 2, stars: 0, tags: ['x'] };
 const PIN = { id: 'p', task: 'a', author: 'ann' };
 

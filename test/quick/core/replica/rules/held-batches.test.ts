@@ -1,4 +1,10 @@
-/** Which batch a value of an undo belongs to, once its leaf has dropped the tombstone before it. */
+/**
+ * Which batch a value of an undo belongs to, once its leaf has dropped the tombstone before it.
+ *
+ * The model: a leaf inserts a row, undoes a cascade, and writes again. Later writes replace any of the undo's records,
+ * except its ids and one `~edited`. The law: what is left of the three batches is sorted into exactly those.
+ */
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
 import { defaultTime, restoredTime } from '../../../../../crdts/causality/timestamp.ts';
@@ -8,76 +14,87 @@ import { EDITED_SUFFIX, suffixOf } from '../../../../../crdts/rows/row-layout.ts
 import { assignBatchTimes, batchesOf } from '../../../../../src/core/replica/rules/held-batches.ts';
 
 const timeAt = (second: number): number => 1_700_000_000_000_000 + second * 1e6;
-const [INSERT, OTHER_INSERT, EDIT, UNDO, LATER] = [0, 1, 2, 3, 4].map(timeAt) as [
-  number,
-  number,
-  number,
-  number,
-  number,
-];
-const [RESTORED, RESTORED_OTHER] = [restoredTime(INSERT), restoredTime(OTHER_INSERT)];
+const [EARLIER, UNDO, LATER] = [timeAt(10), timeAt(11), timeAt(12)];
+const restored = (second = 0): number => restoredTime(timeAt(second));
 
 const field = (row: string, name: string): Path => typed(keyPrefix(row), 'map') + suffixOf(name, 'register');
+const counter = (row: string, name: string): Path => typed(keyPrefix(row), 'map') + suffixOf(name, 'counter');
 const mark = (row: string): Path => typed(keyPrefix(row), 'map') + EDITED_SUFFIX;
 const register = (key: string): Path => typed(keyPrefix(key), 'register');
 
-const entryOf = (kind: Entry['kind'], n: number, time: number): Entry => {
-  return { kind, actor: 'leaf0001' as Actor, n, time, body: NO_BYTES, expires: 0 };
-};
+/** A record's path, and the timestamp of its latest event. */
+type Written = [Path, number];
 
-/** Takes each record's path, event number and timestamp. A 'ghost' is followed by its restored value. Returns event numbers. */
-function batchesIn(...records: [Path, number, number, 'ghost'?][]): number[][] {
-  const held = records.map(([path, n, time, kind]) => {
-    const event = entryOf(kind ?? 'live', n, time);
-    const entries = kind === 'ghost' ? [event, entryOf('live', n + 1, RESTORED)] : [event];
-    return { record: { path, entries, causalContext: null }, event };
+/** Takes records in the order of writing. Returns the paths of each batch. */
+function batchesIn(...records: Written[]): Path[][] {
+  const held = records.map(([path, time], at) => {
+    const event: Entry = { kind: 'live', actor: 'leaf0001' as Actor, n: at + 1, time, body: NO_BYTES, expires: 0 };
+    return { record: { path, entries: [event], causalContext: null }, event };
   });
   assignBatchTimes(held);
-  return batchesOf(held).map((batch) => batch.map(({ event }) => event.n));
+  return batchesOf(held).map((batch) => batch.map(({ record }) => record.path));
 }
 
-test('the undo of a cascade is one batch, with its defaults and a refilled reference', () => {
-  const batches = batchesIn(
-    [register('earlier'), 1, EDIT],
-    [field('pins/p', 'task'), 3, RESTORED_OTHER],
-    [field('tasks/a', 'colour'), 5, defaultTime(INSERT)],
-    [field('tasks/a', 'count'), 6, UNDO, 'ghost'],
-    [field('tasks/a', 'id'), 9, RESTORED],
-    [field('comments/c', 'id'), 11, RESTORED_OTHER],
-    [mark('tasks/a'), 13, UNDO],
-    [register('later'), 15, LATER],
-  );
-  expect(batches).toEqual([[1], [3, 5, 6, 9, 11, 13], [15]]);
+const pathsOf = (...batches: Written[][]): Path[][] =>
+  batches.filter(({ length }) => length > 0).map((batch) => batch.map(([path]) => path));
+
+const kinds = fc.array(fc.constantFrom('value', 'default', 'counter'), { maxLength: 3 });
+const undos = fc.record({
+  hasEarlier: fc.boolean(),
+  refillCount: fc.nat(2),
+  rows: fc.array(fc.record({ beforeId: kinds, afterId: kinds }), { minLength: 1, maxLength: 3 }),
+  marked: fc.constantFrom('pins/0', 'tasks/0'),
+  later: fc.constantFrom(register('later'), field('tasks/0', 'title'), counter('tasks/0', 'votes')),
 });
 
-test('restored rows stay together if later edits have replaced their marks', () => {
-  const batches = batchesIn(
-    [field('tasks/a', 'id'), 2, RESTORED],
-    [field('comments/c', 'id'), 4, RESTORED_OTHER],
-    [field('tasks/a', 'title'), 7, LATER],
-  );
-  expect(batches).toEqual([[2, 4], [7]]);
+test('the undo of a cascade is one batch, apart from those beside it', () => {
+  const property = fc.property(undos, ({ hasEarlier, refillCount, rows, marked, later }) => {
+    const insert: Written[] = [
+      [field('notes/n', 'id'), EARLIER],
+      [field('notes/n', 'colour'), defaultTime(EARLIER)],
+    ];
+    const undo = Array.from({ length: refillCount }, (_, at): Written => [field(`pins/${at}`, 'task'), restored(5)]);
+    for (const [at, { beforeId, afterId }] of rows.entries()) {
+      const row = `tasks/${at}`;
+      for (const [name, kind] of [...beforeId, 'id', ...afterId].entries()) {
+        if (kind === 'id') undo.push([field(row, 'id'), restored(at)]);
+        else if (kind === 'counter') undo.push([counter(row, `${name}`), UNDO]);
+        else undo.push([field(row, `${name}`), kind === 'value' ? restored(name) : defaultTime(timeAt(at))]);
+      }
+    }
+    undo.push([mark(marked), UNDO]);
+    const batches: Written[][] = [hasEarlier ? insert : [], undo, [[later, LATER]]];
+    expect(batchesIn(...batches.flat())).toEqual(pathsOf(...batches));
+  });
+  fc.assert(property);
 });
 
-test('undos of values outside rows are merged neither with each other nor with a later undo', () => {
-  const batches = batchesIn(
-    [register('a'), 2, RESTORED],
-    [register('b'), 4, RESTORED_OTHER],
-    [register('c'), 5, LATER, 'ghost'],
-  );
-  expect(batches).toEqual([[2], [4], [5]]);
-});
-
-test('the undo of an edit is not merged with a later undo that has replaced its mark', () => {
-  const batches = batchesIn(
-    [field('tasks/a', 'title'), 2, RESTORED],
-    [field('tasks/a', 'colour'), 4, LATER, 'ghost'],
-    [mark('tasks/a'), 6, LATER],
-  );
-  expect(batches).toEqual([[2], [4, 6]]);
-});
-
-test('a value outside rows does not join the restored row before it', () => {
-  const batches = batchesIn([field('tasks/a', 'id'), 2, RESTORED], [register('b'), 5, RESTORED_OTHER]);
-  expect(batches).toEqual([[2], [5]]);
+test.each<[string, Written[][]]>([
+  [
+    'restored rows stay together if later edits have replaced their marks',
+    [
+      [
+        [field('tasks/a', 'id'), restored(0)],
+        [field('comments/c', 'id'), restored(1)],
+      ],
+      [[field('tasks/a', 'title'), LATER]],
+    ],
+  ],
+  [
+    'a restored row stays together if a later addition has replaced its mark',
+    [
+      [
+        [field('tasks/a', 'author'), restored()],
+        [counter('tasks/a', 'hours'), UNDO],
+        [field('tasks/a', 'id'), restored()],
+      ],
+      [[counter('tasks/a', 'votes'), LATER]],
+    ],
+  ],
+  [
+    'other undos are merged neither with each other nor with a later batch',
+    [[[register('a'), restored(0)]], [[field('tasks/a', 'title'), restored(1)]], [[mark('tasks/a'), LATER]]],
+  ],
+])('%s', (_, batches) => {
+  expect(batchesIn(...batches.flat())).toEqual(pathsOf(...batches));
 });
