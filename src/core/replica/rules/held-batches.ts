@@ -81,10 +81,10 @@ function undoTimeOf({ previous, values, next }: Run, restoredRows: ReadonlySet<P
     each !== undefined && restoredRows.has(unitOfHeld(each));
   if (!values.some(isInRestoredRow) && !isInRestoredRow(next)) return undefined;
   const first = values[0] as WithEvent;
-  // The delete has removed the row's earlier events, so this one was written with the values.
+  // The delete has removed the row's earlier events, so this one is of that undo, or of an edit since.
   if (previous !== undefined && isInRestoredRow(first) && unitOfHeld(previous) === unitOfHeld(first))
     return previous.event.time;
-  // Of an undo's events in rows, only those of counters and the final `~edited` keep its timestamp.
+  // In the undo of a delete, the events of counters and the final `~edited` have the timestamp of the batch.
   if (next !== undefined && (isEditedMark(next.record) || (isCounter(next.record.path) && isInRestoredRow(next))))
     return next.event.time;
   return (previous ?? first).event.time;
