@@ -81,7 +81,7 @@ function undoTimeOf({ previous, values, next }: Run, restoredRows: ReadonlySet<P
     each !== undefined && restoredRows.has(unitOfHeld(each));
   if (!values.some(isInRestoredRow) && !isInRestoredRow(next)) return undefined;
   const first = values[0] as WithEvent;
-  // The delete has removed the row's earlier events, so this one is of that undo, or of an edit since.
+  // The delete has removed the row's older events. So `previous` is of the same undo, unless the values undo a later edit.
   if (previous !== undefined && isInRestoredRow(first) && unitOfHeld(previous) === unitOfHeld(first))
     return previous.event.time;
   // In the undo of a delete, the events of counters and the final `~edited` have the timestamp of the batch.
