@@ -152,11 +152,15 @@ test('a retry is applied once by any member that has the first attempt, also thr
   }
 });
 
-test('a member that lacks the first attempt applies a retry again', async () => {
+test('a member that lacks the first attempt applies a retry again, and it counts once when they meet', async () => {
   const [a, b] = [await node(), await node()];
   for (const { client } of [a, b]) await client.batch([ADD], { idempotencyKey: 'sale' });
+  const sums = (): number[] => [a, b].map(({ store }) => store.counter('n').get());
+  expect(sums()).toEqual([2, 2]);
+  // Both attempts count only for a moment. This addition tells the final sum from the one before the members meet.
+  await b.store.counter('n').add(10);
   b.store.join(a.store.address as string);
-  await until(() => a.store.counter('n').get() === 4);
+  await until(() => sums().every((sum) => sum === 12));
 });
 
 test('the quorum of a batch covers the values that it found already stored', async () => {
