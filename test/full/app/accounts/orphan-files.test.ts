@@ -181,7 +181,7 @@ test('a file is found behind more rows than one turn searches', async () => {
 test('a file is not listed if its row has yet to arrive, if it is undeclared, or if the delete has seen it', async () => {
   const { ann, bob, deleteDuring } = await setUp();
   for (const at of ['tasks/late/files/f', 'tasks/a/other/f', 'tasks/a/files/seen']) await attach(ann, at);
-  await bob.synced();
+  await until(() => bob.has('tasks/a/files/seen'));
   await deleteDuring(() => attach(ann));
   await lists(ann, [FILE]);
 });
