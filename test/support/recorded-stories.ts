@@ -180,4 +180,12 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     law: 'Law4',
     patches: [['core/sync/upload/upload', 'peer.contains(earlier)', 'peer.hasAll(earlier)']],
   },
+  {
+    name: 'law 5 lets a member drop the mark of a row whose insert it has refused',
+    options: { trash: 'all', tabs: 2, hasRedo: true },
+    seed: 1_701_315_002,
+    replay: [7, 8, 23, 29],
+    law: 'Law5',
+    patches: [['testing/app/member-deletes', 'followsRefusedInsert(ledger, write)', 'false']],
+  },
 ];

@@ -10,7 +10,7 @@ import type { LocalSpace } from '../../api/store/space/local-space.ts';
 import type { Change } from '../../core/replica/rules/rule.ts';
 import { isRestoredWithRow } from './deleted-rows.ts';
 import { violation } from './laws.ts';
-import { type Batch, isRowId, isTrashing, type Ledger } from './ledger.ts';
+import { type Batch, isRowId, isTrashing, type Ledger, type Write } from './ledger.ts';
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, type RowName, StoredRows } from './stored-rows.ts';
 import { isDocument, nameOf, NOTHING, shown } from './values.ts';
@@ -71,7 +71,8 @@ export function checkPurge(
 
 /**
  * Call after a member has discarded `changes`, which it does by `discard`. It may drop what an undo has restored, a late mark and
- * the flag of a purge. If that concerns a whole row, somebody else must have deleted it. Each record must then read as before.
+ * the flag of a purge. If that concerns a whole row, somebody else must have deleted it. A mark or a flag may also be dropped
+ * because the row's insert was refused. Each record must then read as before.
  */
 export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly Change[]): void {
   for (const { path, before, added } of changes) {
@@ -90,6 +91,7 @@ export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly C
         other.writes.some((each) => each.key === key && isRowId(each) && each.after === NOTHING);
       if (!isFlag && !isRestore)
         throw violation(5, `${discard.name} discards ${nameOf(path)} of ${batch.name}, which does not undo a delete.`);
+      if (isFlag && followsRefusedInsert(ledger, write)) continue;
       if ((isFlag || isRowId(write)) && !ledger.batches.some(deletes))
         throw violation(
           5,
@@ -97,4 +99,12 @@ export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly C
         );
     }
   }
+}
+
+/** Whether members have refused each insert of the row that was made before this write. They never had the row then. */
+function followsRefusedInsert({ batches }: Ledger, { batch, key }: Write): boolean {
+  const inserts = batches
+    .filter(({ number }) => number < batch.number)
+    .flatMap(({ writes }) => writes.filter((each) => each.key === key && isRowId(each) && each.after !== NOTHING));
+  return inserts.length > 0 && inserts.every(({ isRefused }) => isRefused);
 }

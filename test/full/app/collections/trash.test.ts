@@ -674,6 +674,21 @@ test('a stale purge of a row without dependents is refused too', async () => {
   expect(refusedActions(ann, [todos]).get()).toMatchObject([{ rows: [{ id: 't', kind: 'purge' }] }]);
 });
 
+test('a delete of a row whose insert is refused leaves no mark, so the row can be entered again', async () => {
+  const { member, proxy, ann, bob } = await setUp(rulesOf(SCHEMA));
+  const hers = tablesOf(ann).projects;
+  proxy.cut();
+  await hers.insert({ id: 'new', name: 'taken' });
+  const verdict = verdictOn(hers.delete('new'));
+  await verdictOn(tablesOf(bob).projects.insert({ id: 'his', name: 'taken' }));
+  proxy.mend();
+  expect(await verdict).toBe('accepted');
+  await until(() => listedOn(ann).length > 0 && !ann.has('projects/new'));
+  expect([listedOn(ann), hers.trashed.get(), member.has('projects/new')]).toEqual([['insert new'], [], false]);
+  expect(await verdictOn(hers.insert({ id: 'new', name: 'free' }))).toBe('accepted');
+  expect(tablesOf(member).projects.get('new')?.name).toBe('free');
+});
+
 test('a delete that reaches a member before its row waits for that row', async () => {
   const options = { key, validate: rulesOf(SCHEMA) };
   const { member, proxy } = await openProxied(options);
