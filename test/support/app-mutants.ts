@@ -317,6 +317,20 @@ export const APP_MUTANTS: readonly AppMutant[] = [
   },
   {
     law: 'Law5',
+    fault: 'a member drops the mark of a row that it has',
+    options: TRASH,
+    seed: 1,
+    replay: [1, 2],
+    patches: [
+      [
+        'app/collections/rules/trash-rules',
+        'before !== null || !isPurged(records, definition, id)',
+        '(onlyMarks(row) && batch.discard(row.changes.filter(onlyAdds)), true)',
+      ],
+    ],
+  },
+  {
+    law: 'Law5',
     fault: 'a delete stands although the move out of its row is refused',
     options: TRASH,
     seed: 1,

@@ -186,6 +186,6 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     seed: 1_701_315_002,
     replay: [7, 8, 23, 29],
     law: 'Law5',
-    patches: [['testing/app/member-deletes', 'followsRefusedInsert(ledger, write)', 'false']],
+    patches: [['testing/app/member-deletes', 'followsRefusedInsert(ledger, engine, write)', 'false']],
   },
 ];

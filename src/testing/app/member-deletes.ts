@@ -74,7 +74,7 @@ export function checkPurge(
  * the flag of a purge. If that concerns a whole row, somebody else must have deleted it. A mark or a flag may also be dropped
  * because the row's insert was refused. Each record must then read as before.
  */
-export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly Change[]): void {
+export function checkDiscard(ledger: Ledger, engine: Engine, discard: Batch, changes: readonly Change[]): void {
   for (const { path, before, added } of changes) {
     const after = discard.writes.find((write) => write.path === path)?.after;
     if (after !== undefined && !isDocument(path) && after !== shown(path, before))
@@ -91,7 +91,7 @@ export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly C
         other.writes.some((each) => each.key === key && isRowId(each) && each.after === NOTHING);
       if (!isFlag && !isRestore)
         throw violation(5, `${discard.name} discards ${nameOf(path)} of ${batch.name}, which does not undo a delete.`);
-      if (isFlag && followsRefusedInsert(ledger, write)) continue;
+      if (isFlag && followsRefusedInsert(ledger, engine, write)) continue;
       if ((isFlag || isRowId(write)) && !ledger.batches.some(deletes))
         throw violation(
           5,
@@ -101,10 +101,11 @@ export function checkDiscard(ledger: Ledger, discard: Batch, changes: readonly C
   }
 }
 
-/** Whether members have refused each insert of the row that was made before this write. They never had the row then. */
-function followsRefusedInsert({ batches }: Ledger, { batch, key }: Write): boolean {
-  const inserts = batches
-    .filter(({ number }) => number < batch.number)
-    .flatMap(({ writes }) => writes.filter((each) => each.key === key && isRowId(each) && each.after !== NOTHING));
-  return inserts.length > 0 && inserts.every(({ isRefused }) => isRefused);
+/** Whether the author's earlier insert of the row was refused, and the member has no such row from anybody else. */
+function followsRefusedInsert({ batches }: Ledger, engine: Engine, { batch, key }: Write): boolean {
+  const insert = batches
+    .filter(({ author, number }) => author === batch.author && number < batch.number)
+    .flatMap(({ writes }) => writes)
+    .findLast((write) => write.key === key && isRowId(write) && write.after !== NOTHING);
+  return insert?.isRefused === true && shown(insert.path, engine.read(insert.path).entries) === NOTHING;
 }

@@ -92,7 +92,7 @@ export class Verdicts {
       if (batch === undefined) return;
       this.writtenOnMember(batch, 'discards by members');
       try {
-        checkDiscard(this.#ledger, batch, changes);
+        checkDiscard(this.#ledger, engine, batch, changes);
       } catch (error) {
         this.#parts.fail(error as Error);
       }
