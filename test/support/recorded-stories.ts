@@ -188,4 +188,12 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     law: 'Law5',
     patches: [['testing/app/member-deletes', 'followsRefusedInsert(ledger, engine, write)', 'false']],
   },
+  {
+    name: "a follower tab repeats the leader's reset of a counter that has older tombstones",
+    options: { tabs: 2, hasRedo: true, faults: ['storage'] },
+    seed: 207_578_002,
+    replay: [4, 20, 31],
+    law: 'Law1',
+    patches: [['browser/orders/shown', 'this.#resetsShown(path, removal)', 'false']],
+  },
 ];

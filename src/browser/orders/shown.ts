@@ -160,7 +160,9 @@ export class ShownValues {
     const removals = ofKind(unseen, 'ghost')
       .filter(({ expires }) => expires !== 0 && !isDotName(expires))
       .filter((removal) => this.#isOfDevice(removal));
-    if (removals.length === 0 || !removals.every((removal) => this.#removesShown(path, removal))) return null;
+    const isRepeated = (removal: Entry): boolean =>
+      this.#removesShown(path, removal) || this.#resetsShown(path, removal);
+    if (removals.length === 0 || !removals.every(isRepeated)) return null;
     return { keep: entries, kind: 'ghost', body: markOf(this.#chains.get(path) ?? []), expires: 0 };
   }
 
@@ -195,6 +197,15 @@ export class ShownValues {
       );
     const isKnown = this.#times.get(path)?.includes(expires) || this.#results.hasTime(expires);
     return isKnown && (typeOf(path) !== 'counter' || readMark(body).every(isShown));
+  }
+
+  /**
+   * Whether this tab had shown each dot that the reset has replaced. The reset's chains cannot always tell, because they include
+   * those of older tombstones. The dots of this tab's own orders do not count: they may hold the additions of other tabs.
+   */
+  #resetsShown(path: Path, reset: Entry): boolean {
+    if (typeOf(path) !== 'counter') return false;
+    return this.#made?.overwrites?.replacedBy(reset)?.every(({ actor, n }) => this.#dots.has(actor, n)) ?? false;
   }
 
   /** Leaves the record as the join of the reset and the unseen additions would. */

@@ -165,9 +165,8 @@ test.each(['answers', 'closes without answering'])(
 
 describe("a follower's removal that has not seen the leader's writes", () => {
   /** The tabs are offline until `judge` is called, so no verdict overtakes an order. */
-  async function lagging(prepare: (leader: Store) => unknown) {
+  async function lagging(prepare: (leader: Store) => unknown, name = `orders ${++count}`) {
     const { member } = await setUp();
-    const name = `orders ${++count}`;
     const [leader] = await newTab({ name });
     const [follower, ofFollower] = await newTab({ name });
     await prepare(leader);
@@ -193,6 +192,23 @@ describe("a follower's removal that has not seen the leader's writes", () => {
     void follower.register('x').delete();
     await judge();
     expect(member.register('x').get()).toBe(left);
+  });
+
+  test.each([0, 1])('resets a counter with an older reset, beside an unseen %i', async (unseen) => {
+    // An earlier page load has another actor, so the resets list its chain.
+    const name = `orders ${++count}`;
+    const [earlier] = await newTab({ name });
+    await earlier.counter('n').add(5);
+    await earlier.close();
+    const prepare = (tab: Store) => Promise.all([tab.counter('n').reset(), tab.counter('n').add(2)]);
+    const { member, leader, follower, judge } = await lagging(prepare, name);
+    if (unseen > 0) await leader.counter('n').add(unseen);
+    await leader.batch(() => [leader.counter('n').reset(), leader.register('bad').set(500)]);
+    void follower.counter('n').reset();
+    await judge();
+    if (unseen === 0) expect(member.counter('n').get()).toBe(0);
+    // The unseen addition must stay. The shown one stays with it, which is in KNOWN-FAULTS.md.
+    else expect(member.counter('n').get()).toBeGreaterThanOrEqual(unseen);
   });
 
   test("is not undone on top of the correction of the leader's refused reset", async () => {
