@@ -4,13 +4,14 @@
  *
  * Every reader of a store uses the pending removals to hide the records that are still to be removed. That applies to a
  * running node, to a tool that inspects a killed node's directory, and to the export of a snapshot. A record under the
- * prefix is still to be removed if it holds a value whose dot is in that clock.
+ * prefix is still to be removed if it holds a value whose dot is in that clock. A winning *off* is no value: it stays.
  */
 import { outlivesRemovalOf } from '../../../../crdts/deadlines/deadline-path.ts';
 import type { RemovalId } from '../../protocol/terms.ts';
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { type Engine, keyOfNumber, numberOfKey } from '../../../../crdts/engine/engine.ts';
+import { isPresent } from '../../../../crdts/handles/handles.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
 import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
@@ -88,7 +89,8 @@ export class PendingRemovals {
   of(path: Path, entries: readonly Entry[]): RemovalId | undefined {
     for (const [id, { prefix, before }] of this.#notes) {
       if (!path.startsWith(prefix) || isLedgerPath(path) || outlivesRemovalOf(prefix, path)) continue;
-      if (entries.some(({ kind, actor, n }) => kind === 'live' && before.has(actor, n))) return id;
+      const hasOldValue = entries.some(({ kind, actor, n }) => kind === 'live' && before.has(actor, n));
+      if (hasOldValue && isPresent(path, entries, 0)) return id;
     }
     return undefined;
   }
