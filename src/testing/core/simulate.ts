@@ -73,15 +73,15 @@ export function simulate(options: SimulateOptions): Report {
   const counts = new Map<string, number>();
   const failures: Failure[] = [];
   const total = { events: 0, messages: 0, bytes: 0 };
-  const run = (schedule: Schedule): void => {
+  const run = (schedule: Schedule, command: string): void => {
     const result = attempt(schedule, { create: options.create });
     add(total, counts, result);
-    if (result.failure !== null) failures.push(describe(schedule, result.failure, options));
+    if (result.failure !== null) failures.push({ ...describe(schedule, result.failure, options), command });
   };
-  for (const schedule of kept) if (failures.length < failuresMax) run(schedule);
+  for (const schedule of kept) if (failures.length < failuresMax) run(schedule, commandOfKept(schedule));
   let runs = 0;
   for (; runs < runsMax && failures.length < failuresMax && nowMs() - startMs < budgetMs; runs++) {
-    run(randomSchedule(seed + runs, options.profile));
+    run(randomSchedule(seed + runs, options.profile), commandOfRandom(seed + runs, options.profile));
     if ((runs + 1) % PROGRESS_RUNS === 0) options.onProgress?.(runs + 1, nowMs() - startMs);
   }
   return { seed, runs, elapsedMs: nowMs() - startMs, failures, counts, ...total };
@@ -107,17 +107,22 @@ function add(
   for (const [name, count] of result.counts) counts.set(name, (counts.get(name) ?? 0) + count);
 }
 
-function describe(schedule: Schedule, failure: SimulationFailure, options: SimulateOptions): Failure {
-  const { create, profile, isShrinking = true } = options;
+function describe(schedule: Schedule, failure: SimulationFailure, options: SimulateOptions): Omit<Failure, 'command'> {
+  const { create, isShrinking = true } = options;
   const stillFails = (candidate: Schedule): boolean => attempt(candidate, { create }).failure?.code === failure.code;
   const shrunk = isShrinking ? shrink(schedule, stillFails) : schedule;
   const story: string[] = [];
   const again = attempt(shrunk, { create, tell: (line) => story.push(line) });
-  const command =
-    schedule.name === undefined
-      ? `hearsay simulate --seed ${schedule.seed} --runs 1${profile === undefined ? '' : ` --profile ${profile}`}`
-      : `hearsay simulate --schedule <the file of "${schedule.name}">`;
-  return { code: failure.code, message: again.failure?.message ?? failure.message, schedule, shrunk, story, command };
+  return { code: failure.code, message: again.failure?.message ?? failure.message, schedule, shrunk, story };
+}
+
+function commandOfRandom(seed: number, profile: ProfileName | undefined): string {
+  return `hearsay simulate --seed ${seed} --runs 1${profile === undefined ? '' : ` --profile ${profile}`}`;
+}
+
+/** The seed does not generate a kept schedule, which may be shrunk or written by hand. */
+function commandOfKept({ name }: Schedule): string {
+  return `hearsay simulate --schedule <the file of ${name === undefined ? 'this schedule' : `"${name}"`}>`;
 }
 
 /** Replica code branches that a full run must reach, by their names in `status().counts`. */

@@ -19,7 +19,20 @@ test('a crash of the simulator is shrunk and reported like a violation', () => {
   const schedule = { ...randomSchedule(7), steps: [{ do: 'heal' }, broken] } as unknown as Schedule;
   const report = simulate({ seed: 1, runs: 0, kept: [schedule] });
   expect(report.failures).toMatchObject([{ code: 'Crashed', shrunk: { steps: [broken] } }]);
-  expect(formatReport(report)).toMatch(/FAILED: Crashed[^]*To reproduce: hearsay simulate --seed 7 --runs 1/);
+  expect(formatReport(report)).toMatch(/FAILED: Crashed[^]*seed 7[^]*To reproduce: hearsay simulate --schedule </);
+});
+
+test('only a random schedule is repeated by its seed', () => {
+  const create = () => {
+    throw new Error('No replica.');
+  };
+  const kept = [randomSchedule(1), { ...randomSchedule(2), name: 'named' }];
+  const report = simulate({ seed: 7, runs: 1, profile: 'stocks', kept, create, failuresMax: 3, isShrinking: false });
+  expect(report.failures.map(({ command }) => command)).toEqual([
+    'hearsay simulate --schedule <the file of this schedule>',
+    'hearsay simulate --schedule <the file of "named">',
+    'hearsay simulate --seed 7 --runs 1 --profile stocks',
+  ]);
 });
 
 test.each([
