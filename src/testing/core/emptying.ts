@@ -14,6 +14,8 @@ interface Emptying {
   readonly prefix: Path;
   /** The dots that existed when the removal began. */
   readonly dots: ReadonlySet<DotId>;
+  /** Those that a reader saw. An *on* that a winning *off* had beaten is not among them. */
+  readonly present: ReadonlySet<DotId>;
 }
 
 export class Emptyings {
@@ -28,7 +30,9 @@ export class Emptyings {
 
   /** Starts tracking a removal of the dots that are under `prefix` on `disk` now. */
   begin(prefix: Path, disk: SimulatedDisk): Emptying {
-    const emptying = { prefix, dots: new Set(this.#oracle.dotsUnder(disk, prefix, endOfPrefix(prefix))) };
+    const end = endOfPrefix(prefix);
+    const dots = new Set(this.#oracle.dotsUnder(disk, prefix, end));
+    const emptying = { prefix, dots, present: new Set(this.#oracle.presentUnder(disk, prefix, end)) };
     this.#all.push(emptying);
     return emptying;
   }
@@ -49,8 +53,8 @@ export class Emptyings {
   over(node: string, removal: RemovalId, disk: SimulatedDisk): void {
     const emptying = this.#ofNode.get(`${node} ${removal}`);
     if (emptying === undefined) return;
-    const { prefix, dots } = emptying;
-    const left = this.#oracle.presentUnder(disk, prefix, endOfPrefix(prefix)).find((id) => dots.has(id));
+    const { prefix, present } = emptying;
+    const left = this.#oracle.presentUnder(disk, prefix, endOfPrefix(prefix)).find((id) => present.has(id));
     if (left !== undefined)
       failure('StillThere', `${node} reported a removal as complete but still has ${this.#oracle.nameOf(left)}.`);
   }

@@ -5,6 +5,7 @@
  * Every reader of a store uses the pending removals to hide the records that are still to be removed. That applies to a
  * running node, to a tool that inspects a killed node's directory, and to the export of a snapshot. A record under the
  * prefix is still to be removed if it holds a value whose dot is in that clock. A winning *off* is no value: it stays.
+ * So does the *on* that it had beaten, if a peer replaces only the *off* meanwhile.
  */
 import { outlivesRemovalOf } from '../../../../crdts/deadlines/deadline-path.ts';
 import type { RemovalId } from '../../protocol/terms.ts';
@@ -12,7 +13,7 @@ import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { type Engine, keyOfNumber, numberOfKey } from '../../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../../crdts/handles/handles.ts';
-import type { Path } from '../../../../crdts/encoding/path.ts';
+import { type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import type { Entry, StoredRecord } from '../../../../crdts/records/record.ts';
 import { isLedgerPath } from '../../../../crdts/stocks/stock-path.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
@@ -90,7 +91,11 @@ export class PendingRemovals {
     for (const [id, { prefix, before }] of this.#notes) {
       if (!path.startsWith(prefix) || isLedgerPath(path) || outlivesRemovalOf(prefix, path)) continue;
       const hasOldValue = entries.some(({ kind, actor, n }) => kind === 'live' && before.has(actor, n));
-      if (hasOldValue && isPresent(path, entries, 0)) return id;
+      if (!hasOldValue || !isPresent(path, entries, 0)) continue;
+      // A record that was on is removed before it gets a new dot (⚑ removal-seen). So one that has both kinds was off.
+      const wasOff =
+        typeOf(path).endsWith('wins') && entries.some(({ kind, actor, n }) => kind === 'live' && !before.has(actor, n));
+      if (!wasOff) return id;
     }
     return undefined;
   }

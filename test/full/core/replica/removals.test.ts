@@ -3,11 +3,13 @@ import { createWriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { describe, expect, test, vi } from 'vitest';
+import { Removals } from '../../../../src/core/replica/data/removals.ts';
 import { Progress } from '../../../../src/core/replica/progress.ts';
 import { openReadOnly, restore, type Store } from '../../../../src/index.ts';
 import { FaultStorage } from '../../../support/fault-storage.ts';
 import { findingsInDir } from '../../../support/findings.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { startValve } from '../../../support/valve.ts';
 
 afterEachTidy();
 
@@ -114,6 +116,53 @@ describe('[REMOVALS] clearing a large set', () => {
     await b.set('big').add('of b');
     await cleared;
     await until(() => [a, b].every((store) => store.set('big').size === 1 && store.set('big').has('of b')));
+  });
+
+  test.each([
+    ['before', 'z'],
+    ['after', 'a'],
+  ])('keeps a remove-wins element that was off, and is added %s its slice', async (_when, element) => {
+    const a = await openStore({ storage: 'memory', listen: { port: 0 } });
+    const [toB, toC] = [await startValve(a), await startValve(a)];
+    const b = await openStore({ storage: 'memory', join: [toB.url] });
+    const c = await openStore({ storage: 'memory', join: [toC.url] });
+    const setOf = (store: Store) => store.set('big', { wins: 'off' });
+    const arrives = (from: Store, mark: string, write: () => void): Promise<void> => {
+      from.batch(() => {
+        write();
+        from.flag(mark).enable();
+      });
+      return until(() => a.flag(mark).get());
+    };
+    await a.batch(() => {
+      for (let i = 0; i < 300; i++) setOf(a).add(`m${i}`);
+    });
+    await until(() => [b, c].every((store) => setOf(store).size === 300));
+
+    // Only `a` gets both the add of `c` and the remove that beats it.
+    toC.holdFrom(() => true);
+    await b.with({ w: 2 }).set('big', { wins: 'off' }).remove(element);
+    toB.holdFrom(() => true);
+    await arrives(c, 'lost', () => setOf(c).add(element));
+    expect(setOf(a).has(element)).toBe(false);
+
+    // The removal pauses after its first slice.
+    const advance = vi.spyOn(Removals.prototype, 'advance');
+    later(() => advance.mockRestore());
+    const isDue = vi.spyOn(Removals.prototype, 'isDue').mockImplementation(function (this: Removals) {
+      return !this.isIdle && advance.mock.calls.length === 0;
+    });
+    later(() => isDue.mockRestore());
+    const cleared = setOf(a).clear();
+    await until(() => advance.mock.calls.length > 0);
+    await arrives(b, 'added', () => setOf(b).add(element));
+    expect.soft([...setOf(a)]).toEqual([element]);
+
+    isDue.mockRestore();
+    for (const valve of [toB, toC]) valve.open();
+    await cleared;
+    expect([...setOf(a)]).toEqual([element]);
+    await until(() => [b, c].every((store) => setOf(store).size === 1 && setOf(store).has(element)));
   });
 });
 
