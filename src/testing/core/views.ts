@@ -14,6 +14,7 @@ import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { keyRange, type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { isPresent } from '../../../crdts/handles/handles.ts';
 import { ConsistentView, NOBODY } from '../../app/live/consistent-view.ts';
 import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
 import type { Replica } from '../../core/replica/replica.ts';
@@ -129,7 +130,7 @@ export class Views {
       if (edited.has(path) || removals.notes.isAbout(path)) continue;
       // A tombstone may have been dropped, or replaced by one that was.
       const isDropped = entry.kind === 'ghost' && engine.clock.has(actor, n);
-      const isApplied = shown.has(id) || replaced.has(id) || isDropped;
+      const isApplied = shown.has(id) || replaced.has(id) || isDropped || showsOwnOff(node, view, event);
       if (isApplied) for (const each of replaces) replaced.add(each);
       if (!needed.has(actor, n) || this.#mayBeMissing(event)) continue;
       if (!isApplied || replaces.some((each) => this.#isLive(each, shown))) this.#fail(node, event, path);
@@ -146,4 +147,15 @@ export class Views {
       `The view on ${node.name} lacks ${this.#oracle.nameOf(id)} at ${parsePath(path).key}, but shows an event of the same batch or a later one that depends on it.`,
     );
   }
+}
+
+/**
+ * A large removal hides a record before it writes a winning *off* there. An image from that time is empty, which reads
+ * like the *off*.
+ */
+function showsOwnOff(node: SimulatedNode, view: ConsistentView, event: SimulatedEvent): boolean {
+  const { run, actor, n, path, entry } = event;
+  if (run.name !== node.name || entry.kind !== 'live' || !view.hasImage(path)) return false;
+  const isStored = (node.core as Replica).engine.clock.has(actor, n);
+  return isStored && !isPresent(path, [entry], 0) && view.entries(path).length === 0;
 }
