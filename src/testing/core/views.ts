@@ -13,8 +13,8 @@
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
-import { keyRange, type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
-import { isPresent } from '../../../crdts/handles/handles.ts';
+import { keyRange, type Path, parsePath, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
+import { isOff } from '../../../crdts/types/toggle.ts';
 import { ConsistentView, NOBODY } from '../../app/live/consistent-view.ts';
 import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
 import type { Replica } from '../../core/replica/replica.ts';
@@ -155,7 +155,7 @@ export class Views {
  */
 function showsOwnOff(node: SimulatedNode, view: ConsistentView, event: SimulatedEvent): boolean {
   const { run, actor, n, path, entry } = event;
-  if (run.name !== node.name || entry.kind !== 'live' || !view.hasImage(path)) return false;
+  if (run.name !== node.name || !view.hasImage(path) || !typeOf(path).endsWith('wins')) return false;
   const isStored = (node.core as Replica).engine.clock.has(actor, n);
-  return isStored && !isPresent(path, [entry], 0) && view.entries(path).length === 0;
+  return isStored && entry.kind === 'live' && isOff(entry) && view.entries(path).length === 0;
 }

@@ -5,7 +5,7 @@
  * Every reader of a store uses the pending removals to hide the records that are still to be removed. That applies to a
  * running node, to a tool that inspects a killed node's directory, and to the export of a snapshot. A record under the
  * prefix is still to be removed if it holds a value whose dot is in that clock. A winning *off* is no value: it stays.
- * So does the *on* that it had beaten, if a peer replaces only the *off* meanwhile.
+ * So does the *on* that it had beaten, if a peer replaces only the *off* with an *on* meanwhile.
  */
 import { outlivesRemovalOf } from '../../../../crdts/deadlines/deadline-path.ts';
 import type { RemovalId } from '../../protocol/terms.ts';
@@ -92,7 +92,7 @@ export class PendingRemovals {
       if (!path.startsWith(prefix) || isLedgerPath(path) || outlivesRemovalOf(prefix, path)) continue;
       const hasOldValue = entries.some(({ kind, actor, n }) => kind === 'live' && before.has(actor, n));
       if (!hasOldValue || !isPresent(path, entries, 0)) continue;
-      // A record that was on is removed before it gets a new dot (⚑ removal-seen). So one that has both kinds was off.
+      // ⚑ removal-seen: a record that was on is removed before it gets a new dot. So one with old and new dots was off.
       const wasOff =
         typeOf(path).endsWith('wins') && entries.some(({ kind, actor, n }) => kind === 'live' && !before.has(actor, n));
       if (!wasOff) return id;

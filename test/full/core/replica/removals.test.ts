@@ -127,7 +127,7 @@ describe('[REMOVALS] clearing a large set', () => {
     const b = await openStore({ storage: 'memory', join: [toB.url] });
     const c = await openStore({ storage: 'memory', join: [toC.url] });
     const setOf = (store: Store) => store.set('big', { wins: 'off' });
-    const arrives = (from: Store, mark: string, write: () => void): Promise<void> => {
+    const arrives = (from: Store, mark: string, write: () => unknown): Promise<void> => {
       from.batch(() => {
         write();
         from.flag(mark).enable();
