@@ -195,7 +195,10 @@ describe('a cluster with one member offline', () => {
   });
 });
 
-test('diff of nodes with equal clocks says that it did not compare contents while writes are in flight', async () => {
+test.each([
+  ['does not judge different fingerprints', { fingerprint: '0'.repeat(32) }, 4, 'not compared'],
+  ['accepts equal fingerprints', {}, 0, 'are equal'],
+])('diff of nodes with equal clocks and causal context %s', async (_, changed, exitCode, text) => {
   const busy = createServer((request, response) => {
     const body =
       request.method === 'POST' ? { body: request as unknown as ReadableStream, duplex: 'half' as const } : {};
@@ -204,15 +207,17 @@ test('diff of nodes with equal clocks says that it did not compare contents whil
       .then((answer) => answer.json() as Promise<object>)
       .then((answer) => {
         response.setHeader('content-type', 'application/json');
-        response.end(JSON.stringify({ ...answer, ...(request.url === '/v1/status' && { hasResidue: true }) }));
+        response.end(
+          JSON.stringify({ ...answer, ...(request.url === '/v1/status' && { hasResidue: true, ...changed }) }),
+        );
       });
   });
   await once(busy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void busy.close());
   const url = `http://127.0.0.1:${(busy.address() as AddressInfo).port}`;
   const { code, out, err } = await hearsay(['diff', kitchen.url, url]);
-  expect([code, out]).toEqual([4, '']);
-  expect(err).toContain('not compared');
+  expect([code, out]).toEqual([exitCode, '']);
+  expect(err).toContain(text);
 });
 
 describe('the directory of a running node', () => {
