@@ -80,7 +80,7 @@ export function checkOtherTypes(key: string, type: string, options: PlaceOptions
         );
         const advice = suggestion ?? adviceOn(other, place);
         note(
-          `${place} also holds a ${other}, which is unchanged. This command changed its ${expected}.`,
+          `${place} also holds a ${other}, which is unchanged. This command applies only to its ${expected}.`,
           `${advice}${deletionOf(other, place)}`,
         );
       }
