@@ -309,8 +309,14 @@ export class Replica implements ReplicaCore {
   }
 
   markSync(): SyncMark {
-    const { batches, core, replicationBacklog } = this.#parts;
-    return new SyncMark(core, replicationBacklog, () => batches.durable, this.outcomes?.unlisted);
+    const { batches, core, removals, replicationBacklog } = this.#parts;
+    return new SyncMark(
+      core,
+      replicationBacklog,
+      () => batches.durable,
+      removals.notes.watch(),
+      this.outcomes?.unlisted,
+    );
   }
 
   // ---------------------------------------------------------------- LeafControls

@@ -2,7 +2,7 @@
  * A sync point: a fixed goal to wait for when syncing. It is reached when the connected peers have everything that this
  * replica had when the point was created, and this replica has everything that they had reported. A leaf
  * also waits for the notices of those of its writes that were refused, and normally until its edits of deleted rows
- * are listed.
+ * are listed. A large removal that is under way counts whole, although most of its events are written later.
  *
  * The goal is fixed because waiting for equal clocks might never end: under constant writing, some replica always lacks
  * something.
@@ -15,7 +15,10 @@ import type { Link } from './link.ts';
 export class SyncMark {
   readonly #core: Core;
   readonly #replicationBacklog: ReplicationBacklog;
-  readonly #mine: Clock;
+  /** What the peers must get. It is taken again once the removals that were under way have ended. */
+  #mine: Clock;
+  /** Whether one of those removals is still under way. Undefined if there was none, or `#mine` has their events. */
+  #isRemoving: (() => boolean) | undefined;
   /** What each peer had and this replica lacked when the link was first checked. */
   readonly #theirs = new Map<Link, Clock>();
   /** The refusals that each member had announced when it had all of `#mine`. */
@@ -28,10 +31,17 @@ export class SyncMark {
   readonly #unlisted: Clock | undefined;
 
   /**
-   * `durable` returns the number of the last batch that is on disk. `unlisted` is a leaf's `Outcomes.unlisted`, which
-   * changes in place.
+   * `durable` returns the number of the last batch that is on disk. `isRemoving` is from `PendingRemovals.watch`.
+   * `unlisted` is a leaf's `Outcomes.unlisted`, which changes in place.
    */
-  constructor(core: Core, replicationBacklog: ReplicationBacklog, durable: () => number, unlisted?: Clock) {
+  constructor(
+    core: Core,
+    replicationBacklog: ReplicationBacklog,
+    durable: () => number,
+    isRemoving: (() => boolean) | undefined,
+    unlisted?: Clock,
+  ) {
+    this.#isRemoving = isRemoving;
     this.#core = core;
     this.#durable = durable;
     this.#unlisted = unlisted;
@@ -42,6 +52,11 @@ export class SyncMark {
   /** True once at least one peer is connected, every peer has what was here, and this replica has what they had. */
   isReached(): boolean {
     this.#core.space?.demand();
+    if (this.#isRemoving !== undefined) {
+      if (this.#isRemoving()) return false;
+      this.#isRemoving = undefined;
+      this.#mine = this.#core.engine.clock.clone();
+    }
     const links = [...this.#core.links.values()].filter(({ isMuted }) => !isMuted);
     // Check every link without short-circuiting, so that the first call records all their clocks.
     return links.length > 0 && links.map((link) => this.#isReachedBy(link)).every(Boolean);

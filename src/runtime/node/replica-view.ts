@@ -40,6 +40,11 @@ export class ReplicaView {
     return this.#replica.memberIds();
   }
 
+  /** True while a large removal is under way. */
+  get hasPendingRemoval(): boolean {
+    return !this.#replica.removals.isIdle;
+  }
+
   /** See `ReplicaCore.markSync`. */
   markSync(): ReturnType<ReplicaCore['markSync']> {
     return this.#replica.markSync();

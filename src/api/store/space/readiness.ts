@@ -78,14 +78,16 @@ export class Readiness {
 
   /**
    * The replica reports `in sync` while it knows no other member, because it is unaware of nodes that it has yet to
-   * join. This corrects that. A leaf with unsent writes is never in sync.
+   * join. This corrects that. A leaf with unsent writes is never in sync, and neither is a node whose peers lack the
+   * rest of its large removal.
    */
   status(): ReplicaStatus {
     const status = this.#node.status();
     // A caller that sees an unreported state must also be told when the reported one returns.
     if (this.#seen !== '' && this.#summaryOf(status) !== this.#seen) this.#seen = '';
     const hasUnsent = status.role === 'leaf' && this.#node.unsentCount() > 0;
-    if (hasMember(status.links)) return hasUnsent ? { ...status, sync: 'catching up' } : status;
+    if (hasMember(status.links))
+      return hasUnsent || this.#node.hasPendingRemoval ? { ...status, sync: 'catching up' } : status;
     return this.isReady && !hasUnsent ? status : { ...status, sync: 'cut off' };
   }
 
@@ -107,6 +109,7 @@ export class Readiness {
     return [
       stock && Object.values(stock).join(),
       sync,
+      this.#node.hasPendingRemoval,
       progress?.percent,
       role === 'leaf' && Object.values(this.leaf()).join(),
       ...links.map(({ link, state }) => `${link} ${state}`),

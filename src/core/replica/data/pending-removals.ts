@@ -100,6 +100,12 @@ export class PendingRemovals {
     return undefined;
   }
 
+  /** Returns a test of whether one of the removals now in progress still is, or undefined if there is none. */
+  watch(): (() => boolean) | undefined {
+    const ids = [...this.#notes.keys()];
+    return ids.length === 0 ? undefined : () => ids.some((id) => this.#notes.has(id));
+  }
+
   /** Returns the removals in progress that may hide records under these prefixes. */
   under(prefixes: readonly Path[]): RemovalId[] {
     const overlaps = (a: Path): boolean => prefixes.some((b) => a.startsWith(b) || b.startsWith(a));

@@ -166,6 +166,36 @@ describe('[REMOVALS] clearing a large set', () => {
   });
 });
 
+describe('[REMOVALS] a removal that is under way', () => {
+  async function pair(role: 'member' | 'leaf') {
+    const peer = await openStore({ storage: 'memory', listen: { port: 0 } });
+    const options = { dir: join(temporaryDir(), 'store'), role, join: [`ws://127.0.0.1:${peer.port}`] };
+    const writer = await openStore(options);
+    await fill(writer);
+    await writer.synced();
+    expect(peer.set('big').size).toBe(COUNT);
+    return { peer, writer, options };
+  }
+
+  test.each(['member', 'leaf'] as const)('holds up synced() on a %s', async (role) => {
+    const { peer, writer } = await pair(role);
+    void writer.set('big').clear();
+    expect.soft(writer.status().sync).toBe('catching up');
+    await writer.synced();
+    expect(peer.set('big').size).toBe(0);
+    await until(() => writer.status().sync === 'in sync');
+  });
+
+  test('holds up synced() after a restart', async () => {
+    const { peer, writer, options } = await pair('leaf');
+    void writer.set('big').clear();
+    await writer.close();
+    expect(peer.set('big').size).toBeGreaterThan(0);
+    await (await openStore(options)).synced();
+    expect(peer.set('big').size).toBe(0);
+  });
+});
+
 describe('[REMOVALS] an interrupted removal', () => {
   test('resumes at the next start, and read-only views, backups and exports already show none of its records', async () => {
     const dir = join(temporaryDir(), 'store');
