@@ -184,7 +184,7 @@ const bucketsOf = ({ source }: Side): Promise<BucketDigests> =>
 const CONTENTS: Readonly<Record<Contents, string>> = {
   equal: 'are equal.',
   unknown:
-    'showed no differing events, but their contents were not compared because writes or replication are in progress. Try again, or use --deep.',
+    'showed no differing events, but their contents were not compared because writes or replication may be in progress. If this persists, use --deep.',
   'a part':
     'have seen the same events but store different data, which is expected if a leaf holds only some prefixes. Use --deep to list the records.',
   lost: 'have seen the same events but store different data, so one of them has lost events. Use --deep to find the records.',

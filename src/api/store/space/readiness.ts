@@ -109,7 +109,7 @@ export class Readiness {
     return [
       stock && Object.values(stock).join(),
       sync,
-      this.#node.hasPendingRemoval,
+      hasMember(links) && this.#node.hasPendingRemoval,
       progress?.percent,
       role === 'leaf' && Object.values(this.leaf()).join(),
       ...links.map(({ link, state }) => `${link} ${state}`),
