@@ -203,7 +203,7 @@ export interface PeerReport {
 
 /**
  * - `cut off`: there are other members, but no link to any of them.
- * - `in sync`: every member that is not down is linked and has the same events as this node, which has no large delete under way.
+ * - `in sync`: every member that is not down is linked and has the same events as this node, and no large delete runs.
  * - `catching up`: neither of the above.
  *
  * For a leaf, only the links that it has count.
