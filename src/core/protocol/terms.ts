@@ -203,8 +203,8 @@ export interface PeerReport {
 
 /**
  * - `cut off`: there are other members, but no link to any of them.
- * - `in sync`: every member that is not down is linked and has the same events as this node, and no large delete runs.
- * - `catching up`: neither of the above.
+ * - `in sync`: every member that is not down is linked and has the same events as this node.
+ * - `catching up`: neither of the above, or a member is linked and this node is in the middle of a large delete.
  *
  * For a leaf, only the links that it has count.
  */
