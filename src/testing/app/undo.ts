@@ -39,6 +39,8 @@ interface Step {
   readonly batch: Batch;
   /** The writes that changed what a record reads as. */
   readonly changes: readonly Write[];
+  /** The changes that remove what a deleted row has left. No undo brings that back. */
+  readonly leftovers?: readonly Write[];
   /** The call that reverts it. */
   readonly verb: Verb;
   /** The step that it has reverted. */
@@ -117,7 +119,16 @@ export class UndoCheck {
     if (!batch.isRecorded || batch.writes.every(({ path }) => isDocument(path))) return;
     this.#own.add(batch);
     this.#endRedo(changesOf(batch).length > 0);
-    this.#steps.push({ batch, verb: 'undo', changes: changesOf(batch), isOpen: false, sureUndos: [] });
+    const changes = changesOf(batch);
+    const leftovers = changes.filter((write) => this.#removesLeftover(write));
+    this.#steps.push({ batch, verb: 'undo', changes, leftovers, isOpen: false, sureUndos: [] });
+  }
+
+  /** Call right after the write. A leftover can be a field that a script has set concurrently with the row's delete. */
+  #removesLeftover({ batch, key, fields, after }: Write): boolean {
+    const row = rowAt(this.#version, key);
+    if (row === undefined || fields.length === 0 || after !== NOTHING) return false;
+    return !StoredRows.of(this.#store).hasId(row) && !batch.writes.some((write) => write.key === key && isRowId(write));
   }
 
   /** A new change discards the steps that could be redone. */
@@ -328,7 +339,7 @@ export class UndoCheck {
     if (!batch.writes.every(isPlain) && !batch.writes.some(isRowId)) return undefined;
     const expected = new Map(
       changes
-        .filter(isPlain)
+        .filter((write) => isPlain(write) && !step.leftovers?.includes(write))
         .filter((write) => isKept(write) && !this.#hasLeftMissingRow(write))
         .map((write) => [write.path, this.#reverted(write)]),
     );

@@ -32,6 +32,12 @@ test('a story with scripts plays the same way twice, also where members forward 
   expect(await play()).toEqual(await play());
 });
 
+test("an undo passes the second delete of a row, which has removed only a script's concurrent field", async () => {
+  const story = { seed: 180_341, runs: 1, steps: 20, replay: [1, 2, 5, 6, 10, 16, 18, 19] };
+  const { counts } = await testBoard({ hasScripts: true, space: 'team:7', members: 4, faults: ['outage'] }, story);
+  expect(counts).toMatchObject({ 'action remove': 2, 'undos of open steps': 1 });
+});
+
 test("the rules see that a late removal takes a tag that another device's undo has restored", async () => {
   const story = { seed: 1_743_399_002, runs: 1, replay: [25, 26, 27, 28, 37, 38] };
   expect((await testBoard({ hasScripts: true }, story)).counts['batches accepted']).toBe(4);
