@@ -212,8 +212,13 @@ export const newTrace = (path: Path, lookups: Lookups): Trace =>
 /** For a register, a flag or an element of a set. */
 class ValueTrace extends Trace {
   foreign(entries: readonly Entry[], nowMs: number): readonly Entry[] {
-    return liveEntries(entries, nowMs).filter((entry) => {
-      const mayBeCopy = (): boolean => this.mayBeCopy(entry, entries);
+    const live = liveEntries(entries, nowMs);
+    // A copy replaces its original. So while this history's own entry is live, another with its timestamp is no copy.
+    // Restores may share a timestamp, and do not count.
+    const hasOwnTwin = ({ time }: Entry): boolean =>
+      live.some((each) => each.time === time && isEntered(each) && this.isOwn(each));
+    return live.filter((entry) => {
+      const mayBeCopy = (): boolean => !hasOwnTwin(entry) && this.mayBeCopy(entry, entries);
       return !this.changes.findLast((change) => knows(change, entry, mayBeCopy));
     });
   }

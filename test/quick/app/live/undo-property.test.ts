@@ -161,3 +161,14 @@ test("among three replicas, undo and redo keep others' values, and rows stay who
   );
   expect(revertedCount).toBeGreaterThan(50);
 });
+
+test("an undo leaves another user's equal value with the same timestamp", () => {
+  // Manual stores share a fixed clock, so the same writes get the same timestamps.
+  const [ann, bob] = [manualStore(1), manualStore(2)];
+  const history = undoHistory(ann, { groupMs: 0 });
+  for (const store of [ann, bob]) void store.batch(() => [store.map('m').set('k', 1), store.set('s').add('x')]);
+  syncAll(ann, bob);
+  history.undo();
+  syncAll(ann, bob);
+  for (const store of [ann, bob]) expect([store.map('m').get('k'), store.set('s').has('x')]).toEqual([1, true]);
+});
