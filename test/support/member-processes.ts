@@ -12,14 +12,14 @@ import { buildRelease } from './released.ts';
 import { later, temporaryDir } from './stores.ts';
 
 export const THIS_BUILD = new URL('../../dist/node/index.js', import.meta.url).href;
-/** The last release without agreement and spaces. It runs on the packages that are installed. A shallow clone lacks it. */
-export const OLDER_COMMIT = '5fd3495fe77b0c721d24803901ee07e886cb438f';
+/** The last release without agreement and spaces. */
+export const OLDER_RELEASE = '0.1.0b';
 export const KEY = generateKey().text();
 
 type Tasks = typeof tasks;
 
-/** Builds `OLDER_COMMIT`, and returns the URL of its library. */
-export const olderBuild = (): string => buildRelease({ commit: OLDER_COMMIT }, temporaryDir());
+/** Builds `OLDER_RELEASE`, and returns the URL of its library. */
+export const olderBuild = (): string => buildRelease(OLDER_RELEASE).url;
 
 /** A member that reaches the others only through proxies, one for each pair. */
 export class Member {

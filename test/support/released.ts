@@ -1,85 +1,92 @@
 /**
- * Builds the last release from the repository's history, if that is available. The build goes into a temporary
- * directory and uses the installed packages. Nothing is stored in the repository.
+ * The released commits, and their builds from the repository's history. test/fixtures/releases.json lists them, oldest first.
+ *
+ *     test.skipIf(!hasRelease('0.4.0'))('…', async () => {
+ *       const older = await buildRelease('0.4.0').load<typeof Hearsay>('hearsay');
+ *
+ * A build takes seconds, so all test files share it, in node_modules/.cache. It runs on the installed packages. Its folder is named
+ * after all that it is made from, so it is never stale. It gets that name by a rename, so no worker sees half a build.
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { FIXTURES } from './release.ts';
+import COMMITS from '../fixtures/releases.json' with { type: 'json' };
+import { needs } from './tools.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const CACHE = join(ROOT, 'node_modules/.cache/hearsay/releases');
 
-export interface Released {
-  readonly version: string;
-  readonly commit: string;
+/** A name with a suffix is another released build that has the same version number. */
+export type Version = keyof typeof COMMITS;
+export const VERSIONS = Object.keys(COMMITS) as readonly Version[];
+
+export interface Build {
+  /** Holds the sources and dist/. Other tests use it too, so do not write there. */
+  readonly dir: string;
+  /** The URL of its main entry point. */
+  readonly url: string;
+  /** The path of its command, for the option `program` of cli-process.ts. It is built from 0.2.0 on. */
+  readonly program: string;
+  /** Imports entry points, such as `hearsay` and `hearsay/collections`. Returns their exports in one object. */
+  load<Exports>(...names: readonly string[]): Promise<Exports>;
 }
 
-interface Manifest {
-  readonly dependencies: Readonly<Record<string, string>>;
+/** Whether this clone has the release's commit. Throws under CI if it does not. */
+export function hasRelease(version: Version): boolean {
+  const git = (...args: string[]) => spawnSync('git', ['-C', ROOT, ...args], { encoding: 'utf8' });
+  // A copy of the tree may lie inside another repository.
+  const isRoot = git('rev-parse', '--show-cdup').stdout?.trim() === '';
+  const isPresent = isRoot && git('cat-file', '-e', `${COMMITS[version]}^{commit}`).status === 0;
+  return needs(`the commit of release ${version} (run git fetch --unshallow)`, isPresent);
 }
 
-const git = (...args: string[]): string =>
-  execFileSync('git', ['-C', ROOT, ...args], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
+/** Writes the release's files into `dir`: all of them, or those under `paths`. */
+export function extractRelease(version: Version, dir: string, paths: readonly string[] = []): void {
+  const input = execFileSync('git', ['-C', ROOT, 'archive', COMMITS[version], ...paths], { maxBuffer: 2 ** 28 });
+  execFileSync('tar', ['-x', '-C', dir], { input });
+}
 
-/** Git's output, or undefined if git fails or is not installed. */
-function ask(...args: string[]): string | undefined {
+/** Returns the release's build for Node, and makes it if the cache lacks it. */
+export function buildRelease(version: Version): Build {
+  const inputs = createHash('sha256');
+  for (const file of ['package-lock.json', 'test/support/released.ts']) inputs.update(readFileSync(join(ROOT, file)));
+  const dir = join(CACHE, `${COMMITS[version]}-${inputs.digest('hex').slice(0, 12)}`);
+  if (!existsSync(dir)) publish(version, dir);
+  const urlOf = (name: string): string => pathToFileURL(createRequire(join(dir, 'package.json')).resolve(name)).href;
+  return {
+    dir,
+    url: urlOf('hearsay'),
+    program: join(dir, 'dist/bin/hearsay.js'),
+    load: async (...names) =>
+      Object.assign({}, ...(await Promise.all(names.map((name) => import(/* @vite-ignore */ urlOf(name)))))),
+  };
+}
+
+function publish(version: Version, dir: string): void {
+  mkdirSync(CACHE, { recursive: true });
+  const unfinished = mkdtempSync(`${dir}-unfinished-`);
   try {
-    return git(...args);
-  } catch {
-    return undefined;
+    extractRelease(version, unfinished);
+    compile(unfinished);
+    renameSync(unfinished, dir);
+  } catch (error) {
+    // Another worker may have finished the same build first. No lock is taken, because a killed worker would keep it.
+    if (!existsSync(dir)) throw error;
+  } finally {
+    rmSync(unfinished, { recursive: true, force: true });
   }
 }
 
-export const hasCommit = (commit: string): boolean =>
-  ask('rev-parse', '--show-cdup') === '' && ask('cat-file', '-e', `${commit}^{commit}`) !== undefined;
-
-/**
- * The last release, by its tag or by the list in test/fixtures. A string gives the reason why it cannot be built here.
- */
-export function lastRelease(): Released | string {
-  // This also catches a directory inside another repository.
-  if (ask('rev-parse', '--show-cdup') !== '') return 'there is no history of this repository here';
-  // If this commit is a release itself, take the previous one.
-  const tag = ask('describe', '--tags', '--abbrev=0', '--match', 'v[0-9]*', 'HEAD^');
-  if (tag !== undefined) return built({ version: tag.slice(1), commit: git('rev-parse', `${tag}^{commit}`) });
-  const releases = JSON.parse(readFileSync(`${FIXTURES}/releases.json`, 'utf8')) as Record<string, string>;
-  const [version, commit] = Object.entries(releases).at(-1) as [string, string];
-  if (!hasCommit(commit))
-    return `the commit of version ${version} is not in this clone (git fetch --unshallow brings it)`;
-  return built({ version, commit });
-}
-
-const minorOf = (version = ''): string => version.replace(/\.\d+$/, '');
-
-/** Checks that the packages that the release was made with are installed, apart from their patch versions. */
-function built(release: Released): Released | string {
-  const theirs = JSON.parse(git('show', `${release.commit}:package.json`)) as Manifest;
-  for (const [name, version] of Object.entries(theirs.dependencies)) {
-    const manifest = join(ROOT, 'node_modules', name, 'package.json');
-    const installed = existsSync(manifest) ? (JSON.parse(readFileSync(manifest, 'utf8')) as { version: string }) : null;
-    if (minorOf(installed?.version) !== minorOf(version))
-      return `version ${release.version} was made with ${name} ${version}, and ${installed?.version ?? 'none'} is installed`;
-  }
-  return release;
-}
-
-/**
- * Compiles the release into the empty `dir`, which takes some seconds. It skips the type check, which ran at the
- * release. Returns the URL of its main entry point.
- */
-export function buildRelease({ commit }: Pick<Released, 'commit'>, dir: string): string {
-  const archive = execFileSync('git', ['-C', ROOT, 'archive', '--format=tar', commit], {
-    maxBuffer: 256 * 1024 * 1024,
-  });
-  execFileSync('tar', ['-x', '-C', dir], { input: archive });
-  symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'), 'junction');
+/** Skips the type check, which ran at the release. */
+function compile(dir: string): void {
   // The bundle embeds these builds, which may be empty here.
   for (const name of ['browser', 'console']) mkdirSync(join(dir, 'dist', name), { recursive: true });
   const command = existsSync(join(dir, 'bundling/node.ts'))
-    ? 'node_modules/rolldown/bin/cli.mjs -c bundling/node.ts'
-    : 'node_modules/typescript/bin/tsc -p tsconfig.build.json --noCheck --declaration false --declarationMap false';
-  execFileSync(process.execPath, command.split(' '), { cwd: dir, stdio: 'pipe' });
-  return pathToFileURL(createRequire(join(dir, 'package.json')).resolve('hearsay')).href;
+    ? 'rolldown/bin/cli.mjs -c bundling/node.ts'
+    : 'typescript/bin/tsc -p tsconfig.build.json --noCheck --declaration false --declarationMap false';
+  const [script = '', ...args] = command.split(' ');
+  execFileSync(process.execPath, [join(ROOT, 'node_modules', script), ...args], { cwd: dir, stdio: 'pipe' });
 }

@@ -1,26 +1,21 @@
 /** Voters and callers of a released build work beside those of this one, and each reads what the other has stored. */
-import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { loadMutant } from '../../support/agreement-mutants.ts';
 import { runs, SEED } from '../../support/effort.ts';
-import { hasCommit } from '../../support/released.ts';
+import { extractRelease, hasRelease } from '../../support/released.ts';
 import { afterEachTidy, temporaryDir } from '../../support/stores.ts';
 
 afterEachTidy();
 
 /** The first release with agreement. */
-const COMMIT = '40cd10a';
+const RELEASE = '0.1.0c';
 
-test.skipIf(!hasCommit(COMMIT))(
+test.skipIf(!hasRelease(RELEASE))(
   'every invariant holds if each process starts with either build',
   async () => {
     const dir = temporaryDir();
-    const root = fileURLToPath(new URL('../../..', import.meta.url));
-    const paths = ['crdts', 'src/agreement', 'src/coordination', 'src/protocol'];
-    const archive = execFileSync('git', ['-C', root, 'archive', COMMIT, ...paths], { maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['-x', '-C', dir], { input: archive });
+    extractRelease(RELEASE, dir, ['crdts', 'src/agreement', 'src/coordination', 'src/protocol']);
     const released = (name: string, file: string): string =>
       `import { ${name} as released } from ${JSON.stringify(join(dir, 'src', file))};\n`;
     const [member, workload] = ['testing/agreement/member', 'testing/agreement/workload'];

@@ -12,12 +12,12 @@ import { eventually } from '../../../support/eventually.ts';
 import {
   KEY,
   type Member,
-  OLDER_COMMIT,
+  OLDER_RELEASE,
   olderBuild,
   THIS_BUILD,
   wireMembers,
 } from '../../../support/member-processes.ts';
-import { hasCommit } from '../../../support/released.ts';
+import { hasRelease } from '../../../support/released.ts';
 import { afterEachTidy, later } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -241,7 +241,7 @@ describe.skipIf(process.platform === 'win32')('spaces between processes', { time
     expect(load.errors).toEqual([]);
   });
 
-  test.skipIf(!hasCommit(OLDER_COMMIT))(
+  test.skipIf(!hasRelease(OLDER_RELEASE))(
     'an older build blocks enabling, and later syncs the default space but owns nothing',
     async () => {
       const older = olderBuild();

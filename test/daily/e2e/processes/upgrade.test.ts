@@ -1,7 +1,7 @@
 /**
  * A rolling upgrade. Three processes of a released build are replaced one by one with this build during writes,
  * and then rolled back. No acknowledged write is lost, nothing deleted returns, and all three converge. A release that
- * has spaces, files and agreement uses them throughout. If the released build cannot be built, the test is skipped with the reason.
+ * has spaces, files and agreement uses them throughout.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -16,7 +16,7 @@ import type * as Hearsay from '../../../../src/index.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { type Proxy, startProxy } from '../../../support/proxy.ts';
-import { buildRelease, hasCommit, lastRelease } from '../../../support/released.ts';
+import { buildRelease, hasRelease, VERSIONS } from '../../../support/released.ts';
 import { findingsInDir } from '../../../support/findings.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 import type { tasks } from '../../../support/upgrade-child.ts';
@@ -24,9 +24,6 @@ import { Features, FILE_PREFIX, votersNamed } from '../../../support/upgrade-fea
 import { KIND_NAMES, type KindName, KINDS } from '../../../support/upgrade-writes.ts';
 
 afterEachTidy();
-
-const release = lastRelease();
-if (typeof release === 'string') console.log(`test/daily/e2e/processes/upgrade.test.ts is skipped: ${release}`);
 
 const KEY = generateKey().text();
 /** Checks come soon, and who is gone is noticed soon. */
@@ -190,21 +187,11 @@ async function formatOf(dir: string): Promise<string> {
 
 const THIS_BUILD = new URL('../../../../dist/node/index.js', import.meta.url).href;
 
-/** The released builds besides the last release. Some share a version number. */
-const EARLIER = [
-  { version: '0.1.0', commit: '0d47ed4f' },
-  { version: '0.1.0a', commit: 'd9b3941' },
-  { version: '0.1.0b', commit: '5fd3495' },
-  { version: '0.1.0c', commit: '40cd10a' },
-  { version: '0.2.0', commit: 'fb126d83' },
-  { version: '0.3.0, a later build', commit: '6db202ae' },
-];
-const RELEASES = typeof release === 'string' ? [] : [release, ...EARLIER];
 /** The builds that have no write-ahead log. */
 const WITHOUT_LOG = ['0.1.0', '0.1.0a'];
 const WITHOUT_SPACES = [...WITHOUT_LOG, '0.1.0b'];
 
-describe.skipIf(typeof release === 'string')('a cluster of an earlier release', { timeout: 480_000 }, () => {
+describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
   let script = '';
   beforeAll(async () => {
     // Inside of the project, so that it finds packages; and not in a directory that git looks at.
@@ -220,11 +207,11 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
     return () => rmSync(dirname(script), { recursive: true, force: true });
   });
 
-  test.runIf(isThorough).for(RELEASES)(
-    '[UPGRADE] $version is upgraded node by node and rolled back under writes: nothing is lost, and nothing deleted returns',
-    async ({ version, commit }, { skip }) => {
-      skip(!hasCommit(commit), `the commit of version ${version} is not in this clone`);
-      const thatBuild = buildRelease({ commit }, temporaryDir());
+  test.runIf(isThorough).for(VERSIONS)(
+    '[UPGRADE] %s is upgraded node by node and rolled back under writes: nothing is lost, and nothing deleted returns',
+    async (version, { skip }) => {
+      skip(!hasRelease(version), `the commit of version ${version} is not in this clone`);
+      const thatBuild = buildRelease(version).url;
       const nodes = ['a', 'b', 'c'].map((name) => new Node(name, temporaryDir()));
       const [a, b, c] = nodes as [Node, Node, Node];
       const looks = (): Promise<Look[]> => Promise.all(nodes.map((node) => node.ask('look')));
@@ -340,12 +327,12 @@ describe.skipIf(typeof release === 'string')('a cluster of an earlier release', 
 });
 
 /** The last released build that knows no deadlines. */
-const WITHOUT_DEADLINES = '6db202ae';
+const WITHOUT_DEADLINES = '0.3.0+later';
 
-test.runIf(isThorough && hasCommit(WITHOUT_DEADLINES))(
+test.runIf(isThorough && hasRelease(WITHOUT_DEADLINES))(
   '[UPGRADE] an older member removes only the deadline of a key, and after its upgrade the key also ends on an older device',
   async () => {
-    const older = (await import(buildRelease({ commit: WITHOUT_DEADLINES }, temporaryDir()))) as typeof Hearsay;
+    const older = await buildRelease(WITHOUT_DEADLINES).load<typeof Hearsay>('hearsay');
     const start = async (openWith: typeof open, options: OpenOptions): Promise<Store> => {
       const store = await openWith({ ...QUICK, ...options });
       later(() => store.close());

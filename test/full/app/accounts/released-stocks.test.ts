@@ -1,22 +1,17 @@
 /** The first release with stocks knows no seals (crdts/stocks/stock-records.ts), and must still read a sealed stock as closed. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import * as collections from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { startProxy } from '../../../support/proxy.ts';
-import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { afterEachTidy, later, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
 type Build = typeof collections & { readonly open: typeof open };
 
-const commit = '6db202ae';
+const RELEASE = '0.3.0+later';
 const key = generateKey();
 const productsOf = (build: Build) => build.defineCollection('products', { left: build.stock() });
 
@@ -26,15 +21,10 @@ async function openShop(build: Build, options: OpenOptions) {
   return { store, products: build.collection(store, productsOf(build)) };
 }
 
-describe.skipIf(!hasCommit(commit))('an addition that arrives after its row was deleted and inserted again', () => {
+describe.skipIf(!hasRelease(RELEASE))('an addition that arrives after its row was deleted and inserted again', () => {
   const builds = { current: { ...collections, open } } as Record<'current' | 'released', Build>;
   beforeAll(async () => {
-    const dir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
-    buildRelease({ commit }, dir);
-    const { resolve } = createRequire(join(dir, 'package.json'));
-    const load = (name: string) => import(/* @vite-ignore */ pathToFileURL(resolve(name)).href);
-    builds.released = { ...(await load('hearsay')), ...(await load('hearsay/collections')) };
-    return () => rmSync(dir, { recursive: true });
+    builds.released = await buildRelease(RELEASE).load('hearsay', 'hearsay/collections');
   }, 180_000);
 
   test.each([

@@ -1,8 +1,5 @@
 /** Search with large batches, over HTTP and across spaces, in any version of Unicode, and beside an older release. */
 import { createHash } from 'node:crypto';
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import * as collections from '../../../../src/app/collections/index.ts';
@@ -12,7 +9,7 @@ import { keysIn, wordsOf } from '../../../../src/app/collections/search/words.ts
 import { IndexSets } from '../../../../src/core/replica/data/index-sets.ts';
 import type { open, Store } from '../../../../src/index.ts';
 import { indexed, indexKeysOf, observedOf, reading } from '../../../support/indexes.ts';
-import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -156,18 +153,15 @@ test('the keys of every character are the same in every version of Unicode', () 
   expect(hash.digest('hex').slice(0, 16)).toBe('36761448cd349162');
 });
 
-const commit = '6db202ae7ecf21e8763b2665a8d42b8ae147bf53';
+const RELEASE = '0.3.0+later';
 
-test.skipIf(!hasCommit(commit))(
+test.skipIf(!hasRelease(RELEASE))(
   'the stores, clients and members of an older release',
   { timeout: 120_000 },
   async () => {
-    const [build, dir] = [temporaryDir(), temporaryDir()];
-    buildRelease({ commit }, build);
-    const load = (name: string): Promise<unknown> =>
-      import(/* @vite-ignore */ pathToFileURL(createRequire(join(build, 'package.json')).resolve(name)).href);
-    const modules = await Promise.all(['hearsay', 'hearsay/client', 'hearsay/collections'].map(load));
-    const old = Object.assign({}, ...modules) as typeof collections & { open: typeof open; Client: typeof Client };
+    const dir = temporaryDir();
+    type Exports = typeof collections & { open: typeof open; Client: typeof Client };
+    const old = await buildRelease(RELEASE).load<Exports>('hearsay', 'hearsay/client', 'hearsay/collections');
     const oldNotes = old.defineCollection('notes', FIELDS, OPTIONS);
     const oldStore = await old.open({ dir, ...SERVING, validate: old.rowRules(oldNotes, {}) });
     later(() => oldStore.close());

@@ -1,33 +1,27 @@
 /** Files in a space while the cluster has members of 0.1.0c, which store contents without knowing what they are. */
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type open, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob, fileRecordsIn } from '../../../support/files.ts';
-import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { allSettled, openMember, PATIENT, spacesOption } from '../../../support/spaces.ts';
-import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
 
 afterEachTidy();
 
-const commit = '40cd10a';
+const RELEASE = '0.1.0c';
 const WAIT = { timeoutMs: 60_000 } as const;
 const BYTES = contentsOf(200_000);
 /** The header, the hash list and the chunks of `BYTES`. */
 const RECORDS = 6;
 
-test.skipIf(!hasCommit(commit))(
+test.skipIf(!hasRelease(RELEASE))(
   '[FILES] an older holder keeps the contents, drops the freed ones, and hands them on',
   { timeout: 180_000 },
   async () => {
-    const dir = temporaryDir();
-    buildRelease({ commit }, dir);
-    const released = (await import(/* @vite-ignore */ pathToFileURL(join(dir, 'dist/src/index.js')).href)) as {
-      open: typeof open;
-    };
+    const released = await buildRelease(RELEASE).load<{ open: typeof open }>('hearsay');
     const key = generateKey();
     const common: OpenOptions = { key: key.text(), pace: { ...PATIENT.pace, sweepMs: 20, expiryGraceMs: 500 } };
     const listen = { port: 0, console: false };

@@ -1,7 +1,5 @@
 /** The mirror's tables and the members of the first release with feeds, together with this one. */
-import { mkdtempSync, rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { mirror } from '../../../../src/app/mirror/index.ts';
@@ -9,22 +7,18 @@ import { open, restore } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { QUIET, startMirror, withPostgres } from '../../../support/mirror.ts';
 import { hasPostgres } from '../../../support/postgres.ts';
-import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
-const commit = 'fb126d83';
+const RELEASE = '0.2.0';
 
-describe.skipIf(!hasPostgres || !hasCommit(commit))(`with ${commit}`, () => {
+describe.skipIf(!hasPostgres || !hasRelease(RELEASE))(`with ${RELEASE}`, () => {
   const newDatabase = withPostgres();
   let released: { open: typeof open; mirror: typeof mirror };
   beforeAll(async () => {
-    const dir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
-    const library = buildRelease({ commit }, dir);
-    const load = (path: string) => import(/* @vite-ignore */ new URL(path, library).href);
-    released = { ...(await load('index.js')), ...(await load('mirror.js')) };
-    return () => rmSync(dir, { recursive: true });
+    released = await buildRelease(RELEASE).load('hearsay', 'hearsay/mirror');
   }, 180_000);
 
   test('the mirror continues in its tables without a reload, and labels them', async () => {

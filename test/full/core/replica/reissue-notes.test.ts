@@ -1,14 +1,11 @@
 /** Members store and replicate the notes about their reissues of overridden values, so other releases read those fields. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { endOfPrefix, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
 import { generateKey, issueToken, open, type Store } from '../../../../src/index.ts';
 import { engineOf } from '../../../../src/testing/app/ledger.ts';
 import { startProxy } from '../../../support/proxy.ts';
-import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -44,14 +41,12 @@ test("the note about a counter's copy has the fields that release 0.1.0c reads",
   ]);
 });
 
-const commit = '6db202ae';
+const RELEASE = '0.3.0+later';
 
-describe.skipIf(!hasCommit(commit))('a reset that has seen only the first of two copies', () => {
+describe.skipIf(!hasRelease(RELEASE))('a reset that has seen only the first of two copies', () => {
   const opens = { current: open } as Record<'current' | 'released', typeof open>;
   beforeAll(async () => {
-    const dir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
-    opens.released = (await import(/* @vite-ignore */ buildRelease({ commit }, dir))).open;
-    return () => rmSync(dir, { recursive: true });
+    opens.released = (await buildRelease(RELEASE).load<{ open: typeof open }>('hearsay')).open;
   }, 180_000);
 
   // The release neither writes nor reads `forerunners`, so it leaves the amount (KNOWN-FAULTS.md).

@@ -1,5 +1,4 @@
 /** A large store in Chromium, which tabs of every earlier release with a browser build have written and still have open. */
-import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -9,7 +8,7 @@ import type { open, Store } from '../../../../src/index.ts';
 import { findBrowser, findWholeBrowser, Profile, serveSite, type Tab } from '../../../support/browser.ts';
 import { RawChromium, type RawTab } from '../../../support/devtools.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { hasCommit } from '../../../support/released.ts';
+import { extractRelease, hasRelease, type Version } from '../../../support/released.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -21,15 +20,12 @@ declare const estimates: { count: number };
 type AnyTab = Pick<Tab, 'evaluate'>;
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
-const RELEASES = { '0.1.0b': '5fd3495', '0.1.0c': '40cd10a', '0.2.0': 'fb126d83', '0.3.0': '842c6690' };
+const RELEASES = ['0.1.0b', '0.1.0c', '0.2.0', '0.3.0'] as const;
 const command = findBrowser();
 
-async function scriptOf(commit: string): Promise<string> {
+async function scriptOf(version: Version): Promise<string> {
   const dir = temporaryDir();
-  const input = execFileSync('git', ['-C', ROOT, 'archive', commit, 'src', 'crdts', 'package.json'], {
-    maxBuffer: 2 ** 28,
-  });
-  execFileSync('tar', ['-x', '-C', dir], { input });
+  extractRelease(version, dir, ['src', 'crdts', 'package.json']);
   const { outputFiles } = await build({
     stdin: { contents: "import * as all from './src/browser/index.ts'; window.hearsay = all;", resolveDir: dir },
     alias: { 'msgpackr/index-no-eval': join(dir, 'src/browser/msgpack.ts') },
@@ -94,11 +90,11 @@ const layoutIn = (page: AnyTab): Promise<{ hasBlocks: boolean; isLogShort: boole
     return { hasBlocks: segmentCount! > 0, isLogShort: frameCount! < 20 };
   });
 
-for (const [version, commit] of Object.entries(RELEASES))
-  test.skipIf(command === undefined || !hasCommit(commit))(
+for (const version of RELEASES)
+  test.skipIf(command === undefined || !hasRelease(version))(
     `a store of ${version} converts once no tab of that release is open, and that release then refuses it`,
     async () => {
-      const [site, older, profile] = [await serveSite(), await scriptOf(commit), new Profile(command as string)];
+      const [site, older, profile] = [await serveSite(), await scriptOf(version), new Profile(command as string)];
       later(site.close);
       later(() => profile.end());
       let browser = await profile.start();
@@ -144,12 +140,12 @@ interface Tabs {
   hang(tab: RawTab): Promise<() => Promise<void>>;
 }
 
-async function startTabs(commit: string): Promise<Tabs> {
+async function startTabs(version: Version): Promise<Tabs> {
   let onHang = (_end: () => void): void => {};
   const site = await serveSite(
     () => new Promise<void>((end) => onHang(end)),
     `import * as current from '/hearsay/index.js'; window.hearsay = current;
-    if (location.search === '?older') { ${await scriptOf(commit)} }`,
+    if (location.search === '?older') { ${await scriptOf(version)} }`,
   );
   later(site.close);
   const browser = new RawChromium(wholeCommand as string);
@@ -203,11 +199,12 @@ async function convertUnlessOlder(leader: RawTab, otherRelease: 'older' | 'curre
   expect(await layoutIn(leader)).toMatchObject({ hasBlocks: false });
 }
 
-for (const [version, commit] of Object.entries({ ...RELEASES, 'the last release without tab versions': '6db202ae' }))
-  test.skipIf(wholeCommand === undefined || !hasCommit(commit))(
+// The last one is the last release without tab versions.
+for (const version of [...RELEASES, '0.3.0+later'] as const)
+  test.skipIf(wholeCommand === undefined || !hasRelease(version))(
     `a tab takes the lead from a busy one of ${version}, also after a freeze, and each write counts once`,
     async () => {
-      const tabs = await startTabs(commit);
+      const tabs = await startTabs(version);
       const old = await tabs.visit('older');
       const writing = old.evaluate(async () => {
         let count = 0;
@@ -228,10 +225,10 @@ for (const [version, commit] of Object.entries({ ...RELEASES, 'the last release 
   );
 
 for (const version of ['0.1.0b', '0.1.0c', '0.2.0'] as const)
-  test.skipIf(wholeCommand === undefined || !hasCommit(RELEASES[version]))(
+  test.skipIf(wholeCommand === undefined || !hasRelease(version))(
     `a tab of ${version} that was frozen during the conversion fails, and only its acknowledged writes count`,
     async () => {
-      const tabs = await startTabs(RELEASES[version]);
+      const tabs = await startTabs(version);
       const [first, old] = [await tabs.visit('current'), await tabs.visit('older')];
       expect(await incrementIn(old)).toBeUndefined();
       await setState(old, 'frozen');
@@ -252,67 +249,60 @@ for (const version of ['0.1.0b', '0.1.0c', '0.2.0'] as const)
     60_000,
   );
 
-describe.skipIf(wholeCommand === undefined || !hasCommit(RELEASES['0.3.0']))(
-  'beside 0.3.0',
-  { timeout: 120_000 },
-  () => {
-    test.each(['older', 'current'] as const)(
-      'a frozen %s leader keeps working, and delays no write',
-      async (release) => {
-        const tabs = await startTabs(RELEASES['0.3.0']);
-        const frozen = await tabs.visit(release);
-        await frozen.evaluate(() => document.addEventListener('freeze', () => void store.counter('n').add(1)));
-        await setState(frozen, 'frozen');
-        const leader = await tabs.visit('current');
-        await convertUnlessOlder(leader, release);
-        await setState(frozen, 'active');
-        expect(await incrementIn(frozen)).toBeUndefined();
-        expect([await countIn(frozen), await namesIn(frozen)]).toEqual([2, ['a']]);
-        if (release === 'older') await frozen.evaluate(() => store.close());
-        await write(leader, 'b');
-        await converted(leader);
-      },
-    );
+describe.skipIf(wholeCommand === undefined || !hasRelease('0.3.0'))('beside 0.3.0', { timeout: 120_000 }, () => {
+  test.each(['older', 'current'] as const)('a frozen %s leader keeps working, and delays no write', async (release) => {
+    const tabs = await startTabs('0.3.0');
+    const frozen = await tabs.visit(release);
+    await frozen.evaluate(() => document.addEventListener('freeze', () => void store.counter('n').add(1)));
+    await setState(frozen, 'frozen');
+    const leader = await tabs.visit('current');
+    await convertUnlessOlder(leader, release);
+    await setState(frozen, 'active');
+    expect(await incrementIn(frozen)).toBeUndefined();
+    expect([await countIn(frozen), await namesIn(frozen)]).toEqual([2, ['a']]);
+    if (release === 'older') await frozen.evaluate(() => store.close());
+    await write(leader, 'b');
+    await converted(leader);
+  });
 
-    test('an unnoticed tab that hangs delays neither the conversion, nor a write, nor a new tab', async () => {
-      const tabs = await startTabs(RELEASES['0.3.0']);
-      const hung = await tabs.visit('older');
-      await incrementIn(hung);
-      await layoutIn(hung);
-      // It learns that it is hidden only when it wakes, at about the time of its write. It would then copy that write for the
-      // leader (rescue.ts), and reject it too. Only the older release could avoid that known fault.
-      await hung.evaluate(() => void (Storage.prototype.setItem = () => {}));
-      const endHang = await tabs.hang(hung);
-      const other = await tabs.visit('current');
-      await incrementIn(other);
-      // This removes the record of the hung leader.
-      await other.evaluate(() => localStorage.clear());
-      await write(other, 'a');
-      await converted(other);
-      expect(await incrementIn(await tabs.visit('current'))).toBeUndefined();
-      await endHang();
-      expect(['VersionMismatch', 'StorageFailed']).toContain(await incrementIn(hung));
-      expect(await incrementIn(other)).toBeUndefined();
-      expect([await countIn(other), await namesIn(other)]).toEqual([4, ['a']]);
-    });
+  test('an unnoticed tab that hangs delays neither the conversion, nor a write, nor a new tab', async () => {
+    const tabs = await startTabs('0.3.0');
+    const hung = await tabs.visit('older');
+    await incrementIn(hung);
+    await layoutIn(hung);
+    // It learns that it is hidden only when it wakes, at about the time of its write. It would then copy that write for the
+    // leader (rescue.ts), and reject it too. Only the older release could avoid that known fault.
+    await hung.evaluate(() => void (Storage.prototype.setItem = () => {}));
+    const endHang = await tabs.hang(hung);
+    const other = await tabs.visit('current');
+    await incrementIn(other);
+    // This removes the record of the hung leader.
+    await other.evaluate(() => localStorage.clear());
+    await write(other, 'a');
+    await converted(other);
+    expect(await incrementIn(await tabs.visit('current'))).toBeUndefined();
+    await endHang();
+    expect(['VersionMismatch', 'StorageFailed']).toContain(await incrementIn(hung));
+    expect(await incrementIn(other)).toBeUndefined();
+    expect([await countIn(other), await namesIn(other)]).toEqual([4, ['a']]);
+  });
 
-    test.each([
-      ['older', 'follower'],
-      ['older', 'leader'],
-      ['current', 'follower'],
-    ] as const)('a hung %s %s keeps working, and delays no write', async (release, role) => {
-      const tabs = await startTabs(RELEASES['0.3.0']);
-      const leader = role === 'follower' ? await tabs.visit('current') : undefined;
-      const hung = await tabs.visit(release);
-      // A tab that hangs inside a transaction blocks all others, in any release.
-      await incrementIn(hung);
-      await layoutIn(hung);
-      const endHang = await tabs.hang(hung);
-      const other = leader ?? (await tabs.visit('current'));
-      await convertUnlessOlder(other, release);
-      await endHang();
-      await write(hung, 'b');
-      for (const tab of [hung, other]) await eventually(async () => expect(await namesIn(tab)).toEqual(['a', 'b']));
-    });
-  },
-);
+  test.each([
+    ['older', 'follower'],
+    ['older', 'leader'],
+    ['current', 'follower'],
+  ] as const)('a hung %s %s keeps working, and delays no write', async (release, role) => {
+    const tabs = await startTabs('0.3.0');
+    const leader = role === 'follower' ? await tabs.visit('current') : undefined;
+    const hung = await tabs.visit(release);
+    // A tab that hangs inside a transaction blocks all others, in any release.
+    await incrementIn(hung);
+    await layoutIn(hung);
+    const endHang = await tabs.hang(hung);
+    const other = leader ?? (await tabs.visit('current'));
+    await convertUnlessOlder(other, release);
+    await endHang();
+    await write(hung, 'b');
+    for (const tab of [hung, other]) await eventually(async () => expect(await namesIn(tab)).toEqual(['a', 'b']));
+  });
+});

@@ -1,23 +1,22 @@
 /** `hearsay import` between this build and release 0.2.0, which knows no row items. */
-import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { open } from '../../../../src/index.ts';
 import { run } from '../../../support/cli-process.ts';
-import { buildRelease, hasCommit } from '../../../support/released.ts';
-import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
+import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();
 
-const commit = 'fb126d83';
+const RELEASE = '0.2.0';
 const ROWS = Array.from({ length: 700 }, (_, i) => ({ id: `p${i}`, name: `Zoë ${i}`, age: i }));
 const input = `id,name,age\n${ROWS.map((row) => Object.values(row).join()).join('\n')}`;
 
-test.skipIf(!hasCommit(commit))(
+test.skipIf(!hasRelease(RELEASE))(
   'each command imports into each node, and the other finds nothing to change',
   async () => {
-    const dir = temporaryDir();
-    const released = (await import(/* @vite-ignore */ buildRelease({ commit }, dir))) as { open: typeof open };
-    const programs = [undefined, join(dir, 'dist/bin/hearsay.js')];
+    const build = buildRelease(RELEASE);
+    const released = await build.load<{ open: typeof open }>('hearsay');
+    const programs = [undefined, build.program];
     for (const openNode of [open, released.open]) {
       for (const [first, second] of [programs, programs.toReversed()]) {
         await using store = await openNode({ storage: 'memory', listen: { port: 0, console: false } });

@@ -7,8 +7,8 @@ import { cpSync, lstatSync, rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { eventually } from '../../../support/eventually.ts';
 import type { Event } from '../../../support/member-child.ts';
-import { type Member, OLDER_COMMIT, olderBuild, THIS_BUILD, wireMembers } from '../../../support/member-processes.ts';
-import { hasCommit } from '../../../support/released.ts';
+import { type Member, OLDER_RELEASE, olderBuild, THIS_BUILD, wireMembers } from '../../../support/member-processes.ts';
+import { hasRelease } from '../../../support/released.ts';
 import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -129,34 +129,37 @@ describe.skipIf(process.platform === 'win32')('agreement between processes', { t
     expect(recorder.errors).toEqual([]);
   });
 
-  test.skipIf(!hasCommit(OLDER_COMMIT))('an older build syncs data, blocks init, and is an absent voter', async () => {
-    const older = olderBuild();
-    const recorder = new Recorder();
-    const members = await startMembers(recorder, [THIS_BUILD, THIS_BUILD, older]);
-    const [a, b, c] = members;
-    const expectSyncing = async (phase: string): Promise<void> => {
-      for (const writer of members) {
-        await writer.ask('write', phase + writer.name);
-        for (const reader of members) expect(await reader.ask('read', phase + writer.name)).toBe(phase + writer.name);
-      }
-      for (const member of members) expect(await member.ask('refusals')).toEqual([]);
-    };
-    await expectSyncing('mixed');
-    await expect(a.ask('init')).rejects.toThrow(
-      new RegExp(`^AgreementRefused.* c \\(${c.id}\\) runs a version without`),
-    );
+  test.skipIf(!hasRelease(OLDER_RELEASE))(
+    'an older build syncs data, blocks init, and is an absent voter',
+    async () => {
+      const older = olderBuild();
+      const recorder = new Recorder();
+      const members = await startMembers(recorder, [THIS_BUILD, THIS_BUILD, older]);
+      const [a, b, c] = members;
+      const expectSyncing = async (phase: string): Promise<void> => {
+        for (const writer of members) {
+          await writer.ask('write', phase + writer.name);
+          for (const reader of members) expect(await reader.ask('read', phase + writer.name)).toBe(phase + writer.name);
+        }
+        for (const member of members) expect(await member.ask('refusals')).toEqual([]);
+      };
+      await expectSyncing('mixed');
+      await expect(a.ask('init')).rejects.toThrow(
+        new RegExp(`^AgreementRefused.* c \\(${c.id}\\) runs a version without`),
+      );
 
-    await c.kill();
-    await c.start();
-    await c.ask('write', 'upgraded');
-    await a.ask('init');
-    expect(await c.ask('agree', 'first')).toBe(true);
+      await c.kill();
+      await c.start();
+      await c.ask('write', 'upgraded');
+      await a.ask('init');
+      expect(await c.ask('agree', 'first')).toBe(true);
 
-    await c.kill();
-    await c.start(older);
-    await expectSyncing('downgraded');
-    expect(await b.ask('agree', 'second')).toBe(true);
-    expect((await a.ask('agreement')).voters).toContainEqual({ node: c.id, state: 'absent' });
-    expect(recorder.errors).toEqual([]);
-  });
+      await c.kill();
+      await c.start(older);
+      await expectSyncing('downgraded');
+      expect(await b.ask('agree', 'second')).toBe(true);
+      expect((await a.ask('agreement')).voters).toContainEqual({ node: c.id, state: 'absent' });
+      expect(recorder.errors).toEqual([]);
+    },
+  );
 });

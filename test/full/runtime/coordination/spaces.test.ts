@@ -1,8 +1,4 @@
 /** Agreed keys, locks and queues in named spaces: separation, rights, room, deletion, closing and older members. */
-import { execFileSync } from 'node:child_process';
-import { symlinkSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
 import { Table } from '../../../../src/core/agreement/table.ts';
@@ -12,7 +8,7 @@ import { generateKey, type IssueOptions, issueToken, type open, type Store } fro
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import { putFormat } from '../../../support/format.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { hasCommit } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { holdersOf, openCluster, openMember, PATIENT, spacesOption } from '../../../support/spaces.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -175,17 +171,12 @@ test('closing a handle stops its workers and releases its leases, and no others;
 });
 
 /** The first release with agreement and spaces. */
-const COMMIT = '40cd10a';
+const RELEASE = '0.1.0c';
 
-test.skipIf(!hasCommit(COMMIT))(
+test.skipIf(!hasRelease(RELEASE))(
   'a member of an older release never gets a row of a space, and keeps working',
   async () => {
-    const [source, root] = [temporaryDir(), fileURLToPath(new URL('../../../..', import.meta.url))];
-    const paths = ['crdts', 'src', 'package.json'];
-    const archive = execFileSync('git', ['-C', root, 'archive', COMMIT, ...paths], { maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['-x', '-C', source], { input: archive });
-    symlinkSync(join(root, 'node_modules'), join(source, 'node_modules'), 'junction');
-    const released = (await import(join(source, 'src/index.ts'))) as { open: typeof open };
+    const released = await buildRelease(RELEASE).load<{ open: typeof open }>('hearsay');
     const dirs = [temporaryDir(), temporaryDir(), temporaryDir()];
     // The older release opens this directory in the end, so it must have that release's layout.
     await (await openLmdb({ dir: dirs[1] as string })).close();

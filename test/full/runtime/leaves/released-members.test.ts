@@ -1,10 +1,5 @@
 /** This leaf, with members of the releases that have write rules. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
@@ -12,7 +7,7 @@ import * as collections from '../../../../src/app/collections/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
 import { History } from '../../../../src/core/sync/upload/history.ts';
 import { generateKey, type KeyStatus, type open, type OpenOptions, type Store } from '../../../../src/index.ts';
-import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -26,17 +21,11 @@ function overflowHistory(leaf: Store): void {
   spy.mockRestore();
 }
 
-for (const [version, commit] of Object.entries({ '0.1.0c': '40cd10a', '0.2.0': 'fb126d83' }))
-  describe.skipIf(!hasCommit(commit))(`a member of ${version}`, () => {
+for (const version of ['0.1.0c', '0.2.0'] as const)
+  describe.skipIf(!hasRelease(version))(`a member of ${version}`, () => {
     let released: typeof collections & { open: typeof open };
-    let releaseDir: string;
     beforeAll(async () => {
-      releaseDir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
-      buildRelease({ commit }, releaseDir);
-      const { resolve } = createRequire(join(releaseDir, 'package.json'));
-      const load = (name: string) => import(/* @vite-ignore */ pathToFileURL(resolve(name)).href);
-      released = { ...(await load('hearsay')), ...(await load('hearsay/collections')) };
-      return () => rmSync(releaseDir, { recursive: true });
+      released = await buildRelease(version).load('hearsay', 'hearsay/collections');
     }, 180_000);
 
     async function setUp(validate: OpenOptions['validate']): Promise<{ member: Store; leaf: Store }> {
@@ -152,7 +141,9 @@ for (const [version, commit] of Object.entries({ '0.1.0c': '40cd10a', '0.2.0': '
         await rows.update('a', { tags: ['q'] });
         await rows.delete('b');
         await store.close();`;
-        execFileSync(process.execPath, ['--input-type=module', '--eval', program, dir], { cwd: releaseDir });
+        execFileSync(process.execPath, ['--input-type=module', '--eval', program, dir], {
+          cwd: buildRelease(version).dir,
+        });
 
         const again = await openStore({ dir });
         expect([idsWith(again, 'z'), idsWith(again, 'q')]).toEqual([['c'], ['a']]);

@@ -1,20 +1,16 @@
 /** Spaces together with members and leaves of 0.1.0c, which has no channels, no zones and a fixed number of copies. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { beforeAll, expect, test } from 'vitest';
 import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, issueToken, type open, type OpenOptions, type Store } from '../../../../src/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { drain, linesOf } from '../../../support/feeds.ts';
-import { buildRelease, hasCommit } from '../../../support/released.ts';
+import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../../../support/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
-const commit = '40cd10a';
+const RELEASE = '0.1.0c';
 const PATIENT = { timeoutMs: 50_000 } as const;
 
 const key = generateKey();
@@ -22,11 +18,7 @@ const token = issueToken(key, { user: 'ann', write: ['ann/'], spaces: [{ prefix:
 
 let released: { open: typeof open };
 beforeAll(async () => {
-  if (!hasCommit(commit)) return;
-  const dir = mkdtempSync(join(tmpdir(), 'hearsay-release-'));
-  buildRelease({ commit }, dir);
-  released = await import(/* @vite-ignore */ pathToFileURL(join(dir, 'dist/src/index.js')).href);
-  return () => rmSync(dir, { recursive: true });
+  if (hasRelease(RELEASE)) released = await buildRelease(RELEASE).load('hearsay');
 }, 180_000);
 
 async function openReleased(options: OpenOptions): Promise<Store> {
@@ -52,7 +44,7 @@ async function readAt(member: Store, name: string): Promise<Set<unknown>> {
   return new Set(space.set('set').values());
 }
 
-test.skipIf(!hasCommit(commit))(
+test.skipIf(!hasRelease(RELEASE))(
   'spaces sync and get quorums with older members, also after a newer one has joined',
   { timeout: 180_000 },
   async () => {
@@ -96,7 +88,7 @@ test.skipIf(!hasCommit(commit))(
   },
 );
 
-test.skipIf(!hasCommit(commit))(
+test.skipIf(!hasRelease(RELEASE))(
   'the directory of an older leaf of a space opens, and uploads its unsent writes',
   async () => {
     const memberDir = temporaryDir();
@@ -122,7 +114,7 @@ test.skipIf(!hasCommit(commit))(
   },
 );
 
-test.skipIf(!hasCommit(commit))('an older leaf keeps writing on a quorum while the copies change', async () => {
+test.skipIf(!hasRelease(RELEASE))('an older leaf keeps writing on a quorum while the copies change', async () => {
   const members = await openCluster(3, { key, copies: 1 });
   const [first] = members as [Store];
   const asLeaf = { storage: 'memory', role: 'leaf', space: 'team:1', token } as const;
@@ -154,7 +146,7 @@ test.skipIf(!hasCommit(commit))('an older leaf keeps writing on a quorum while t
   }
 });
 
-test.skipIf(!hasCommit(commit))(
+test.skipIf(!hasRelease(RELEASE))(
   'an older member blocks a change of the copies, and owns nothing after one',
   async () => {
     const members = await openCluster(2, { key, copies: 1 });
@@ -181,7 +173,7 @@ test.skipIf(!hasCommit(commit))(
   },
 );
 
-test.skipIf(!hasCommit(commit))('a feed works beside an older member, and reads from the newer holders', async () => {
+test.skipIf(!hasRelease(RELEASE))('a feed works beside an older member, and reads from the newer holders', async () => {
   const members = await openCluster(2, { key, copies: 3 });
   const old = await openReleasedMember(members);
   await allSettled([...members, old]);
