@@ -20,14 +20,16 @@ export function linksOf(path: string, markdown: string): Link[] {
     });
 }
 
-/** The anchors of a page: its headings, as GitHub spells them. */
+/** The anchors of a page: its headings, as GitHub spells them, and the ids of its `<a>` elements. */
 export function headingsOf(markdown: string): string[] {
-  return Array.from(withoutCode(markdown).matchAll(/^#+ (.*)$/gm), ([, heading = '']) =>
+  const text = withoutCode(markdown);
+  const headings = Array.from(text.matchAll(/^#+ (.*)$/gm), ([, heading = '']) =>
     heading
       .toLowerCase()
       .replace(/[^\p{L}\p{N} _-]/gu, '')
       .replaceAll(' ', '-'),
   );
+  return [...headings, ...Array.from(text.matchAll(/<a id="([^"]+)">/g), ([, id = '']) => id)];
 }
 
 /** Files and folders of this repository that a text names, such as `docs/reference/HTTP.md` or `src/testing`. */

@@ -1,0 +1,65 @@
+/** Keeps the ids of the known faults usable: each names one complete entry, and nothing refers to an id that is not listed. */
+import { readdirSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { FAULT_PAGES, KNOWN_FAULTS, listedFaults, textAt } from '../../support/known-faults.ts';
+import { headingsOf, linksOf } from '../../support/markdown.ts';
+
+const faults = listedFaults();
+const ids = faults.map(({ id }) => id);
+
+/** The first column of the table in `KNOWN_FAULTS` that has this title, in lower case and without links. */
+function wordsFor(title: string): string[] {
+  const [table = ''] = new RegExp(`^\\| ${title} .*(\\n\\|.*)+`, 'm').exec(textAt(KNOWN_FAULTS)) ?? [];
+  return Array.from(table.matchAll(/^\| \[?([^|\]]+)/gm), ([, cell = '']) => cell.trim().toLowerCase()).slice(2);
+}
+
+function filesIn(folder: string, name: RegExp): string[] {
+  return readdirSync(new URL(`../../../${folder}`, import.meta.url), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`;
+    if (entry.isDirectory()) return ['node_modules', 'dist'].includes(entry.name) ? [] : filesIn(path, name);
+    return name.test(entry.name) ? [path] : [];
+  });
+}
+
+const PAGES = ['README.md', ...filesIn('docs', /\.md$/)];
+
+test('each page lists faults, and no id is used twice', () => {
+  expect([...new Set(faults.map(({ page }) => page))]).toEqual(FAULT_PAGES);
+  expect(ids.filter((id, at) => ids.indexOf(id) !== at)).toEqual([]);
+});
+
+test('each entry has an id that is its anchor, a root, a severity, a likelihood and a workaround', () => {
+  const [root, severity, likelihood] = ['root', 'severity', 'likelihood'].map((title) =>
+    expect.toBeOneOf(wordsFor(title)),
+  );
+  for (const fault of faults)
+    expect(fault).toMatchObject({
+      id: expect.any(String),
+      anchor: fault.id?.toLowerCase(),
+      root,
+      severity,
+      likelihood,
+      text: expect.stringContaining('_Workaround:_'),
+    });
+});
+
+test('every id that the code, the tests or the manual name is listed', () => {
+  const files = [...PAGES, ...['crdts', 'src', 'bin', 'test'].flatMap((folder) => filesIn(folder, /\.tsx?$/))];
+  const unlisted = files.flatMap((path) => {
+    const text = textAt(path);
+    return Array.from(text.matchAll(/(?<![\w%\\#+/-])F[1-9]\d{0,2}(?![\w+/-])/g), ([id]) => id)
+      .filter((id) => !ids.includes(id))
+      .map((id) => `${path}: ${id}`);
+  });
+  expect(unlisted).toEqual([]);
+});
+
+test('every link to a fault or a root leads to it', () => {
+  const anchors = new Map(FAULT_PAGES.map((page) => [page, headingsOf(textAt(page))]));
+  const broken = [...PAGES, 'CHANGELOG.md'].flatMap((page) =>
+    linksOf(page, textAt(page))
+      .filter(({ path, heading }) => heading !== undefined && anchors.get(path)?.includes(heading) === false)
+      .map(({ text }) => `${page}: ${text}`),
+  );
+  expect(broken).toEqual([]);
+});
