@@ -13,8 +13,9 @@ import type { AppAction, AppDevice, AppTestOptions } from '../../src/testing/app
 /** A story takes some tens of seconds. So members purge some rows, also while a device is offline. */
 const RETENTION_MS = { folders: 3_000, notes: 8_000 };
 
-function schemaOf(hasTrash: boolean) {
-  const trashOf = (name: keyof typeof RETENTION_MS) => (hasTrash ? { retentionMs: RETENTION_MS[name] } : undefined);
+function schemaOf(hasTrash: boolean, retentionMs?: number) {
+  const trashOf = (name: keyof typeof RETENTION_MS) =>
+    hasTrash ? { retentionMs: retentionMs ?? RETENTION_MS[name] } : undefined;
   const folders = defineCollection('folders', { name: unique(z.string()) }, { trash: trashOf('folders') });
   const notes = defineCollection(
     'notes',
@@ -134,15 +135,18 @@ export interface TrashOptions
   readonly hasUndo?: boolean;
   /** With `none`, the collections have no trash, so each delete erases. */
   readonly trash?: 'all' | 'none';
+  /** Default: a few seconds. */
+  readonly retentionMs?: number;
 }
 
 export function trashApp({
   trash = 'all',
+  retentionMs,
   hasRules = true,
   hasUndo = true,
   ...options
 }: TrashOptions): AppTestOptions<Trashing, undefined> {
-  const schema = schemaOf(trash === 'all');
+  const schema = schemaOf(trash === 'all', retentionMs);
   const dismiss: Action = ({ space }) => {
     const refused = refusedActions(space, schema);
     return Promise.all(refused.get().map(({ id }) => refused.dismiss(id)));

@@ -28,7 +28,7 @@ import { dataOf, nameOf } from './values.ts';
 import { isRetrying } from '../../platform/system/stalled-waits.ts';
 
 /** The errors with which a correct store may answer a correct app. The user sees them, so no work is lost silently. */
-const EXPECTED = [
+export const EXPECTED_OF_ACTIONS = [
   'NotPermitted',
   'OutsideInterests',
   'WriteRefused',
@@ -465,8 +465,8 @@ export class Device {
     // A page cannot hold a file's contents back. Copy checks that no batch is dropped.
     const isFaulty = this.process.scheduler.nowMs <= this.#faultEndMs || this.#browser?.databases.fault !== undefined;
     const expected = this.named.some(({ space }) => space.isDeleted)
-      ? ([...EXPECTED, 'SpaceDeleted'] as const)
-      : EXPECTED;
+      ? ([...EXPECTED_OF_ACTIONS, 'SpaceDeleted'] as const)
+      : EXPECTED_OF_ACTIONS;
     if (hasCode(error, isFaulty || isRetrying(error) ? [...expected, 'StorageFull', 'StorageFailed'] : expected))
       this.#parts.note(`${who} fails with ${error.code}`, `errors ${error.code}`);
     else this.line.process.scheduler.fail(thrownBy(who, error));

@@ -11,6 +11,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import timerPromises from 'node:timers/promises';
 import { latest } from '../../platform/system/row-ids.ts';
 import { positions, replacePositions } from '../../api/store/space/positions.ts';
+import { remotePositions } from '../../app/collections/remote/remote-collection.ts';
 import { currentProcess, outside, type Process, Task } from './scheduler.ts';
 
 type Callback = (...values: unknown[]) => unknown;
@@ -101,7 +102,8 @@ export function replaceGlobals(hasTabs = false): () => void {
     Object.defineProperty(globalThis, name, { get });
   }
 
-  const before = { positions, latest: { ...latest } };
+  const before = { positions, latest: { ...latest }, writer: remotePositions.writer };
+  remotePositions.writer = undefined;
   // Each simulated process has its own randomness, so none is drawn ahead.
   Object.assign(latest, { ms: 0, count: 0, random: '', idsPerCall: 1 });
   syncBuiltinESMExports();
@@ -109,6 +111,7 @@ export function replaceGlobals(hasTabs = false): () => void {
     for (const restore of restorers.reverse()) restore();
     syncBuiltinESMExports();
     replacePositions(before.positions);
+    remotePositions.writer = before.writer;
     Object.assign(latest, before.latest);
   };
 }

@@ -16,10 +16,11 @@ const LAWS = {
   12: 'A unique value has one winner',
   13: 'A confirmed row is shown',
   14: 'A stock is exact and never oversold',
+  15: 'A restore ends like a restart',
 } as const;
 
 export type Law = keyof typeof LAWS;
 
-/** Its code is `Law1` to `Law14`. */
+/** Its code is `Law1` to `Law15`. */
 export const violation = (law: Law, text: string): SimulationFailure =>
   new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`);

@@ -108,6 +108,11 @@ export interface AppTestOptions<
    * for a while. With `deletedSpace`, which needs `spaces`, a space is deleted. Default: none.
    */
   readonly faults?: readonly ('outage' | 'storage' | 'deletedSpace')[] | undefined;
+  /**
+   * With `restore`, each story loses all members, and restores them from a backup. That checks law 15 in place of the other
+   * laws. It cannot be combined with `faults`. Default: `everyday`.
+   */
+  readonly scenario?: 'everyday' | 'restore' | undefined;
   /** Writes the initial data on a member, once for each of `spaces`. */
   readonly setup?: ((member: AppMember<D>) => unknown) | undefined;
   /** Checked on a member at the end of each run, when all devices have synced, once for each of `spaces`. */
@@ -152,6 +157,7 @@ export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant
   /** 0 for leaves in Node. */
   readonly tabs: number;
   readonly faults: NonNullable<AppTestOptions['faults']>;
+  readonly scenario: NonNullable<AppTestOptions['scenario']>;
   readonly members: number;
   readonly steps: number;
   readonly runs: number;
@@ -161,7 +167,7 @@ export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant
 const VERSION_OPTIONS = ['collections', 'start', 'actions'];
 const OPTIONS = [
   ...VERSION_OPTIONS,
-  ...'users rules scripts previous hasUndo hasRedo tabs faults setup invariant space spaces members steps runs seed replay'.split(
+  ...'users rules scripts previous hasUndo hasRedo tabs faults scenario setup invariant space spaces members steps runs seed replay'.split(
     ' ',
   ),
 ];
@@ -218,8 +224,8 @@ function scriptsOf({ scripts = {} }: AppTestOptions): App['scripts'] {
 
 const FAULTS = ['outage', 'storage', 'deletedSpace'];
 
-function eventsOf(options: AppTestOptions): Pick<App, 'hasRedo' | 'tabs' | 'faults'> {
-  const { hasUndo, hasRedo = false, tabs, faults = [], spaces } = options;
+function eventsOf(options: AppTestOptions): Pick<App, 'hasRedo' | 'tabs' | 'faults' | 'scenario'> {
+  const { hasUndo, hasRedo = false, tabs, faults = [], spaces, scenario = 'everyday' } = options;
   refuse(typeof hasRedo !== 'boolean', '`hasRedo` must be true or false.');
   refuse(hasRedo && !hasUndo, '`hasRedo` needs `hasUndo`.');
   if (tabs !== undefined) checkInteger('tabs', tabs, 1, 4);
@@ -227,7 +233,9 @@ function eventsOf(options: AppTestOptions): Pick<App, 'hasRedo' | 'tabs' | 'faul
   refuse(!areKnown, `\`faults\` takes a list with any of ${FAULTS.join(', ')}.`);
   refuse(faults.includes('storage') && tabs === undefined, 'The fault `storage` needs `tabs`.');
   refuse(faults.includes('deletedSpace') && spaces === undefined, 'The fault `deletedSpace` needs `spaces`.');
-  return { hasRedo, tabs: tabs ?? 0, faults };
+  refuse(scenario !== 'everyday' && scenario !== 'restore', '`scenario` must be everyday or restore.');
+  refuse(scenario === 'restore' && faults.length > 0, 'The scenario `restore` has its own faults. Omit `faults`.');
+  return { hasRedo, tabs: tabs ?? 0, faults, scenario };
 }
 
 function checkVersion(version: AppVersion, owner: string, names: readonly string[]): Version {

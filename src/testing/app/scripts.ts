@@ -27,7 +27,7 @@ import type { TestedSpace } from './tested-space.ts';
 import { printed } from './values.ts';
 
 /** The errors with which correct members may answer a correct script. */
-const EXPECTED = [
+export const EXPECTED_OF_SCRIPTS = [
   'WriteRefused',
   'Unreachable',
   'OutcomeUnknown',
@@ -63,6 +63,15 @@ interface OpenClaim {
   readonly written: (string | undefined)[];
 }
 
+/** Does what `hearsay schema push` does. The members' rules take precedence. */
+export async function pushSchema(api: Api, { versions }: App): Promise<void> {
+  const collections = Array.from(new Set(Object.values(versions[0].collections)), (each) =>
+    toJson({ ...describeCollection(each).description, isUnderAnyPrefix: true }),
+  );
+  const reply = await api.ask({ method: 'PUT', url: '/v1/schema', body: { collections } });
+  if (reply.status !== 200) throw thrownBy('Pushing the schema', new Error(printed(reply.answer)));
+}
+
 export class Scripts {
   readonly #app: App;
   readonly #note: (text: string | null, counted?: string) => void;
@@ -91,15 +100,9 @@ export class Scripts {
     this.#servers.set(origin, { line, api });
   }
 
-  /** Does what `hearsay schema push` does. The members' rules take precedence. */
-  async pushSchema(): Promise<void> {
+  pushSchema(): Promise<void> {
     const [{ line, api }] = [...this.#servers.values()] as [Server];
-    const definitions = new Set(Object.values(this.#app.versions[0].collections));
-    const collections = Array.from(definitions, (each) =>
-      toJson({ ...describeCollection(each).description, isUnderAnyPrefix: true }),
-    );
-    const reply = await line.process.run(() => api.ask({ method: 'PUT', url: '/v1/schema', body: { collections } }));
-    if (reply.status !== 200) throw thrownBy('Pushing the schema', new Error(printed(reply.answer)));
+    return line.process.run(() => pushSchema(api, this.#app));
   }
 
   /** Starts the script that `seed` picks, in a process of its own. */
@@ -122,7 +125,7 @@ export class Scripts {
       try {
         await script({ client, collections, random });
       } catch (error) {
-        if (hasCode(error, EXPECTED) || space.isDeleted)
+        if (hasCode(error, EXPECTED_OF_SCRIPTS) || space.isDeleted)
           this.#note(`the script ${name} fails: ${String(error)}`, 'scripts failed');
         else process.scheduler.fail(thrownBy(`The script \`${name}\``, error));
       } finally {

@@ -18,8 +18,9 @@ import { catchingRejections } from '../kit/rejections.ts';
 import { fewerSteps } from '../core/shrink.ts';
 import { type App, type AppTestOptions, checkApp, type Definitions } from './options.ts';
 import { currentProcess } from './scheduler.ts';
-import { type Step, storyOf } from './story.ts';
-import { type PageCode, World } from './world.ts';
+import { storyOf } from './story.ts';
+import { twinStoryOf, Twins } from './twins/twins.ts';
+import { World } from './world.ts';
 
 export interface AppTestReport {
   readonly runs: number;
@@ -28,6 +29,23 @@ export interface AppTestReport {
   /** How often each action, fault and verdict occurred, such as `batches refused` or `takes refused while enough was left`. It shows what the runs have covered. */
   readonly counts: Readonly<Record<string, number>>;
 }
+
+interface Step {
+  readonly number: number;
+}
+
+/** Plays one story of a scenario. */
+interface Player {
+  readonly lines: readonly string[];
+  readonly counts: ReadonlyMap<string, number>;
+  run(story: readonly Step[]): Promise<void>;
+}
+
+/** Each with the count that shows that its stories have tested something. */
+const SCENARIOS = {
+  everyday: { storyOf, Player: World, proof: 'batches accepted' },
+  restore: { storyOf: twinStoryOf, Player: Twins, proof: 'records that the backup lacks' },
+};
 
 interface Failed {
   readonly story: readonly Step[];
@@ -45,7 +63,7 @@ let queue: Promise<unknown> = Promise.resolve();
 
 /**
  * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
- * facts are `seed`, `replay` and `violation`: `Law1` to `Law14`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
+ * facts are `seed`, `replay` and `violation`: `Law1` to `Law15`, `Invariant`, `Threw`, `Stuck` or `Unrepeatable`. If code threw an error,
  * that is its `cause`.
  */
 export async function testApp<
@@ -64,25 +82,27 @@ export async function testApp<
 
 async function runAll(app: App): Promise<AppTestReport> {
   const { runs, seed: first, replay } = app;
+  const scenario = SCENARIOS[app.scenario];
   const page = app.tabs === 0 ? undefined : await import('./browser/browser.ts');
   await page?.preloadPage();
   const counts: Record<string, number> = {};
   for (let seed = first; seed < first + runs; seed++) {
-    const story = storyOf(app, seed).filter(({ number }) => replay?.includes(number) ?? true);
-    const world = new World(app, seed, page);
+    const whole: readonly Step[] = scenario.storyOf(app, seed);
+    const story = whole.filter(({ number }) => replay?.includes(number) ?? true);
+    const newWorld = (): Player => new scenario.Player(app, seed, page);
+    const world = newWorld();
     const failed = await play(world, story);
-    if (failed !== undefined)
-      throw errorOf(seed, replay === undefined ? await shrunk(app, seed, page, failed) : failed);
+    if (failed !== undefined) throw errorOf(seed, replay === undefined ? await shrunk(newWorld, failed) : failed);
     for (const [name, count] of world.counts) counts[name] = (counts[name] ?? 0) + count;
   }
-  if (replay === undefined && runs * app.steps >= STEPS_ENOUGH && counts['batches accepted'] === undefined) {
+  if (replay === undefined && runs * app.steps >= STEPS_ENOUGH && counts[scenario.proof] === undefined) {
     const text = `No write of any action was accepted, so nothing was tested. Check the rights and the rules. Counts: ${JSON.stringify(counts)}`;
     throw new HearsayError('InvalidOption', text, { counts });
   }
   return { runs, seed: first, counts };
 }
 
-async function play(world: World, story: readonly Step[]): Promise<Failed | undefined> {
+async function play(world: Player, story: readonly Step[]): Promise<Failed | undefined> {
   try {
     await catchingRejections(() => world.run(story));
     return undefined;
@@ -96,13 +116,13 @@ async function play(world: World, story: readonly Step[]): Promise<Failed | unde
 }
 
 /** Returns a shorter story that fails in the same way. */
-async function shrunk(app: App, seed: number, page: PageCode | undefined, failed: Failed): Promise<Failed> {
+async function shrunk(newWorld: () => Player, failed: Failed): Promise<Failed> {
   let best = failed;
   for (let tries = 0, length = Infinity; best.story.length < length; ) {
     length = best.story.length;
     const search = fewerSteps(best.story);
     for (let next = search.next(); next.done !== true && tries++ < TRIES_MAX; ) {
-      const candidate = await play(new World(app, seed, page), next.value);
+      const candidate = await play(newWorld(), next.value);
       const isSame = candidate?.failure.code === failed.failure.code;
       if (isSame) best = candidate;
       next = search.next(isSame);

@@ -78,8 +78,8 @@ function tableOf(rows: RemoteRows, definition: Definition): RemoteTable {
   return known.get(definition)!;
 }
 
-/** Created on first use, because some serverless runtimes allow no randomness while modules load. */
-let positions: Positions | undefined;
+/** Created on first use, because some serverless runtimes allow no randomness while modules load. `testApp` resets it. */
+export const remotePositions: { writer: Positions | undefined } = { writer: undefined };
 
 const MISSING: RowWritten = Object.freeze({ dots: Object.freeze([]), isMissing: true });
 
@@ -389,7 +389,7 @@ export class RemoteCollection<F extends Fields> {
       after === undefined ? (order.at(-1) ?? start) : after === null ? start : order.find((each) => each.id === after);
     if (left === undefined) throw unknownRow(this.definition, after as string);
     const right = order.find(({ position }) => position > left.position)?.position ?? null;
-    const writer = (positions ??= new Positions(crypto.getRandomValues(new Uint8Array(8))));
+    const writer = (remotePositions.writer ??= new Positions(crypto.getRandomValues(new Uint8Array(8))));
     let { position } = left;
     return [id, ...followersOf(order, left, id)].map((each) => {
       position = writer.between(position === '' ? null : position, right);

@@ -1,0 +1,296 @@
+/**
+ * One of the two runs of a story. They are the same until the members come back. From then on, no timing may decide the
+ * result, so a device with unsent writes returns while all else is at rest. Only the restored run has crashes.
+ */
+import { SimulationFailure } from '../../kit/failure.ts';
+import { dotOfId } from '../../../core/cluster/notices.ts';
+import { replaceGlobals } from '../globals.ts';
+import { violation } from '../laws.ts';
+import { engineOf } from '../ledger.ts';
+import { FAST, SLOW } from '../network.ts';
+import { differenceOf, differing, type Facts, recordsOf, refusalOf, shownIn, stocksOf } from './facts.ts';
+import { Leaf, whereOf } from './leaf.ts';
+import { type Member, Members } from './members.ts';
+import type { Stage } from './stage.ts';
+import { isUnder, type Phase, type Return, spacesOf, type TwinStep } from './story.ts';
+
+export type Way = 'restart' | 'restore';
+
+export interface Outcome {
+  /** What the members and devices held during the outage. */
+  readonly before: Facts;
+  /** The members' records once the devices are back, while some spaces are still closed on them. */
+  readonly returned: Facts;
+  readonly end: Facts;
+  /** The names in `end` of the refusals that the order of the returns may have decided. */
+  readonly doubtful: ReadonlySet<string>;
+}
+
+/** How long a wait for rest may take, and how often it looks. The limit covers the longest pause between two dials. */
+const SETTLE_MS = 90_000;
+const POLL_MS = 500;
+/** How long nothing may change. A device starts some work a few seconds after it has synced. */
+const QUIET_MS = { serving: 1_000, returning: 4_000 };
+/** Actions that wait for a member give up in this time. */
+const OUTAGE_MS = 12_000;
+/** How long a crashed process stays down. */
+const DOWN_MS = 300;
+
+export class Run {
+  readonly #stage: Stage;
+  readonly #way: Way;
+  readonly #members: Members;
+  readonly #leaves: readonly Leaf[];
+  /** The devices that were in sync at the loss. */
+  readonly #current = new Set<Leaf>();
+  /** The devices whose unsent writes may get other verdicts after a restore. */
+  readonly #doubtful = new Set<Leaf>();
+
+  constructor(stage: Stage, way: Way) {
+    this.#stage = stage;
+    this.#way = way;
+    this.#members = new Members(stage);
+    this.#leaves = stage.roles.map((role) => new Leaf(stage, role));
+  }
+
+  /** Rejects if the run fails by itself. The stores own nothing real, so they are not closed. */
+  async play(story: readonly TwinStep[]): Promise<Outcome> {
+    const { scheduler, process, page } = this.#stage;
+    const restoreGlobals = replaceGlobals(page !== undefined);
+    let outcome!: Outcome;
+    try {
+      await scheduler.run(process, async () => void (outcome = await this.#play(story)));
+    } finally {
+      restoreGlobals();
+    }
+    return outcome;
+  }
+
+  async #play(story: readonly TwinStep[]): Promise<Outcome> {
+    const stage = this.#stage;
+    const take = async (phase: Phase): Promise<void> => {
+      for (const step of story.filter((each) => each.phase === phase))
+        await stage.limited(`Step ${step.number}`, () => this.#take(step));
+    };
+    await stage.limited('The start', () => this.#begin());
+    await take('early');
+    await this.#members.backUp();
+    const saved = this.#records(this.#members.first);
+    await take('late');
+    await stage.limited('The loss', () => this.#lose());
+    const before = this.#records(this.#members.first);
+    for (const _ of differing(saved, before)) stage.note(null, 'records that the backup lacks');
+    await take('outage');
+    await stage.process.sleep(OUTAGE_MS);
+    for (const { name, space, data } of this.#leaves.flatMap(({ views }) => views))
+      for (const fact of recordsOf(data, [''], `${whereOf(space)} on ${name}`)) before.set(...fact);
+    // No step has this seed, so the new members get new ids.
+    stage.step.seed = 2 ** 33;
+    stage.note(this.#way === 'restore' ? 'the cluster is restored' : 'the members restart');
+    await stage.limited(`The ${this.#way}`, () => this.#members[this.#way]());
+    await take('return');
+    stage.step.label = 'end';
+    return stage.limited('The end', async () => {
+      for (const leaf of this.#leaves) if (!leaf.line.isUp) await this.#return(leaf);
+      for (const { line } of this.#leaves) line.speed = FAST;
+      await this.#settle('returning');
+      const returned = this.#records(this.#members.first);
+      for (const leaf of this.#leaves) await leaf.openSpaces();
+      await this.#settle('returning');
+      this.#checkConverged();
+      return { before, returned, ...(await this.#ending()) };
+    });
+  }
+
+  async #begin(): Promise<void> {
+    const { app } = this.#stage;
+    await this.#members.found();
+    for (const space of spacesOf(app)) await this.#members.call('`setup`', space, (member) => app.setup?.(member));
+    for (const leaf of this.#leaves) {
+      const rights = Array.from(leaf.role.access, ([space, { write }]) => JSON.stringify(write) + whereOf(space));
+      this.#stage.note(`${leaf.user} may write ${rights.join(', ') || 'nothing'}`);
+      await leaf.start();
+      await leaf.openSpaces();
+    }
+    await this.#settle('serving');
+  }
+
+  async #take(step: TwinStep): Promise<void> {
+    const stage = this.#stage;
+    const leaf = this.#leaves.find(({ user }) => user === step.user) as Leaf;
+    stage.step = { label: `${step.number}.`, seed: step.seed };
+    switch (step.type) {
+      case 'act':
+        for (let i = 0; i < step.count; i++) {
+          leaf.act('act', step.seed + i);
+          await stage.process.sleep(1);
+        }
+        break;
+      case 'undo':
+      case 'redo':
+        leaf.act(step.type, step.seed);
+        break;
+      case 'script':
+        await this.#members.runScript(step.seed);
+        break;
+      case 'offline':
+        if (!step.isAbrupt) await this.#settle('serving');
+        // A member may have judged a write whose verdict the device lacks. Nothing else holds that verdict.
+        if (leaf.line.isUp && !leaf.isSent) this.#doubtful.add(leaf);
+        stage.note(`${leaf.user} goes offline${step.isAbrupt ? ' abruptly' : ''}`, 'times offline');
+        leaf.line.cut(false);
+        break;
+      case 'online':
+        stage.note(`${leaf.user} is online`);
+        leaf.line.isUp = true;
+        break;
+      case 'restart':
+        stage.note(`the app of ${leaf.user} ${step.isCrash ? 'crashes' : 'closes'}, and starts again`, 'restarts');
+        if (step.isCrash) leaf.crash();
+        else await leaf.close();
+        await leaf.start();
+        await leaf.openSpaces();
+        break;
+      case 'return':
+        await this.#return(leaf, step);
+    }
+    await stage.process.sleep(step.pauseMs);
+  }
+
+  async #lose(): Promise<void> {
+    for (const { user, line } of this.#leaves.filter((leaf) => leaf.role.isKeeper && !leaf.line.isUp)) {
+      this.#stage.note(`${user} is online`);
+      line.isUp = true;
+    }
+    await this.#settle('serving');
+    for (const leaf of this.#leaves) if (leaf.line.isUp) this.#current.add(leaf);
+    const behind = this.#leaves.filter((leaf) => !this.#current.has(leaf));
+    for (const _ of behind) this.#stage.note(null, 'devices behind');
+    this.#stage.note(`the members are lost${behind.map(({ user }) => `, ${user} is behind`).join('')}`);
+    for (const { line } of this.#leaves) line.cut(false);
+    for (const member of this.#members.all) this.#members.stop(member);
+  }
+
+  async #return(leaf: Leaf, step?: Return): Promise<void> {
+    const stage = this.#stage;
+    const { isSent, user } = leaf;
+    if (step?.areSpacesClosed) await leaf.close().then(() => leaf.start());
+    if (!isSent) await this.#settle('returning');
+    leaf.line.isUp = true;
+    leaf.line.speed = step?.isSlow ? SLOW : FAST;
+    const details = [
+      !isSent && 'unsent writes',
+      step?.isSlow && 'a slow line',
+      step?.areSpacesClosed && 'closed spaces',
+    ];
+    stage.note(`${user} returns${details.map((each) => (each ? `, with ${each}` : '')).join('')}`);
+    if (!isSent) stage.note(null, 'returns with unsent writes');
+    if (!isSent && !this.#isAllBack) this.#doubtful.add(leaf);
+    if (step !== undefined && step.crash !== 'nothing' && this.#way === 'restore') await this.#crash(leaf, step);
+    if (!isSent) await this.#settle('returning');
+  }
+
+  /** The devices that are online and were in sync at the loss have every key open. */
+  get #isAllBack(): boolean {
+    const back = this.#leaves.filter((leaf) => leaf.line.isUp && this.#current.has(leaf) && leaf.views.length > 0);
+    return spacesOf(this.#stage.app).every((space) =>
+      this.#writable(space).every((prefix) => isUnder(prefix, this.#writable(space, back))),
+    );
+  }
+
+  /** A device can return only what its token may write. So the law covers the keys under these prefixes. */
+  #writable(space: string | undefined, leaves = this.#leaves): string[] {
+    return leaves.flatMap(({ role }) => role.access.get(space)?.write ?? []);
+  }
+
+  async #crash(leaf: Leaf, { crash, messageCount, areSpacesClosed }: Return): Promise<void> {
+    const stage = this.#stage;
+    const { line } = leaf;
+    let left = messageCount;
+    line.onDelivered = () => {
+      if (left-- !== 0) return;
+      const member = this.#members.all.find((each) => [...line.ends].some(({ peer }) => peer === each.line));
+      if (crash === 'member') this.#members.stop(member ?? this.#members.first);
+      else if (crash === 'leader') leaf.crashLeader();
+      else leaf.crash();
+      stage.note(`the ${crash} crashes after ${messageCount + 1} messages of ${leaf.user}`, `crashes of a ${crash}`);
+    };
+    await stage.until(() => left < 0 || leaf.lag === undefined, SETTLE_MS);
+    line.onDelivered = undefined;
+    await stage.process.sleep(DOWN_MS);
+    await this.#members.restart();
+    await leaf.revive();
+    if (!areSpacesClosed) await leaf.openSpaces();
+  }
+
+  /** Waits until the devices that are online are in sync, and the members have stopped changing. */
+  async #settle(phase: keyof typeof QUIET_MS): Promise<void> {
+    const { scheduler } = this.#stage;
+    const online = this.#leaves.filter(({ line }) => line.isUp);
+    const copies = this.#members.all.flatMap((member) => [...member.copies.values()]);
+    let [facts, sinceMs] = [new Map() as Facts, scheduler.nowMs];
+    const isAtRest = (): boolean => {
+      const now = new Map(copies.flatMap((data, i) => [...recordsOf(data, [''], ` ${i}`)]));
+      if (online.some(({ lag }) => lag !== undefined) || differing(facts, now).length > 0) sinceMs = scheduler.nowMs;
+      facts = now;
+      return scheduler.nowMs - sinceMs >= QUIET_MS[phase];
+    };
+    await this.#stage.until(isAtRest, SETTLE_MS, POLL_MS);
+    if (phase === 'returning') return;
+    for (const leaf of online) {
+      this.#doubtful.delete(leaf);
+      for (const { space, data } of leaf.views) leaf.confirmed.set(space, engineOf(data).clock.clone());
+    }
+  }
+
+  #records({ copies }: Member): Facts {
+    return new Map([...copies].flatMap(([space, data]) => [...recordsOf(data, this.#writable(space), whereOf(space))]));
+  }
+
+  #checkConverged(): void {
+    const { first, all } = this.#members;
+    const check = (name: string, actual: Facts, expected: Facts): void => {
+      const difference = differenceOf(actual, expected, `on ${first.name}`);
+      if (difference !== undefined) throw violation(15, `After the ${this.#way}, ${name} differs:${difference}`);
+    };
+    const lag = this.#leaves.map((leaf) => leaf.lag).find(Boolean);
+    if (lag !== undefined)
+      throw violation(15, `${SETTLE_MS / 1_000} s after the ${this.#way} and all returns, ${lag}.`);
+    for (const member of all) check(member.name, this.#records(member), this.#records(first));
+    for (const { role, views } of this.#leaves)
+      for (const { name, space, data } of views) {
+        const [read, write] = [role.access.get(space)?.read ?? [], this.#writable(space)];
+        const both = [...read.filter((each) => isUnder(each, write)), ...write.filter((each) => isUnder(each, read))];
+        const expected = recordsOf(first.copies.get(space) as typeof data, both, whereOf(space));
+        check(name, recordsOf(data, both, whereOf(space)), expected);
+      }
+  }
+
+  async #ending(): Promise<Pick<Outcome, 'end' | 'doubtful'>> {
+    const { first } = this.#members;
+    const [facts, doubtful] = [[...this.#records(first)], new Set<string>()];
+    for (const [space, data] of first.copies)
+      facts.push(...(await first.line.process.run(() => stocksOf(data, this.#writable(space), whereOf(space)))));
+    for (const leaf of this.#leaves) {
+      for (const { space, item } of leaf.listed.values()) {
+        const fact = refusalOf(leaf.user, space, item);
+        facts.push(fact);
+        if (this.#doubtful.has(leaf) && !leaf.confirmed.get(space)?.has(...dotOfId(item.id))) doubtful.add(fact[0]);
+      }
+      for (const view of leaf.views) facts.push(...shownIn(view, this.#writable(view.space)));
+      for (const { space, what, isKept } of leaf.expected) {
+        const view = leaf.views.find((each) => each.space === space);
+        const isFound = await view?.process.run(() => isKept(first.copies.get(space) as typeof view.data, view.data));
+        facts.push([`${what} of ${leaf.user}${whereOf(space)}`, isFound ? 'kept' : 'lost']);
+      }
+    }
+    const { app } = this.#stage;
+    for (const space of spacesOf(app)) {
+      const verdict = await this.#members.call('`invariant`', space, (member) => app.invariant?.(member));
+      if (verdict !== false && typeof verdict !== 'string') continue;
+      const text = `The invariant does not hold${whereOf(space)} after the ${this.#way}${verdict ? `: ${verdict}` : '.'}`;
+      throw new SimulationFailure('Invariant', text);
+    }
+    return { end: new Map(facts), doubtful };
+  }
+}
