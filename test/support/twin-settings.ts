@@ -99,6 +99,7 @@ export const TWIN_SETTINGS = {
   relations: related({}),
   'relations without undo': related({ hasUndo: false }),
   trash: trash({}),
+  'trash that members purge': trash({ retentionMs: 8_000 }),
   'trash in a space of two members': trash({ space: 'team:7', members: 2 }),
   stocks: shop({}),
   'stocks that are deleted': shop({ stocks: 'deleted' }),

@@ -154,6 +154,12 @@ export class Leaf {
     }
   }
 
+  /** A new token makes the store dial at once. */
+  async goOnline(): Promise<void> {
+    this.line.isUp = true;
+    for (const { process, store } of this.#tabs) await process.run(() => store.renewToken());
+  }
+
   async close(): Promise<void> {
     for (const { process, store } of this.#tabs) await process.run(() => store.close());
     this.crash();

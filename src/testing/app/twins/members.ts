@@ -3,6 +3,7 @@ import { hasCode } from '../../../../crdts/errors/error.ts';
 import { Positions } from '../../../../crdts/lists/positions.ts';
 import { Client } from '../../../api/client/index.ts';
 import { type ApiStore, createApi, responseOf } from '../../../api/http/api.ts';
+import { Purge } from '../../../api/store/features/trash-purge.ts';
 import { openIn } from '../../../api/store/open-in.ts';
 import { replacePositions } from '../../../api/store/space/positions.ts';
 import type { Space } from '../../../api/store/space/space-api.ts';
@@ -24,6 +25,11 @@ import { EXPECTED_OF_SCRIPTS, pushSchema } from '../scripts.ts';
 import { addressOf, type Stage } from './stage.ts';
 import { spacesOf } from './story.ts';
 
+export type Way = 'restart' | 'restore';
+
+/** The end of a run waits for the purge of a trash whose retention is at most this. */
+const RETENTION_MS_MAX = 60_000;
+
 export interface Member {
   readonly name: string;
   readonly disk: Disk;
@@ -38,6 +44,8 @@ export class Members {
   readonly #stage: Stage;
   /** The bytes of the backup. */
   #backup: Promise<Uint8Array[]> | undefined;
+  /** Restarted members purge nothing until the devices are back. Restored ones must see to that themselves. */
+  #isPurgeHeld = false;
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -99,7 +107,11 @@ export class Members {
       authorize: app.spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const store = await process.run(() => openIn(line.environment, options));
+    const loadPurge = async (): Promise<typeof Purge> => {
+      while (this.#isPurgeHeld) await process.sleep(500);
+      return Purge;
+    };
+    const store = await process.run(() => openIn({ ...line.environment, loadPurge }, options));
     store.on('error', (error) => scheduler.fail(thrownBy(`The store of ${name}`, error)));
     return (this.all[index] = { name, disk, line, store, copies: new Map() });
   }
@@ -175,6 +187,20 @@ export class Members {
     line.process.isDead = true;
   }
 
+  /** Call after the loss of all members. */
+  comeBack(way: Way): Promise<void> {
+    this.#isPurgeHeld = way === 'restart';
+    return way === 'restart' ? this.restart() : this.#restore();
+  }
+
+  /** Call when all devices are back. It ends the recovery, and lets a short retention pass. */
+  async resume(): Promise<void> {
+    const { app, process } = this.#stage;
+    this.#isPurgeHeld = false;
+    const retentions = Object.values(app.versions[0].collections).map(({ trash }) => trash?.retentionMs ?? 0);
+    await process.sleep(Math.max(0, ...retentions.filter((each) => each <= RETENTION_MS_MAX)));
+  }
+
   /** Starts the stopped members from their disks. */
   async restart(): Promise<void> {
     const started: Member[] = [];
@@ -185,7 +211,7 @@ export class Members {
   }
 
   /** Follows "Restore a lost cluster" in docs/lan/RECOVERY.md. */
-  async restore(): Promise<void> {
+  async #restore(): Promise<void> {
     const lost = this.all.splice(0).map(({ store }) => store.status().node);
     const { line, store } = await this.#start(0, await this.#restoredDisk(), true);
     for (const node of lost) await line.process.run(() => store.remove(node));

@@ -10,11 +10,9 @@ import { engineOf } from '../ledger.ts';
 import { FAST, SLOW } from '../network.ts';
 import { differenceOf, differing, type Facts, recordsOf, refusalOf, shownIn, stocksOf } from './facts.ts';
 import { Leaf, whereOf } from './leaf.ts';
-import { type Member, Members } from './members.ts';
+import { type Member, Members, type Way } from './members.ts';
 import type { Stage } from './stage.ts';
 import { isUnder, type Phase, type Return, spacesOf, type TwinStep } from './story.ts';
-
-export type Way = 'restart' | 'restore';
 
 export interface Outcome {
   /** What the members and devices held during the outage. */
@@ -45,6 +43,8 @@ export class Run {
   readonly #current = new Set<Leaf>();
   /** The devices whose unsent writes may get other verdicts after a restore. */
   readonly #doubtful = new Set<Leaf>();
+  /** No device has returned since the last wait for rest. */
+  #isAtRest = true;
 
   constructor(stage: Stage, way: Way) {
     this.#stage = stage;
@@ -87,19 +87,28 @@ export class Run {
     // No step has this seed, so the new members get new ids.
     stage.step.seed = 2 ** 33;
     stage.note(this.#way === 'restore' ? 'the cluster is restored' : 'the members restart');
-    await stage.limited(`The ${this.#way}`, () => this.#members[this.#way]());
+    await stage.limited(`The ${this.#way}`, () => this.#members.comeBack(this.#way));
     await take('return');
     stage.step.label = 'end';
-    return stage.limited('The end', async () => {
-      for (const leaf of this.#leaves) if (!leaf.line.isUp) await this.#return(leaf);
-      for (const { line } of this.#leaves) line.speed = FAST;
-      await this.#settle('returning');
-      const returned = this.#records(this.#members.first);
-      for (const leaf of this.#leaves) await leaf.openSpaces();
-      await this.#settle('returning');
-      this.#checkConverged();
-      return { before, returned, ...(await this.#ending()) };
-    });
+    return { before, ...(await stage.limited('The end', () => this.#end())) };
+  }
+
+  async #end(): Promise<Omit<Outcome, 'before'>> {
+    for (const leaf of this.#leaves) if (!leaf.line.isUp) await this.#return(leaf);
+    for (const { line } of this.#leaves) line.speed = FAST;
+    if (!this.#isAtRest) await this.#settle('returning');
+    const returned = this.#records(this.#members.first);
+    for (const leaf of this.#leaves) await leaf.openSpaces();
+    if (this.#stage.app.spaces.size > 0) await this.#settle('returning');
+    await this.#members.resume();
+    await this.#settle('returning');
+    this.#checkConverged();
+    const ending = await this.#ending();
+    // These writes differ between the runs. They only show that the cluster works.
+    for (const leaf of this.#leaves) leaf.act('act', this.#stage.process.random.int(2 ** 32));
+    await this.#settle('serving');
+    this.#checkConverged();
+    return { returned, ...ending };
   }
 
   async #begin(): Promise<void> {
@@ -142,7 +151,7 @@ export class Run {
         break;
       case 'online':
         stage.note(`${leaf.user} is online`);
-        leaf.line.isUp = true;
+        await leaf.goOnline();
         break;
       case 'restart':
         stage.note(`the app of ${leaf.user} ${step.isCrash ? 'crashes' : 'closes'}, and starts again`, 'restarts');
@@ -158,9 +167,9 @@ export class Run {
   }
 
   async #lose(): Promise<void> {
-    for (const { user, line } of this.#leaves.filter((leaf) => leaf.role.isKeeper && !leaf.line.isUp)) {
-      this.#stage.note(`${user} is online`);
-      line.isUp = true;
+    for (const leaf of this.#leaves.filter(({ role, line }) => role.isKeeper && !line.isUp)) {
+      this.#stage.note(`${leaf.user} is online`);
+      await leaf.goOnline();
     }
     await this.#settle('serving');
     for (const leaf of this.#leaves) if (leaf.line.isUp) this.#current.add(leaf);
@@ -175,9 +184,10 @@ export class Run {
     const stage = this.#stage;
     const { isSent, user } = leaf;
     if (step?.areSpacesClosed) await leaf.close().then(() => leaf.start());
-    if (!isSent) await this.#settle('returning');
-    leaf.line.isUp = true;
+    if (!isSent && !this.#isAtRest) await this.#settle('returning');
     leaf.line.speed = step?.isSlow ? SLOW : FAST;
+    await leaf.goOnline();
+    this.#isAtRest = false;
     const details = [
       !isSent && 'unsent writes',
       step?.isSlow && 'a slow line',
@@ -236,6 +246,7 @@ export class Run {
       return scheduler.nowMs - sinceMs >= QUIET_MS[phase];
     };
     await this.#stage.until(isAtRest, SETTLE_MS, POLL_MS);
+    this.#isAtRest = true;
     if (phase === 'returning') return;
     for (const leaf of online) {
       this.#doubtful.delete(leaf);

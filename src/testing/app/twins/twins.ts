@@ -12,7 +12,8 @@ import { violation } from '../laws.ts';
 import type { App } from '../options.ts';
 import type { PageCode } from '../world.ts';
 import { differenceOf, differing } from './facts.ts';
-import { type Outcome, Run, type Way } from './run.ts';
+import type { Way } from './members.ts';
+import { type Outcome, Run } from './run.ts';
 import { Stage } from './stage.ts';
 import type { TwinStep } from './story.ts';
 
