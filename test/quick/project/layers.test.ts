@@ -75,8 +75,8 @@ const LAYERS = [
   'src/testing/',
   'src/index.ts',
 ] as const;
-/** Up to here everything is pure and synchronous: time and randomness are passed in. */
-const LAST_PURE = LAYERS.indexOf('src/core/spaces/');
+/** The core ends here. Up to here everything is pure and synchronous: time and randomness are passed in. */
+const LAST_PURE = LAYERS.findLastIndex((layer) => layer.startsWith('src/core/'));
 /** What a web page runs. Nothing of Node may be in it, or in what it imports. */
 const IN_A_PAGE = 'src/browser/';
 /** These speak to the public API only, and see nothing of each other. */
@@ -220,19 +220,18 @@ function importedBy(node: Node): string | undefined {
 }
 
 function impurity(node: Node): string | undefined {
-  if (node.type === 'ImportExpression') return 'up to the replica all is synchronous: no import()';
-  if (node.type === 'AwaitExpression' || node['await'] === true)
-    return 'up to the replica all is synchronous: no await';
-  if (node['async'] === true) return 'up to the replica all is synchronous: no async';
+  if (node.type === 'ImportExpression') return 'in the core, all is synchronous: no import()';
+  if (node.type === 'AwaitExpression' || node['await'] === true) return 'in the core, all is synchronous: no await';
+  if (node['async'] === true) return 'in the core, all is synchronous: no async';
   if (node.type === 'NewExpression' && nameOf(node['callee']) === 'Date' && isEmpty(node['arguments'])) {
-    return 'up to the replica time is an argument: no new Date()';
+    return 'in the core, time is an argument: no new Date()';
   }
   if (node.type === 'CallExpression' && nameOf(node['callee']) === 'Date') {
-    return 'up to the replica time is an argument: no Date()';
+    return 'in the core, time is an argument: no Date()';
   }
   const name = nameOf(node);
   if (name === undefined || !(forbiddenNames.has(name) || forbiddenMembers.has(name))) return undefined;
-  return `up to the replica all is pure and synchronous: no ${name}`;
+  return `in the core, all is pure and synchronous: no ${name}`;
 }
 
 /** `x` → "x", `x.y` and `x['y']` → "x.y", the same behind `globalThis.`; undefined for anything else. */
@@ -320,12 +319,9 @@ const filesImportedBy = (path: string, counts: (node: Node) => boolean = () => t
     .map((imported) => posix.join(posix.dirname(path), imported as string));
 
 describe('the sources', () => {
-  test.each(['crdts', 'src', 'bin', 'examples'])(
-    'imports in %s/ only go down, and the layers up to the replica stay pure',
-    (folder) => {
-      expect(sourceFiles(folder).flatMap((path) => violations(path, read(path)))).toEqual([]);
-    },
-  );
+  test.each(['crdts', 'src', 'bin', 'examples'])('imports in %s/ only go down, and the core stays pure', (folder) => {
+    expect(sourceFiles(folder).flatMap((path) => violations(path, read(path)))).toEqual([]);
+  });
 
   test('no two files import each other, directly or indirectly', () => {
     const files = ['crdts', 'src', 'bin', 'examples'].flatMap(sourceFiles);
@@ -455,6 +451,11 @@ describe('the checker', () => {
     expect(violations('src/core/replica/a.ts', source)).toHaveLength(1);
   });
 
+  test('takes every file of the core for pure', () => {
+    const files = ['crdts', 'src/core'].flatMap(sourceFiles);
+    expect(files.filter((path) => violations(path, 'setTimeout(tick, 1);').length === 0)).toEqual([]);
+  });
+
   test('leaves time, randomness and promises to the layers above the core', () => {
     expect(
       violations('src/platform/system/a.ts', 'export const now = async () => Date.now() + Math.random();'),
@@ -495,7 +496,7 @@ describe('the checker', () => {
 
   test('names the file and the line of a violation', () => {
     expect(violations('crdts/clock.ts', `/* é — 🦉\n */\n\nconst now = Date.now();\n`)).toEqual([
-      'crdts/clock.ts:4 up to the replica all is pure and synchronous: no Date.now',
+      'crdts/clock.ts:4 in the core, all is pure and synchronous: no Date.now',
     ]);
   });
 

@@ -56,6 +56,7 @@ test('a killed leaf keeps its progress, and receives only the rest', async () =>
   const fresh = await openStore({ ...PATIENT, storage: 'memory', role: 'leaf', join: [valve.url] });
   await Promise.all([resumed.synced(), fresh.synced()]);
   expect([...resumed.keys('tasks/')]).toHaveLength(ROWS);
+  expect(percents).not.toEqual([]);
   expect(Math.min(...percents)).toBeGreaterThanOrEqual(30);
   expect(bytesOf(resumed.status()) / bytesOf(fresh.status())).toBeLessThan(0.75);
 });
