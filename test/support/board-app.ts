@@ -12,6 +12,7 @@ import type { ReadingRule, Space, Store } from '../../src/index.ts';
 import type { AppAction, AppDevice, AppTestOptions, UserRights } from '../../src/testing/app/options.ts';
 import { type AppTestReport, testApp } from '../../src/testing/app/test-app.ts';
 import type { Random } from '../../src/testing/kit/random.ts';
+import { excuseAll } from './excuses.ts';
 import { relatedApp, type RelatedOptions } from './related-app.ts';
 import { scriptedApp } from './scripted-app.ts';
 import { stockApp, type StockOptions } from './stock-app.ts';
@@ -182,7 +183,10 @@ const EDITING: Partial<AppTestOptions<Current, Editor, Previous>> = {
     Promise.all(['a', 'b', 'c', 'd'].map((id) => collections.cards.insert({ id, title: id, author: 'ann', votes: 1 }))),
 };
 
-export function testBoard(options: BoardOptions, runs: Runs): Promise<AppTestReport> {
+export const testBoard = (options: BoardOptions, runs: Runs): Promise<AppTestReport> =>
+  play(options, runs).then(excuseAll);
+
+function play(options: BoardOptions, runs: Runs): Promise<AppTestReport> {
   if (options.stocks !== undefined) return testApp({ ...stockApp(options), ...runs });
   if (options.hasScripts) return testApp({ ...scriptedApp(options), ...runs });
   if (options.trash !== undefined) return testApp({ ...trashApp(options), ...runs });

@@ -55,7 +55,7 @@ interface Progress {
   isDurable: () => boolean;
 }
 
-/** A tab's status may lag this far behind the writes of another tab. */
+/** A tab's status may lag this far behind the writes of another tab (F133). */
 export const STATUS_LAG_MS = 1_000;
 
 export const collectionsOf = (store: Store | Space, { collections }: Version): Collections<Definitions> =>
@@ -229,6 +229,8 @@ export class Copy {
     // A page's files wait in an outbox, which only the calls of `store.device` and `destroy` are sure to have counted.
     if (tab.globals === undefined || isFinal) this.work.checkSaved(claim, isKnown);
     else this.work.checkBatches(claim, isKnown);
+    if (tab.globals !== undefined && this.work.hasUnsaved((batch) => !isKnown(batch)))
+      this.space.verdicts.excuse('F133');
   }
 
   /** Law 5. Call when the store says that members have everything, including what is not durable yet. */

@@ -11,6 +11,7 @@ import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
+import { excuseOf } from '../kit/excuses.ts';
 import { collectionsOf, Copy, type CopyParts, type Opened, STATUS_LAG_MS } from './copy.ts';
 import type { Browser } from './browser/browser.ts';
 import { Drive } from './drive.ts';
@@ -520,9 +521,11 @@ export class Device {
     if (unsaved === undefined || unsaved.unsent + unsaved.withheld + (device?.uncounted ?? 0) > 0) return;
     const isOld = ({ description }: Upload): boolean =>
       description.storedMs < this.process.run(() => Date.now()) - STATUS_LAG_MS;
-    const file = this.copies.flatMap((copy) => this.#waitingFiles(copy)).find(isOld);
+    const files = this.copies.flatMap((copy) => this.#waitingFiles(copy));
+    const file = files.find(isOld);
     if (file !== undefined)
       throw violation(5, `The status of ${this.who} counts no unsaved work, but the file ${file.key} is on no member.`);
+    if (files.length > 0) this.#parts.note(null, excuseOf('F133'));
   }
 
   /** Checks law 5 for the batches of all tabs until now, if `device.saved()` resolves. The story goes on meanwhile. */

@@ -13,6 +13,7 @@
  * their version, close spaces, sign out and lose rights. It checks the laws (laws.ts) and the app's invariant. A failing story is shrunk.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { excusedIn } from '../kit/excuses.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { catchingRejections } from '../kit/rejections.ts';
 import { fewerSteps } from '../core/shrink.ts';
@@ -28,6 +29,8 @@ export interface AppTestReport {
   readonly seed: number;
   /** How often each action, fault and verdict occurred, such as `batches refused` or `takes refused while enough was left`. It shows what the runs have covered. */
   readonly counts: Readonly<Record<string, number>>;
+  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F4`. */
+  readonly excused?: Readonly<Record<string, number>>;
 }
 
 interface Step {
@@ -99,7 +102,7 @@ async function runAll(app: App): Promise<AppTestReport> {
     const text = `No write of any action was accepted, so nothing was tested. Check the rights and the rules. Counts: ${JSON.stringify(counts)}`;
     throw new HearsayError('InvalidOption', text, { counts });
   }
-  return { runs, seed: first, counts };
+  return { runs, seed: first, counts, excused: excusedIn(Object.entries(counts)) };
 }
 
 async function play(world: Player, story: readonly Step[]): Promise<Failed | undefined> {

@@ -15,6 +15,7 @@ import { decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import type { Change, ReadingRule } from '../../core/replica/rules/rule.ts';
 import type { Rules } from '../../core/replica/rules/rules.ts';
+import { excuseOf, type FaultId } from '../kit/excuses.ts';
 import { violation } from './laws.ts';
 import { type Batch, describe, type Ledger, type Write } from './ledger.ts';
 import { checkDiscard } from './member-deletes.ts';
@@ -29,7 +30,7 @@ export interface VerdictsParts {
   readonly ledger: Ledger;
   readonly hasRules: boolean;
   readonly isOneMember: boolean;
-  readonly note: (text: string, counted?: string) => void;
+  readonly note: (text: string | null, counted?: string) => void;
   /** A member would catch an error that is thrown inside its work. */
   readonly fail: (error: Error) => void;
 }
@@ -53,6 +54,11 @@ export class Verdicts {
 
   get isOneMember(): boolean {
     return this.#parts.isOneMember;
+  }
+
+  /** Counts a result that breaks a law, and that this known fault can explain. */
+  excuse(id: FaultId): void {
+    this.#parts.note(null, excuseOf(id));
   }
 
   /** Observes the calls of one member's replica to its rules. It changes none of their results. */
@@ -178,6 +184,7 @@ export class Verdicts {
     const mayBeMerged = !hasRules && !isOneMember;
     if (other !== undefined && !mayBeMerged)
       return fail(violation(1, `${member} judges ${batch.name} and ${other.name} as one.`));
+    if (other !== undefined) this.excuse('F106');
     for (const write of writes) write.isJudged = true;
     if (isOneMember) this.#judged = batch;
   }

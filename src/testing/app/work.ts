@@ -124,6 +124,11 @@ export class Work {
     }
   }
 
+  /** Whether one of the selected batches is neither on a member nor handed back. */
+  hasUnsaved(isSelected: (batch: Batch) => boolean): boolean {
+    return this.#batches.some((batch) => isSelected(batch) && this.#lostOf(batch) !== undefined);
+  }
+
   /** Call in the end, if the device has the space open. */
   checkDeletedRows(ledger: Ledger): void {
     // A device that loses the right to read a row never gets its delete.
@@ -131,8 +136,10 @@ export class Work {
     const wasEvicted = ({ key }: Write): boolean =>
       rights.some(({ read }) => !read.some((prefix) => key.startsWith(prefix)));
     for (const write of this.#batches.flatMap(({ writes }) => writes)) {
-      if (wasEvicted(write) || !isHiddenByDelete(ledger, write) || this.#isHandedBack(write)) continue;
-      throw violation(5, `${write.batch.name} edits a deleted row, but ${nameOf(write.path)} was not handed back.`);
+      if (!isHiddenByDelete(ledger, write) || this.#isHandedBack(write)) continue;
+      if (!wasEvicted(write))
+        throw violation(5, `${write.batch.name} edits a deleted row, but ${nameOf(write.path)} was not handed back.`);
+      this.#verdicts.excuse('F2');
     }
     for (const [{ reason }, dot] of this.#items) {
       const write = reason === ROW_DELETED ? ledger.writeOf(dot) : undefined;
@@ -148,9 +155,14 @@ export class Work {
       // A row under a stored orphan returns with it, or is handed back once that is removed.
       const write = isStored(parentKey) ? undefined : ledger.writeOf(entry);
       if (write === undefined || !this.#batches.includes(write.batch) || this.#wasListed(key)) continue;
-      if (isRestoredWithRow(write) || mayBeSavedBeforeDelete(ledger, write, parentKey, this.#verdicts.isOneMember))
-        continue;
-      throw violation(11, `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`);
+      if (isRestoredWithRow(write) || mayBeSavedBeforeDelete(ledger, write, parentKey, true)) continue;
+      if (!mayBeSavedBeforeDelete(ledger, write, parentKey, this.#verdicts.isOneMember))
+        throw violation(
+          11,
+          `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`,
+        );
+      // The order of the verdicts makes this a lost row, but the device's member may have had another order.
+      this.#verdicts.excuse('F4');
     }
     for (const { id, key, reason } of refusedWrites(store).get()) {
       const [actor, n] = dotOfId(id);

@@ -60,7 +60,7 @@ export class Clients {
     });
     this.#sessions = new Sessions({
       isPromised: () => !disasters.hasLostRecords && !disasters.hasCloned,
-      isExcused: (path) => oracle.losses.isExcused(path),
+      excuses: (path) => oracle.losses.excusesSession(path),
       nameOf: ({ actor, n }) => oracle.nameOf(dotId(actor, n)),
       isReplacedAt: ({ actor, n }, ids) =>
         oracle.replacersOf(dotId(actor, n)).some((later) => ids.some((id) => hasDurableAt(id, later))),

@@ -158,6 +158,7 @@ export class Cluster {
     this.processes.collect(this.clients.counts);
     this.processes.collect(this.stocks.counts);
     this.processes.collect(this.views.counts);
+    this.processes.collect(this.oracle.losses.counts);
     this.processes.collectAll();
     return this.processes.counts;
   }

@@ -6,10 +6,13 @@
  * a trace. A disk can also lose a durable event, through a restored backup or a power failure with `relaxed`
  * durability. That event may vanish, but only if no other replica had it at that moment. The values that it replaced
  * may stay removed even so, because a later event that replaced the lost one also carries its effect.
+ *
+ * Each kind of loss is a known fault. The methods named `excuses…` count it, so call them only for a result that is wrong.
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { StoredRecord } from '../../../crdts/records/record.ts';
+import { excuseOf, type FaultId } from '../kit/excuses.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { clockOn } from './disk-clocks.ts';
 import type { Corruption } from './corruption.ts';
@@ -17,6 +20,7 @@ import { isOn } from './disk-records.ts';
 import { type DotId, idOf, type SimulatedEvent } from './event.ts';
 
 export class Losses {
+  readonly counts = new Map<string, number>();
   /** The oracle's events. */
   readonly #events: ReadonlyMap<DotId, SimulatedEvent>;
   /** Paths at which a disk rollback may have lost a durable event. */
@@ -116,9 +120,14 @@ export class Losses {
 
   // ---------------------------------------------------------------- what is tolerated
 
-  /** A disk may have lost a durable event of this record that no other replica had. */
-  isExcused(path: Path): boolean {
-    return this.#excused.has(path);
+  /** Whether a session may see this record go back: a disk may have lost an event of it that no other replica had. */
+  excusesSession(path: Path): boolean {
+    return this.#excused.has(path) && this.#excuse('F135');
+  }
+
+  /** Whether a replaced value may be back. The event that replaced it may have been lost with a corrupt record. */
+  excusesReturn(path: Path): boolean {
+    return this.#corruptPaths.has(path) && this.#excuse('F131');
   }
 
   /** Whether the dot belongs to a record that was corrupted on some disk. */
@@ -133,19 +142,28 @@ export class Losses {
 
   /** Whether this counter may differ from the sum of its events. */
   excusesCounter(path: Path): boolean {
-    return this.#corruptPaths.has(path) || this.#excused.has(path) || this.#mayHaveComeBack(path);
+    if (this.#excused.has(path)) return this.#excuse('F135');
+    if (this.#mayHaveComeBack(path)) return this.#excuse('F127');
+    return this.excusesReturn(path);
   }
 
   /** Whether a replica may lack this event, although no surviving event replaced it. */
   excusesAbsence({ id, path }: SimulatedEvent, isLeaf: boolean): boolean {
-    if (this.#lastCopies.has(id)) return true;
+    if (this.#lastCopies.has(id)) return this.#excuse('F135');
     // The conditions under which a vanished record counts as deleted (docs/ARCHITECTURE.md).
-    if (this.#overwritten.has(id)) return true;
-    if (this.#traceless.has(id) && (isLeaf || this.hasListedLiveDots)) return true;
+    if (this.#overwritten.has(id)) return this.#excuse('F134');
+    if (this.#traceless.has(id) && (isLeaf || this.hasListedLiveDots)) return this.#excuse('F134');
     // The event that removed this dot may itself have been lost, while a later event carried its effect.
     return (
-      this.#excused.has(path) && [...this.#events.values()].some((each) => each.mayBeLost && each.replaces.includes(id))
+      this.#excused.has(path) &&
+      [...this.#events.values()].some((each) => each.mayBeLost && each.replaces.includes(id)) &&
+      this.#excuse('F135')
     );
+  }
+
+  #excuse(id: FaultId): true {
+    this.counts.set(excuseOf(id), (this.counts.get(excuseOf(id)) ?? 0) + 1);
+    return true;
   }
 
   /**

@@ -365,8 +365,7 @@ export class Oracle {
       failure('DotReused', `${who} stores ${this.nameOf(id)} with contents that its author did not write.`);
     if (kind !== 'live') return 0;
     if (expected.live.has(id)) return 1;
-    // The event that replaced this dot may have been lost with the record.
-    if (this.losses.isCorrupt(path)) return 0;
+    if (this.losses.excusesReturn(path)) return 0;
     return failure(
       'CameBack',
       `${who} stores ${this.nameOf(id)} as live, although ${this.#replacersOf(id)} replaced it.`,

@@ -520,7 +520,7 @@ export const PROFILES = {
     ttl: 0.7,
     waits: [5, 20, 50, 100, 200],
   },
-  /** Members and leaves that compete for a few items. It lacks `prefixes`, because of a known fault (KNOWN-FAULTS.md). */
+  /** Members and leaves that compete for a few items. It lacks `prefixes`, which would meet the known fault F105. */
   stocks: { ...STOCKS, members: [1, 4], leaves: [0, 3], does: { ...STOCKS.does, move: 3, stop: 1 } },
   /** Disks that spend a share twice. It has no leaves, because the oracle does not model the refusal of their takes. */
   overdrafts: {

@@ -43,7 +43,7 @@ interface Read {
 }
 
 export interface QuorumPlatform {
-  /** False once a disk was rolled back or two processes share an id, which voids the guarantees. */
+  /** False once a disk was rolled back or two processes share an id, which voids the guarantees (F135). */
   readonly isPromised: () => boolean;
   readonly hasDurable: (node: string, dot: Dot) => boolean;
   readonly nameOf: (dot: Dot) => string;

@@ -18,10 +18,10 @@ import { failure } from '../kit/failure.ts';
 const FIRST_PATH: Path = '\x02';
 
 export interface SessionPlatform {
-  /** False after a fault that sessions cannot detect. */
+  /** False after a fault that sessions cannot detect (F134, F135). */
   readonly isPromised: () => boolean;
-  /** A disk may have lost events of this record that no other replica had. */
-  readonly isExcused: (path: Path) => boolean;
+  /** Whether a disk may have lost events of this record that no other replica had. It counts the excuse. */
+  readonly excuses: (path: Path) => boolean;
   readonly nameOf: (entry: Entry) => string;
   /** Whether one of these nodes durably has an event that replaced this entry. */
   readonly isReplacedAt: (entry: Entry, nodes: readonly string[]) => boolean;
@@ -79,19 +79,19 @@ export class Sessions {
     holds: (path: Path) => boolean,
     disk: SimulatedDisk,
   ): void {
-    const { isExcused, isReplacedAt, nameOf } = this.#platform;
+    const { excuses, isReplacedAt, nameOf } = this.#platform;
     // An open batch writes its clock last, so read the durable state.
     const [there, here] = [new Engine(before), new Engine(new SimulatedDisk(disk.backup()))];
     const paths = new Set(
       [there, here].flatMap((engine) => [...engine.records(FIRST_PATH, PATHS_END)].map(([path]) => path)),
     );
     for (const path of paths) {
-      if (!holds(path) || isExcused(path)) continue;
+      if (!holds(path)) continue;
       const [old, now] = [there.read(path), here.read(path)];
       const stale = missingFrom(now.entries, old.entries).find(({ actor, n }) =>
         there.coverage(old, path).has(actor, n),
       );
-      if (stale !== undefined)
+      if (stale !== undefined && !excuses(path))
         failure(
           'SessionBackwards',
           `A session on ${who} reads ${nameOf(stale)}, which its previous replica had replaced.`,
@@ -100,7 +100,7 @@ export class Sessions {
       const lost = missingFrom(old.entries, now.entries).find(
         (entry) => !here.coverage(now, path).has(entry.actor, entry.n) && !isReplacedAt(entry, asked),
       );
-      if (lost !== undefined)
+      if (lost !== undefined && !excuses(path))
         failure('SessionBackwards', `A session on ${who} is missing ${nameOf(lost)}, which it had already read.`);
     }
   }

@@ -7,6 +7,7 @@
  * in docs/internals/RULES.md, that rule is untested. A full run therefore fails if any count is zero (`missingFrom`).
  */
 import { failureOf, type SimulationFailure } from '../kit/failure.ts';
+import { excusedIn } from '../kit/excuses.ts';
 import type { ProfileName } from './profiles.ts';
 import { randomSchedule } from './random-schedule.ts';
 import { type RunOptions, type RunResult, runSchedule } from './run.ts';
@@ -55,6 +56,8 @@ export interface Report {
   readonly failures: readonly Failure[];
   /** How often each fault was injected and each branch of the replicas was reached. */
   readonly counts: ReadonlyMap<string, number>;
+  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F4`. */
+  readonly excused?: Readonly<Record<string, number>>;
   readonly events: number;
   readonly messages: number;
   readonly bytes: number;
@@ -84,7 +87,7 @@ export function simulate(options: SimulateOptions): Report {
     run(randomSchedule(seed + runs, options.profile), commandOfRandom(seed + runs, options.profile));
     if ((runs + 1) % PROGRESS_RUNS === 0) options.onProgress?.(runs + 1, nowMs() - startMs);
   }
-  return { seed, runs, elapsedMs: nowMs() - startMs, failures, counts, ...total };
+  return { seed, runs, elapsedMs: nowMs() - startMs, failures, counts, excused: excusedIn(counts), ...total };
 }
 
 /** Like `runSchedule`, but a crash of the simulator itself is a failure too. */

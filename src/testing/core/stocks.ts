@@ -3,7 +3,7 @@
  * (src/api/store/space/local-stocks.ts, and features/hand-over.ts). These checks apply during a run, and stock-checks.ts
  * has those for its end:
  *
- * - A strict stock is never oversold, unless a disk was rolled back or cloned.
+ * - A strict stock is never oversold, unless a disk was rolled back or cloned (F137).
  * - A take that has already happened succeeds at once, on every node that knows that the stock allows it.
  * - A member that reports its shares as handed over has kept no more than its largest reservation.
  *
@@ -18,6 +18,7 @@ import { unreachable } from '../../core/protocol/unreachable.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import type { ShareKeeper } from '../../core/replica/stock/keeper.ts';
 import type { Stopping } from '../../core/replica/stock/stopping.ts';
+import { excuseOf } from '../kit/excuses.ts';
 import { failure } from '../kit/failure.ts';
 import type { Disasters } from './disasters.ts';
 import { hasDurable } from './disk-clocks.ts';
@@ -149,6 +150,7 @@ export class Stocks {
     if (!hasGoneBack && !hasCloned)
       failure('Oversold', `${node.name} took ${amount} of stock ${at}, of which ${balance + amount} were left.`);
     this.#count('oversold after a rollback or a clone');
+    this.counts.set(excuseOf('F137'), (this.counts.get(excuseOf('F137')) ?? 0) + 1);
     return true;
   }
 

@@ -6,9 +6,9 @@
  * each batch, the view must show the effect of every cause of every event that it shows. Exempt are a view that is
  * loading or has abandoned a cause, the events of the node itself, and causes outside a leaf's prefixes.
  *
- * Limitations: a node whose disk was rolled back, corrupted or cloned is not checked, and neither is a leaf whose token
- * has changed. The same goes for the causes of their events. A corrupted record is no cause, because a node that syncs
- * with that disk may never get it.
+ * Limitations: a node whose disk was rolled back, corrupted or cloned is not checked (F135), and neither is a leaf whose
+ * token has changed. The same goes for the causes of their events. A corrupted record is no cause, because a node that
+ * syncs with that disk may never get it (F134).
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';

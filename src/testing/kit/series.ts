@@ -1,6 +1,7 @@
 /** Runs a simulation in virtual time for a series of seeds, and reports what it reached and what failed. */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Timeline } from './timeline.ts';
+import { excusedIn } from './excuses.ts';
 import { failureOf } from './failure.ts';
 import { catchingRejections } from './rejections.ts';
 
@@ -31,6 +32,8 @@ export interface SeriesReport {
   readonly elapsedMs: number;
   /** How often each fault, answer and error occurred. */
   readonly counts: ReadonlyMap<string, number>;
+  /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F4`. */
+  readonly excused?: Readonly<Record<string, number>>;
   /** The simulation stops at its first failure. */
   readonly failures: readonly SeriesFailure[];
 }
@@ -72,7 +75,7 @@ export async function runSeries<World extends Runnable>(
     for (const [name, amount] of world.timeline.counts) counts.set(name, (counts.get(name) ?? 0) + amount);
     options.onProgress?.(runs, performance.now() - startMs);
   }
-  return { seed: first, runs, elapsedMs: performance.now() - startMs, counts, failures };
+  return { seed: first, runs, elapsedMs: performance.now() - startMs, counts, excused: excusedIn(counts), failures };
 }
 
 const LAST_LINES = 60;

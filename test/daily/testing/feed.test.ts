@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import type * as simulation from '../../../src/testing/spaces/simulate.ts';
 import { bundleMutants } from '../../support/bundled-mutants.ts';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
+import { excuseAll } from '../../support/excuses.ts';
 import { FEED_MUTANTS } from '../../support/feed-mutants.ts';
 import type { SpacesMutant } from '../../support/spaces-mutants.ts';
 
@@ -15,7 +16,7 @@ const simulationWith = await bundleMutants<typeof simulation, SpacesMutant>(
 
 async function passing(profile: string, count: number, seed: number): Promise<ReadonlyMap<string, number>> {
   const { simulateSpaces, formatSpacesReport } = simulationWith();
-  const report = await simulateSpaces({ seed, runs: count, profile });
+  const report = excuseAll(await simulateSpaces({ seed, runs: count, profile }));
   if (report.failures.length > 0) expect.fail(formatSpacesReport(report));
   expect(report.runs).toBe(count);
   return report.counts;

@@ -18,6 +18,7 @@ import { intentOf } from '../../../src/browser/orders/intent.ts';
 import { type Done, leaderChannel, type Order, tabChannel } from '../../../src/browser/tabs/tabs.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../../src/index.ts';
 import { openIndexedDb } from '../../../src/platform/storage/indexeddb/indexeddb.ts';
+import { excuse } from '../../support/excuses.ts';
 import { FakeLocks } from '../../support/locks.ts';
 import { enter, Scope, stallingGlobals } from '../../support/stalling-tabs.ts';
 import { afterEachTidy, later, openStore, until } from '../../support/stores.ts';
@@ -206,9 +207,10 @@ describe("a follower's removal that has not seen the leader's writes", () => {
     await leader.batch(() => [leader.counter('n').reset(), leader.register('bad').set(500)]);
     void follower.counter('n').reset();
     await judge();
-    if (unseen === 0) expect(member.counter('n').get()).toBe(0);
-    // The unseen addition must stay. The shown one stays with it, which is in KNOWN-FAULTS.md.
-    else expect(member.counter('n').get()).toBeGreaterThanOrEqual(unseen);
+    const amount = member.counter('n').get();
+    // The unseen addition must stay. The shown one, of 2, can stay with it.
+    if (unseen > 0 && amount === unseen + 2) excuse('F38');
+    else expect(amount).toBe(unseen);
   });
 
   test("is not undone on top of the correction of the leader's refused reset", async () => {

@@ -24,6 +24,7 @@ import { Cluster } from '../../../src/testing/core/cluster.ts';
 import { failure } from '../../../src/testing/kit/failure.ts';
 import { Random } from '../../../src/testing/kit/random.ts';
 import type { SimulatedNode } from '../../../src/testing/core/simulated-node.ts';
+import { excuse } from '../excuses.ts';
 
 export const BAD = 'bad';
 /** No allowed addition brings a counter to this. */
@@ -345,17 +346,19 @@ export function simulateRules(
   }
 
   ruled.checkConverged();
-  // A copy may outlive its note on a leaf. Then neither a concurrent write nor a second copy removes it.
   const { clock } = engineOf(members[0] as SimulatedNode);
   const hasLostEvents = leaves.some((leaf) => !clock.contains(engineOf(leaf).clock));
-  const promised = cases.filter(({ law }) => isUniform && !(hasLostEvents && law === 'OtherUndone'));
-  for (const { law, outcome } of promised)
+  for (const { law, outcome } of isUniform ? cases : [])
     for (const [path, expected] of outcome) {
       const values = ruled.read(writer, path).split(',');
+      const textOf = (some: readonly string[]): string => some.join().slice(0, 40);
+      if (textOf(values) === expected) continue;
       // A restored member forgets what an overwrite had replaced, so the copy may stay as the loser of a conflict.
-      if (isRollingBack && law === 'OtherUndone') values.length = 1;
-      const found = (hasLostEvents ? [...new Set(values)] : values).join().slice(0, 40);
-      if (found !== expected) failure(law, `${JSON.stringify(path)} is "${found}" instead of "${expected}".`);
+      if (isRollingBack && law === 'OtherUndone' && textOf(values.slice(0, 1)) === expected) excuse('F136');
+      // A copy may outlive its note on a leaf. Then neither a second copy nor a concurrent write removes it.
+      else if (hasLostEvents && textOf([...new Set(values)]) === expected) excuse('F136');
+      else if (hasLostEvents && law === 'OtherUndone') excuse(isCounter(path) ? 'F79' : 'F61');
+      else failure(law, `${JSON.stringify(path)} is "${textOf(values)}" instead of "${expected}".`);
     }
   const toldCount = (node: SimulatedNode): number => [...refusalsIn(engineOf(node).store)].length;
   if (toldCount(watcher) > 0) failure('RefusedSeen', `${watcher.name} has the notices of another leaf.`);

@@ -2,7 +2,8 @@
  * A simulated browser, whose tabs run the real code of src/browser. Each tab is a process with its own globals
  * (globals.ts). The browser outlasts its users, who sign in and out.
  *
- * Known limit: tabs are always visible, and are never frozen or told that they will close.
+ * Known limit: tabs are always visible, and are never frozen or told that they will close. So no story meets F33, F34,
+ * F35, F37, F43 or F44.
  */
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import type { Platform } from '../../../api/store/platform.ts';

@@ -3,6 +3,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { abortWith, unlessAborted } from '../../../platform/system/abort.ts';
 import type { FeedBatch, FeedScope, FeedSession, SessionOptions } from '../../../runtime/feed/contract.ts';
 import type { FeedLimits } from '../../../runtime/feed/member.ts';
+import { excuseOf } from '../../kit/excuses.ts';
 import { failure } from '../../kit/failure.ts';
 import type { Member } from '../member.ts';
 import { comeToRest, mustReach, settle, stopFaults } from '../rest.ts';
@@ -51,6 +52,8 @@ export class Rig {
   /** For each key, the number of its latest delivery. Only those up to `#confirmedCount` are acknowledged. */
   readonly #deliveries = new Map<string, number>();
   readonly #unconfirmed = new Set<string>();
+  /** The keys that differed in the latest comparison, and were excused. */
+  readonly #excusedKeys = new Set<string>();
   #batchCount = 0;
   #confirmedCount = 0;
   #isOver = false;
@@ -123,7 +126,7 @@ export class Rig {
 
   /**
    * The cluster has no record of a delivery that was not acknowledged. If it then loses the write, beyond what it promises,
-   * it cannot take that delivery back.
+   * it cannot take that delivery back (F135).
    */
   #isExcused(space: string, key: string): boolean {
     if (this.audit.isPromised(space)) return false;
@@ -135,8 +138,13 @@ export class Rig {
 
   #difference(): string | undefined {
     const { prefix = '' } = this.scope;
+    this.#excusedKeys.clear();
     for (const space of this.#spaces) {
-      const difference = this.audit.differenceIn(this.sink, space, prefix, (key) => this.#isExcused(space, key));
+      const difference = this.audit.differenceIn(this.sink, space, prefix, (key) => {
+        const isExcused = this.#isExcused(space, key);
+        if (isExcused) this.#excusedKeys.add(`${space} ${key}`);
+        return isExcused;
+      });
       if (difference !== undefined) return difference;
     }
     return undefined;
@@ -154,6 +162,7 @@ export class Rig {
       leaf.detach();
     }
     await mustReach(world, () => this.#problemWhileIdle());
+    for (let left = this.#excusedKeys.size; left > 0; left--) world.timeline.count(excuseOf('F135'));
     await stop();
     this.#isOver = true;
     await comeToRest(world);

@@ -49,7 +49,7 @@ describe.skipIf(!hasRelease(RELEASE))('a reset that has seen only the first of t
     opens.released = (await buildRelease(RELEASE).load<{ open: typeof open }>('hearsay')).open;
   }, 180_000);
 
-  // The release neither writes nor reads `forerunners`, so it leaves the amount (KNOWN-FAULTS.md).
+  // The release neither writes nor reads `forerunners`, so it leaves the amount (F62).
   test.each([
     ['current', 'current', 0],
     ['released', 'current', 5],

@@ -12,7 +12,7 @@ import { type WireNode, World } from '../../../support/wire.ts';
 const makeRole = roleInNodeWith([({ newValue }) => newValue !== 'bad']);
 const LEAF = { role: 'leaf', historyBytes: 1_500 } as const;
 const KEYS = ['x', 'y', 'z'];
-/** The node records of more runs would take half of this small history. A leaf then sends records, not batches (KNOWN-FAULTS.md). */
+/** The node records of more runs would take half of this small history. A leaf then sends records, not batches (F65). */
 const RESTARTS_MAX = 4;
 
 const pathOf = (key: string) => typed(keyPrefix(key), 'register');

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { generateKey, issueToken, type open, type Store } from '../../../../src/index.ts';
 import { findWholeBrowser, Profile } from '../../../support/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
+import { excuse } from '../../../support/excuses.ts';
 import { openMember } from '../../../support/files.ts';
 import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
@@ -15,9 +16,9 @@ declare const app: { readonly open: typeof open; store: Store };
 const command = findWholeBrowser();
 test.skipIf(command === undefined)(
   'over the quota, a page opens, reads, keeps an edit across a reload, drops a space and signs out',
-  // On a busy machine, Chromium keeps the room of about one dropped space in fifteen (docs/reference/KNOWN-FAULTS.md).
+  // On a busy machine, Chromium keeps the room of about one dropped space in fifteen (F36). Only that is retried.
   // Without `freeRoom`, it keeps it every time.
-  { timeout: 60_000, retry: 3 },
+  { timeout: 60_000, retry: { count: 3, condition: /^F36:/ } },
   async () => {
     const root = temporaryDir();
     writeFileSync(join(root, 'index.html'), '<!doctype html><script type=module src=/main.js></script>');
@@ -66,7 +67,13 @@ test.skipIf(command === undefined)(
     await visit();
     expect([await count(), await page.evaluate(() => app.store.status().device?.isSaved)]).toEqual([2, false]);
     await page.evaluate(() => app.store.device.drop('large'));
-    await page.evaluate(() => app.store.device.saved({ timeoutMs: 20_000 }));
+    try {
+      await page.evaluate(() => app.store.device.saved({ timeoutMs: 20_000 }));
+    } catch (cause) {
+      if ((await page.evaluate(() => app.store.status().failure?.code)) !== 'StorageFull') throw cause;
+      excuse('F36');
+      throw new Error('F36: the page is still full after it has dropped a space.', { cause });
+    }
     expect((await member.space('small')).counter('n').get()).toBe(2);
 
     await restartWith(1);

@@ -271,7 +271,7 @@ describe.skipIf(wholeCommand === undefined || !hasRelease('0.3.0'))('beside 0.3.
     await incrementIn(hung);
     await layoutIn(hung);
     // It learns that it is hidden only when it wakes, at about the time of its write. It would then copy that write for the
-    // leader (rescue.ts), and reject it too. Only the older release could avoid that known fault.
+    // leader (rescue.ts), and reject it too. Only the older release could avoid that known fault (F37).
     await hung.evaluate(() => void (Storage.prototype.setItem = () => {}));
     const endHang = await tabs.hang(hung);
     const other = await tabs.visit('current');
