@@ -53,6 +53,7 @@ export type {
 } from '../crdts/handles/handles.ts';
 export type { StockHandle, TakeOptions } from '../crdts/stocks/stock.ts';
 export type { Completion, ReserveOptions } from '../crdts/handles/host.ts';
+export type { RecoveryDevice, RecoveryOperator, RecoveryOptions, RecoveryStatus } from './api/types/recovery.ts';
 export type { Reclaimed, ReclaimOptions } from './api/types/stock.ts';
 export type { StockPage, StockReport, StockShare, StocksOptions } from './core/inspect/stocks.ts';
 export type { HappenedTake } from './core/inspect/happened-takes.ts';

@@ -79,6 +79,16 @@ export class EarlierClocks {
     return union;
   }
 
+  /** The clocks that are valid for all paths under their prefixes. Do not modify them. */
+  get whole(): readonly Pick<Earlier, 'prefixes' | 'clock'>[] {
+    return this.#all.filter(({ except }) => except.size === 0);
+  }
+
+  /** Removes these dots from every clock. */
+  forget(dots: Clock): void {
+    if (!this.isEmpty) this.#become(this.#all.map((earlier) => ({ ...earlier, clock: earlier.clock.minus(dots) })));
+  }
+
   /** Nothing counts as seen at the `emptied` paths, by this clock or an older one. */
   add(prefixes: readonly Path[], clock: Clock, emptied: readonly Path[]): void {
     this.#become([...this.#all, { prefixes, clock, except: new Set() }]);

@@ -570,6 +570,30 @@ export class Engine extends Records {
     this.#fallCount++;
   }
 
+  /**
+   * Makes the replica as if it had never seen these events. It must hold none of them, except in the records at `paths`, which
+   * lose them. Reads all records, because a causal context stays with its row after the clock has gained its dots.
+   */
+  forget(dots: Clock, paths: Iterable<Path>): void {
+    for (const path of paths) {
+      const row = this.read(path);
+      const entries = row.entries.filter(({ actor, n }) => !dots.has(actor, n));
+      this.write(path, row, { entries, causalContext: row.causalContext });
+    }
+    const covered: Path[] = [];
+    for (const [path, row] of this.storedRows('', PATHS_END))
+      if (row !== null && this.#contexts.resolve(row.causalContext)?.overlaps(dots)) covered.push(path);
+    for (const path of covered) {
+      const row = this.read(path);
+      const causalContext = this.#contexts.resolve(row.causalContext)?.minus(dots) ?? null;
+      this.write(path, row, { entries: row.entries, causalContext });
+    }
+    this.#contexts.forget(dots);
+    this.#earlier.forget(dots);
+    this.#fallBackTo(this.clock.minus(dots));
+    this.prune();
+  }
+
   // ---------------------------------------------------------------- changing the set of held paths
 
   /**
@@ -607,6 +631,11 @@ export class Engine extends Records {
   /** True if the replica has begun to hold `path`, and may not have received its records yet. */
   isAwaited(path: Path): boolean {
     return this.#earlier.isAdded(path);
+  }
+
+  /** What was seen under some prefixes before the replica started to hold more. */
+  get earlierClocks(): EarlierClocks['whole'] {
+    return this.#earlier.whole;
   }
 
   /** True while more has been seen of some paths than the clock says. */

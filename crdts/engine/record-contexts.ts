@@ -122,6 +122,12 @@ export class RecordContexts {
     return wide.nameOf(record, stored, (number) => this.#shared.get(number));
   }
 
+  /** Removes these dots from the union. The caller must remove them from the context of every row. */
+  forget(dots: Clock): void {
+    this.#uncovered.removeAll(dots);
+    this.#isUncoveredChanged = true;
+  }
+
   /** Empties the union. The caller must then `uncover` the context of every row. */
   clearUnion(): void {
     this.#uncovered.clear();

@@ -43,6 +43,7 @@ import { diskSpaces } from './features/disk-spaces.ts';
 import { type MemberFeeds, memberFeeds } from './features/feeds.ts';
 import { memberFiles } from './features/files.ts';
 import { handOverShares } from './features/hand-over.ts';
+import { memberRecovery } from './features/recovery.ts';
 import { lastSync } from './features/last-sync.ts';
 import { splitOidc, startExchange } from './features/oidc.ts';
 import type { runAgreement } from './features/running-agreement.ts';
@@ -224,7 +225,10 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       const { callsIn } = agreement;
       const parts = { platform, limits, rights, files, preloaded, retention, callsIn, peers: () => peers.status() };
       const spaces: MemberSpacesFeature = memberSpaces(space, { ...parts, trash });
+      const recovery = memberRecovery(space, randomBytes);
+      space.attach(recovery);
       features = member = {
+        recovery,
         files,
         agreement,
         spaces,

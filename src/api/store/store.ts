@@ -12,6 +12,7 @@ import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import type { FeedsOperator, OpenFeed } from '../../runtime/feed/contract.ts';
 import type { SpacesOperator, SpacesWait } from '../../runtime/spaces/operator.ts';
 import type { Device } from '../types/device.ts';
+import type { RecoveryOperator } from '../types/recovery.ts';
 import type { DestroyOptions } from './destroying.ts';
 import type { AgreementFeature, Feature, SpaceFeatures } from './features/feature.ts';
 import type { Served } from './platform.ts';
@@ -46,6 +47,8 @@ export interface StoreFeatures extends SpaceFeatures {
   readonly feeds?: FeedsFeature;
   /** Only with the option `backups`. */
   readonly backups?: (Feature & { readonly operator: BackupsOperator }) | undefined;
+  /** Members only. */
+  readonly recovery?: Feature & { readonly operator: RecoveryOperator };
   readonly agreement: AgreementFeature;
   readonly spaces: SpacesFeature;
 }
@@ -127,6 +130,16 @@ export class Store extends SpaceApi {
     const { backups } = this.#backend.features;
     if (backups !== undefined) return backups.operator;
     throw new HearsayError('BackupsOff', 'Open a member with the option backups.');
+  }
+
+  /**
+   * Members only: opens and closes the recovery window, in which devices return what a restored cluster lacks.
+   * `status().recovery` has the progress. See docs/lan/RECOVERY.md.
+   */
+  get recovery(): RecoveryOperator {
+    const { recovery } = this.#backend.features;
+    if (recovery !== undefined) return recovery.operator;
+    throw new HearsayError('NotPermitted', 'Only a running member has a recovery window.');
   }
 
   // ---------------------------------------------------------------- connections

@@ -7,6 +7,7 @@ import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/node.ts';
 import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
 import type { DeviceStatus, StoreFailure, Tally, UnsavedCounts } from './device.ts';
+import type { RecoveryStatus } from './recovery.ts';
 import type { UpdateRequired } from '../../runtime/leaves/app-update.ts';
 
 export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, SpacesStatus {
@@ -66,6 +67,8 @@ export interface MemberStockStatus extends StockStatus {
 }
 
 export interface SpacesStatus {
+  /** Members only: the recovery window and its progress, until 30 days after it has closed. */
+  readonly recovery?: RecoveryStatus;
   /**
    * Members only. Present while a stock is overdrawn or short, or has a share that no take can reach. A store's counts include the
    * named spaces that it stores, each as of when it was last loaded.

@@ -78,6 +78,10 @@ export class LedCopy implements Loaded {
     return this.#copy.tabs.store === null ? undefined : this.#copy.connected?.stocks;
   }
 
+  get returns(): Loaded['returns'] {
+    return this.#copy.connected?.returns;
+  }
+
   get isReady(): boolean {
     return this.#copy.space.isReady;
   }

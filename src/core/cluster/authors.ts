@@ -62,6 +62,10 @@ export function authorsIn(engine: Engine): (path: Path, dot: Dot, owner: string 
   };
 }
 
+/** Returns the user who was last signed in on the node that owns this actor, or null if that is not known. */
+export const userOfActor = (engine: Engine, actor: Actor, owner: string): string | null =>
+  spansIn(entriesAt(engine, pathOfActor(actor))).findLast(([, , , node]) => node === owner)?.[2] ?? null;
+
 /** The peer that sent records. */
 export interface Sender {
   readonly node: string;

@@ -42,7 +42,7 @@ import type { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { keysPrefix, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import type { Entry, SentRecord } from '../../../crdts/records/record.ts';
-import { holdsAll, type Prefixes } from './prefixes.ts';
+import { bothOf, holdsAll, type Prefixes } from './prefixes.ts';
 import { type Identity } from './identity.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from './node-record.ts';
 import { NOTICES, noticesOf } from './notices.ts';
@@ -173,6 +173,11 @@ export class LeafRights {
   isTrustedFor(path: Path): boolean {
     if (path.startsWith(SYSTEM)) return path === pathOfNode(this.#node);
     return isUnder(this.#writable, path);
+  }
+
+  /** Narrows path prefixes to the keys that the leaf may write. */
+  writableUnder(prefixes: readonly Path[]): readonly Path[] {
+    return bothOf(prefixes, bothOf(this.#writable, [keysPrefix('')])) ?? [];
   }
 
   /** False for operation records from a read-only leaf, which has no operations and could otherwise fill every disk. */

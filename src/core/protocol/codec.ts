@@ -46,6 +46,7 @@ const READS_UPLOADS = 4096;
 const AGREES_IN_SPACES = 2 ** 18;
 const HAS_RESTORED_SPACES = 2 ** 19;
 const KEEPS_STOCKS = 2 ** 22;
+const RETURNS = 2 ** 23;
 const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
 const READS_COMPRESSED = 2048;
@@ -95,6 +96,8 @@ const CODES = {
   consent: 43,
   stopping: 44,
   staying: 45,
+  recovery: 46,
+  returned: 47,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -131,6 +134,7 @@ function itemsOf(m: Message): unknown[] {
           (m.hasRestoredSpaces ? HAS_RESTORED_SPACES : 0) +
           (m.readsUploads ? READS_UPLOADS : 0) +
           (m.keepsStocks ? KEEPS_STOCKS : 0) +
+          (m.returns ? RETURNS : 0) +
           (m.judges ? JUDGES : 0) +
           (m.relays ? RELAYS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
@@ -157,7 +161,21 @@ function itemsOf(m: Message): unknown[] {
     case 'upload':
       return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records, m.awaitsAuthors];
     case 'begin':
-      return [m.shard, m.told, m.slow, m.acked, m.actors, m.awaitsAuthors];
+      if (m.returned === undefined) return [m.shard, m.told, m.slow, m.acked, m.actors, m.awaitsAuthors];
+      return [
+        m.shard,
+        m.told,
+        m.slow,
+        m.acked,
+        m.actors,
+        m.awaitsAuthors === true,
+        m.returned.pending,
+        m.returned.seen,
+      ];
+    case 'recovery':
+      return [m.shard, m.window];
+    case 'returned':
+      return [m.shard, m.window, m.recordCount, m.isDone];
     case 'alive':
       return [m.shard, m.scope, m.held, m.gone, m.clockHash];
     case 'complete':
@@ -351,6 +369,7 @@ function readHello(items: Items): Hello {
     ...((flags & HAS_RESTORED_SPACES) !== 0 && { hasRestoredSpaces: true }),
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
     ...((flags & KEEPS_STOCKS) !== 0 && { keepsStocks: true }),
+    ...((flags & RETURNS) !== 0 && { returns: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
     ...((flags & RELAYS) !== 0 && { relays: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
@@ -405,7 +424,12 @@ function read(type: Message['type'], items: Items): Message {
         acked: items.count(),
         actors: items.bytesOrNull(),
         ...(!items.isOver && items.flag() && { awaitsAuthors: true }),
+        ...(!items.isOver && { returned: { pending: items.bytes(), seen: items.bytes() } }),
       };
+    case 'recovery':
+      return { type, shard: items.count(), window: items.bytes(8) };
+    case 'returned':
+      return { type, shard: items.count(), window: items.bytes(8), recordCount: items.count(), isDone: items.flag() };
     case 'alive':
       return {
         type,

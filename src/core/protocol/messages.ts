@@ -110,6 +110,8 @@ export interface Hello {
   readonly keepsRefusals?: true;
   /** The sender understands `want`, `gave`, `reclaim` and `consent`, and may be given shares of stocks. */
   readonly keepsStocks?: true;
+  /** The sender is a leaf that returns its confirmed state when it gets `recovery`. */
+  readonly returns?: true;
 }
 
 /** A hello has six bits for the generation. Each merge of two clusters adds about one. */
@@ -195,6 +197,11 @@ export interface Begin {
   readonly actors: Uint8Array | null;
   /** From a leaf: other leaves may still deliver what it forwards, so the member should decline that instead of refusing it. */
   readonly awaitsAuthors?: true;
+  /**
+   * From a leaf in a recovery window: the round returns its confirmed state. It leaves out the `pending` events. `seen` lists
+   * the events that the leaf has seen and the member lacks (src/core/sync/seen-lists.ts).
+   */
+  readonly returned?: { readonly pending: Uint8Array; readonly seen: Uint8Array };
 }
 
 /**
@@ -314,6 +321,23 @@ export interface Declined {
   readonly type: 'declined';
   readonly shard: number;
   readonly dots: Uint8Array;
+}
+
+/** From a member to a leaf, before its `ask`: this recovery window admits the leaf. */
+export interface Recovery {
+  readonly type: 'recovery';
+  readonly shard: number;
+  /** The window's id: 8 bytes. */
+  readonly window: Uint8Array;
+}
+
+/** From a leaf: it has returned so many records to this window. Without `isDone`, some of its named spaces are left. */
+export interface Returned {
+  readonly type: 'returned';
+  readonly shard: number;
+  readonly window: Uint8Array;
+  readonly recordCount: number;
+  readonly isDone: boolean;
 }
 
 /** From a member to a leaf: its clock has `dots`, but a notice about them may be on its way. Replaces the last one. */
@@ -553,6 +577,8 @@ export type Message =
   | Postponed
   | Declined
   | Unsettled
+  | Recovery
+  | Returned
   | Buckets
   | RepairRecords
   | Fetch

@@ -152,6 +152,7 @@ export class Components extends Inputs {
     isOfLinkedLeaf: (actor) => this.links.isOfLeaf(actor),
     batch: () => this.batches.last,
     clockOf: this.#clockOf,
+    confirmed: () => this.history?.confirmed,
     isSilent: () => this.cluster.isSilent,
     isUnread: (dot) => this.options.isUnread?.(this, dot, this.now.wallMs),
     isHeldHere: (path) => this.reach.holds(path),
@@ -167,7 +168,7 @@ export class Components extends Inputs {
 
   readonly #historyBytes = this.options.historyBytes ?? HISTORY_BYTES_MAX;
   /** Null on a member. */
-  readonly history =
+  readonly history: History | null =
     this.options.role === 'leaf' && this.#historyBytes > 0 ? new History(this.core, this.#historyBytes) : null;
   readonly writing: Writing = new Writing({
     core: this.core,
@@ -331,6 +332,8 @@ export class Components extends Inputs {
     name: this.options.name,
     nonce: this.#nonce,
     appliesRules: (link) => this.roleHooks.rules?.evaluator.appliesTo(link.proven?.grant ?? null) === true,
+    offersUploads: (link) => this.roleHooks.recovery?.offersUploads(link) === true,
+    returns: () => this.roleHooks.returns?.isAble === true,
     effect: this.effect,
     linkAccepted: (link, hello) => this.events.linkAccepted(link, hello),
     linkClosed: (link) => this.events.closed(link),

@@ -415,6 +415,8 @@ export interface ReplicaAdmin {
   noteToken(token: TokenEntry, now: Now, key?: string): void;
   /** Applies edits from cluster/token-keys.ts. */
   noteTokenKeys(edits: readonly Edit[], now: Now): void;
+  /** Writes a system record, such as the recovery window, and acts on it. */
+  writeSystem(edit: Edit, now: Now): void;
   /** The issued tokens, oldest first. `held` are the ids of the keys that this member accepts. */
   tokens(held?: readonly string[]): ListedToken[];
 }

@@ -114,6 +114,12 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'unsettled':
       checkIsMember(link);
       return parts.roleHooks.refusals?.unsettled(link, decodeClock(message.dots));
+    case 'recovery':
+      checkIsMember(link);
+      if (parts.core.role === 'leaf') link.window = { id: hex(message.window) };
+      return;
+    case 'returned':
+      return parts.roleHooks.recovery?.reported(link, message);
     case 'check':
       return parts.contents.checked(peer, message);
     case 'heard':
@@ -181,7 +187,9 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
 
 type DataMessage = Parameters<Receiver['take']>[0];
 
-function takeData({ rescue }: Components, { link, receiver }: Peer, message: DataMessage, number: number): void {
+function takeData(parts: Components, { link, receiver }: Peer, message: DataMessage, number: number): void {
+  const { rescue, roleHooks } = parts;
+  if (roleHooks.recovery?.endExpired(link)) return;
   if (link.state !== 'ready') throw new HearsayError('AskExpected', 'Data arrived before clocks were compared.');
   rescue.around(link, () => receiver.take(message, number));
   if (message.type === 'complete') rescue.sweep();

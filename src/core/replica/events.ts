@@ -6,7 +6,7 @@
  *     a link advances  → met → compared → ready → caught up → closed
  *     records arrive   → forwarding, and the timestamps of later writes
  */
-import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
+import { type Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import { isCorruptionError } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -63,6 +63,7 @@ export class Events implements ComponentEvents {
     if (links.source !== null) ownEvents.received(path, before, after);
     identity.changed(path, before, after);
     leaves?.changed(path);
+    this.#parts.roleHooks.recovery?.changed(path);
     if (links.parking?.isRoutine(path, before, after) !== true) this.tableChanged();
   }
 
@@ -118,6 +119,7 @@ export class Events implements ComponentEvents {
     else parts.leaves?.linkAccepted(link, links.to(link.info?.node ?? ''), parts.now.monoMs);
     parts.roleHooks.linkAccepted(link);
     space?.linkAccepted(link);
+    if (link.state === 'closed') return;
     parts.comparing.begin(link, hello);
     if (core.role === 'member' && !space && !parts.identity.isKnown) parts.writing.ensureActor();
   }
@@ -192,21 +194,9 @@ export class Events implements ComponentEvents {
     from: (source, work) => this.#parts.links.from(source, work),
     taken: (source, records) => this.#taken(source, records),
     completed: (source) => this.#caughtUp(source),
-    repeatedDelete: () => this.#repeatedDelete(),
+    repeatedDelete: () => this.#parts.writing.repeatDelete(),
     copied: (source, records) => this.#parts.contents.comparison?.copied(source, records),
   };
-
-  /** ⚑ lost-delete: makes an event that counts as a dropped tombstone, so that every peer gets a full round from here. */
-  #repeatedDelete(): void {
-    const { core, writing } = this.#parts;
-    const { actor, n } = writing.declare();
-    // Once it is replaced, no push can deliver the event without that round.
-    writing.declare();
-    const watermark = new Clock();
-    watermark.add(actor, 1, n);
-    core.engine.raiseWatermarks(watermark);
-    core.count('round: lost delete repeated');
-  }
 
   #taken(link: Link, records: readonly SentRecord[]): void {
     const { core, links, now, roleHooks, writing } = this.#parts;

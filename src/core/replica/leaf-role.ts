@@ -1,4 +1,5 @@
 /** The role of a leaf (role.ts). It serves nobody. It uploads its batches, keeps the refused ones, and reuses a writer id. */
+import { clockOf } from '../../../crdts/causality/clock.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { SentRecord, StoredRecord } from '../../../crdts/records/record.ts';
 import type { WriterId } from '../cluster/identity.ts';
@@ -16,6 +17,7 @@ import { Outcomes } from './outcomes/outcomes.ts';
 import { OwnWriterId } from './leaves/own-writer-id.ts';
 import type { Peer } from './links/peer.ts';
 import { RefusalInbox } from './outcomes/refusal-inbox.ts';
+import { Returns } from './recovery/returns.ts';
 import type { RoleHooks, RoleMaker, RoleMessage, RoleParts } from './role.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 
@@ -26,6 +28,7 @@ export class LeafRole implements RoleHooks {
   readonly rules = undefined;
   readonly refusals: RefusalInbox;
   readonly outcomes: Outcomes;
+  readonly returns: Returns | undefined;
   readonly expiryTurns = null;
   readonly wallClock: WallClock | null = null;
   readonly journal: Journal | null;
@@ -50,6 +53,10 @@ export class LeafRole implements RoleHooks {
     const durable = (): number => replica.batches.durable;
     this.outcomes = new Outcomes({ core, refusals: this.refusals, history, durable });
     this.#uploads = history && { history, outcomes: this.outcomes, validatingLink: null };
+    if (history !== null) {
+      history.isHandedBack = (dot) => this.outcomes.isHandedBack(clockOf([dot]));
+      this.returns = new Returns({ core, history, grant: () => replica.holding.grant, hangUp: parts.hangUp });
+    }
     if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));
     this.#lostEdits = new LostEdits(parts, this.refusals, this.outcomes);
   }
@@ -63,7 +70,7 @@ export class LeafRole implements RoleHooks {
   }
 
   newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer {
-    const sender = new Sender(this.#core, link, nowMs, this.answers, this.#uploads);
+    const sender = new Sender(this.#core, link, nowMs, this.answers, this.#uploads, this.returns);
     return { link, sender, receiver: new Receiver(this.#core, link, receiveHooks, null), traces: null };
   }
 
@@ -75,7 +82,13 @@ export class LeafRole implements RoleHooks {
     if (message.type === 'seat') this.#writerId.onOffer(link, message);
   }
 
+  ready(link: Link): void {
+    this.#confirm();
+    this.returns?.ready(link);
+  }
+
   caughtUp(link: Link): void {
+    this.returns?.caughtUp(link);
     this.#writerId.caughtUp(link);
     this.refusals.check(link, true);
     // A short run may end before its first sweep.
@@ -92,6 +105,15 @@ export class LeafRole implements RoleHooks {
 
   advance(): void {
     this.#lostEdits.advance();
+    this.#confirm();
+    this.returns?.advance();
+  }
+
+  /** The confirmed state follows the writes that the app is told are saved. */
+  #confirm(): void {
+    const history = this.#uploads?.history;
+    const undecided = history?.confirmed.hasPending ? this.outcomes.pending() : undefined;
+    if (undecided !== undefined) history?.confirm(undecided);
   }
 
   setAway(isAway: boolean): void {

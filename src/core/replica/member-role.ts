@@ -9,7 +9,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
 import { Authors } from '../cluster/authors.ts';
 import { userNamedIn } from '../cluster/fair-share.ts';
-import type { LeafRights } from '../cluster/grants.ts';
+import type { Grant, LeafRights } from '../cluster/grants.ts';
 import { Tokens } from '../cluster/tokens.ts';
 import { type Journal, journalOf } from '../inspect/journal.ts';
 import { unreachable } from '../protocol/unreachable.ts';
@@ -22,7 +22,7 @@ import { LeafTrust } from '../sync/leaf-trust.ts';
 import type { Accounts } from '../sync/rewrite-budget.ts';
 import type { Link } from '../sync/link.ts';
 import { PathOrder } from '../sync/path-order.ts';
-import { type ReceiveHooks, Receiver } from '../sync/receiver.ts';
+import { type LeafParts, type ReceiveHooks, Receiver } from '../sync/receiver.ts';
 import { SecondHop } from '../sync/second-hop.ts';
 import { Sender } from '../sync/sender.ts';
 import { assign } from '../sync/shared-delivery.ts';
@@ -41,6 +41,7 @@ import { Leaving, type LeavingParts } from './members/leaving.ts';
 import { Monitor, type MonitorParts } from './members/monitor.ts';
 import { Parking } from './links/parking.ts';
 import type { Peer } from './links/peer.ts';
+import { Recovery } from './recovery/recovery.ts';
 import { Duplicates } from './retries/duplicates.ts';
 import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
 import { TABLE_REQUEST } from './members/roster.ts';
@@ -64,6 +65,7 @@ export class MemberRole implements RoleHooks {
   readonly founding: Founding;
   readonly duplicates: Duplicates;
   readonly trashNotes: TrashNotes;
+  readonly recovery: Recovery;
   readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
   readonly keyExpiry: KeyExpiry;
@@ -93,6 +95,8 @@ export class MemberRole implements RoleHooks {
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
     const { hash, shown, shownAt } = parts;
     this.rules = new Rules({ core, now, links, writing, corrupt, hash, shown, shownAt }, rules);
+    const isLarger = (grant: Grant, bytes: number): boolean => this.rules.usage.of(grant, bytes) > bytes;
+    this.recovery = new Recovery({ core, links, writing, now, hangUp: parts.hangUp, isLarger });
     this.founding = new Founding(parts.replica);
     this.duplicates = new Duplicates({
       core,
@@ -107,6 +111,7 @@ export class MemberRole implements RoleHooks {
       turns: this.expiryTurns,
       replica: parts.replica,
       areHoldersPresent: () => this.trashNotes.areHoldersPresent,
+      mayBeOutdated: (writtenMs) => this.recovery.mayBeOutdated(writtenMs, now().wallMs),
     });
     const { shares, keeper } = parts;
     this.stocks = {
@@ -154,8 +159,9 @@ export class MemberRole implements RoleHooks {
     const sender = new Sender(this.#core, link, nowMs, Answers);
     const trustOf = (rights: LeafRights): LeafTrust =>
       new LeafTrust(this.#core, link, rights, this.#accounts, this.#authors);
-    const gate = this.rules.gate(link, receiveHooks);
-    const receiver = new Receiver(this.#core, link, receiveHooks, { trustOf, gate, receiveUpload });
+    const gate = this.rules.gate(link, receiveHooks, () => this.recovery.postponesRefusal(link));
+    const beginRecovery: LeafParts['beginRecovery'] = (message, own) => this.recovery.begin(link, message, own);
+    const receiver = new Receiver(this.#core, link, receiveHooks, { trustOf, gate, beginRecovery, receiveUpload });
     return { link, sender, receiver, traces: new Traces() };
   }
 
@@ -194,10 +200,12 @@ export class MemberRole implements RoleHooks {
   linkAccepted(link: Link): void {
     this.writerIds.linkAccepted(link);
     this.rules.linkAccepted(link);
+    this.recovery.linkAccepted(link);
   }
 
   ready(link: Link, now: Now): void {
     this.#tableFetch.ready(link, now.monoMs);
+    this.recovery.ready(link);
   }
 
   handle(peer: Peer, message: RoleMessage, now: Now): void {
@@ -238,6 +246,7 @@ export class MemberRole implements RoleHooks {
 
   joined(link: Link, records: readonly SentRecord[]): void {
     this.rules.corrections.repeatRemovals(link, records);
+    this.recovery.joined(records);
     this.trashNotes.clocks.joined(link);
     for (const context of this.#parts.links.get(link.id)?.traces?.arrived(records) ?? [])
       this.#parts.effect({ type: 'traced', node: link.info?.node ?? '', context });
@@ -288,6 +297,10 @@ export class MemberRole implements RoleHooks {
     for (const { link, traces } of this.#parts.links.awake) {
       if (link.isReady && link.info?.role === 'member' && traces?.maySend()) link.send(message, this.#core.batch());
     }
+  }
+
+  advance(): void {
+    this.recovery.advance();
   }
 
   makeBase(now: Now): void {

@@ -42,6 +42,8 @@ import type { AuthorWait } from '../sync/author-wait.ts';
 import type { Outcomes } from './outcomes/outcomes.ts';
 import { Progress } from './progress.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
+import type { Recovery } from './recovery/recovery.ts';
+import type { Returns } from './recovery/returns.ts';
 import type { Removals } from './data/removals.ts';
 import type { TrashNotes } from './data/trash-notes.ts';
 import type { Duplicates } from './retries/duplicates.ts';
@@ -67,6 +69,10 @@ export class Replica implements ReplicaCore {
   readonly outcomes: Outcomes | undefined;
   readonly authorWait: AuthorWait | undefined;
   readonly history: History | null;
+  /** Undefined on a leaf. */
+  readonly recovery: Recovery | undefined;
+  /** Undefined on a member. */
+  readonly returns: Returns | undefined;
   readonly stocks: ShareKeeper;
   readonly duplicates: Duplicates | undefined;
   /** Undefined on a leaf. */
@@ -96,6 +102,8 @@ export class Replica implements ReplicaCore {
     this.outcomes = parts.roleHooks.outcomes;
     this.authorWait = parts.core.authorWait;
     this.history = parts.history;
+    this.recovery = parts.roleHooks.recovery;
+    this.returns = parts.roleHooks.returns;
     this.stocks = parts.stocks;
     this.duplicates = parts.roleHooks.duplicates;
     this.trashNotes = parts.roleHooks.trashNotes;
@@ -107,6 +115,7 @@ export class Replica implements ReplicaCore {
       contents: parts.contents,
       leaves: parts.leaves,
       links: parts.links,
+      recovery: parts.roleHooks.recovery,
       removals: parts.removals,
       requests: parts.requests,
       stocks: parts.stocks,
@@ -230,6 +239,7 @@ export class Replica implements ReplicaCore {
     this.bases.save();
     contents.save();
     this.indexSets.save();
+    this.history?.confirmed.save();
     this.identity.nodes().save();
     const { actor, clock } = this.engine;
     if (actor !== null) this.#parts.writing.closedUpTo = clock.max(actor);

@@ -7,6 +7,7 @@
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { StoredRecord, SentRecord } from '../../../crdts/records/record.ts';
+import type { Grant } from '../cluster/grants.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Tokens } from '../cluster/tokens.ts';
 import type { Journal, JournalBounds } from '../inspect/journal.ts';
@@ -30,6 +31,8 @@ import type { Peer } from './links/peer.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
 import type { KeyExpiry, KeyExpiryParts } from './data/key-expiry.ts';
 import type { TrashNotes } from './data/trash-notes.ts';
+import type { Recovery } from './recovery/recovery.ts';
+import type { Returns } from './recovery/returns.ts';
 import type { Duplicates } from './retries/duplicates.ts';
 import type { Roster } from './members/roster.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
@@ -58,6 +61,7 @@ export interface RoleParts {
     readonly roster: Roster;
     readonly removals: { readonly isIdle: boolean };
     readonly batches: { readonly durable: number; isDirty: boolean };
+    readonly holding: { readonly grant: Grant | undefined };
     readonly reach: { holds(path: Path): boolean };
     readonly linkTimers: { isAdvanceDue: boolean };
   };
@@ -93,6 +97,10 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly keyExpiry?: KeyExpiry;
   /** Members only. */
   readonly stocks?: MemberStocks;
+  /** Members only. */
+  readonly recovery?: Recovery;
+  /** Only on a leaf with a history. */
+  readonly returns?: Returns | undefined;
   /** Null on a member. */
   readonly refusals: RefusalInbox | null;
   /** Absent on a member. */

@@ -14,6 +14,7 @@ import type { Tombstones } from '../sync/tombstones.ts';
 import type { Contents } from './checks/contents.ts';
 import type { Leaves } from './leaves/leaves.ts';
 import type { Links } from './links/links.ts';
+import type { Recovery } from './recovery/recovery.ts';
 import type { Removals } from './data/removals.ts';
 
 /** The replica calls these in order while it is constructed. */
@@ -30,6 +31,7 @@ export interface SpaceParts {
   readonly contents: Contents;
   readonly leaves: Leaves | null;
   readonly links: Links;
+  readonly recovery: Recovery | undefined;
   readonly removals: Removals;
   readonly requests: Requests;
   readonly stocks: { readonly isWaiting: boolean };

@@ -7,7 +7,7 @@
  * normally new, which ensures that no dot is reused. The exception is a leaf, which may continue where an earlier actor
  * stopped (own-writer-id.ts).
  */
-import type { DotSet } from '../../../crdts/causality/clock.ts';
+import { Clock, type DotSet } from '../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { deletedNames } from '../../../crdts/records/deleted-names.ts';
@@ -139,6 +139,18 @@ export class Writing {
     identity.declare((edit) => this.apply(edit));
     const actor = engine.actor as Actor;
     return { actor, n: engine.clock.max(actor) };
+  }
+
+  /** ⚑ lost-delete: makes an event that counts as a dropped tombstone, so that every peer gets a full round from here. */
+  repeatDelete(): void {
+    const { core } = this.#parts;
+    const { actor, n } = this.declare();
+    // Once it is replaced, no push can deliver the event without that round.
+    this.declare();
+    const watermark = new Clock();
+    watermark.add(actor, 1, n);
+    core.engine.raiseWatermarks(watermark);
+    core.count('round: lost delete repeated');
   }
 
   /** Observes a remote timestamp, so that later writes get later ones. Returns false if it is too far ahead. */

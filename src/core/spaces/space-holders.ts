@@ -13,6 +13,7 @@ import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Grant } from '../cluster/grants.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
+import type { RecoveryWindow } from '../cluster/recovery-window.ts';
 import type { Level, SyncState } from '../protocol/terms.ts';
 import type { Links } from '../replica/links/links.ts';
 import type { Quorum, RequestKind, SpaceRules } from '../sync/holders.ts';
@@ -29,6 +30,8 @@ export interface SpaceHost {
   cluster(): string | null;
   memberOf(node: string): MemberEntry | undefined;
   isRevoked(grant: Grant): boolean;
+  /** Absent on a leaf. */
+  recoveryWindow?(): RecoveryWindow | null;
   /** The failure detector's opinion. */
   isTrusted(node: string): boolean;
 }
@@ -220,6 +223,10 @@ export class SpaceHolders implements SpaceRules {
 
   isRevoked(grant: Grant): boolean {
     return this.#place.host.isRevoked(grant);
+  }
+
+  recoveryWindow(): RecoveryWindow | null {
+    return this.#place.host.recoveryWindow?.() ?? null;
   }
 
   memberOf(node: string): MemberEntry | undefined {

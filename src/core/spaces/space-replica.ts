@@ -7,6 +7,7 @@
  * The replica then takes its id from the default space (space-identity.ts), counts the slot's holders
  * (space-holders.ts), and has no periodic timers (space-upkeep.ts). Loading it and syncing it write no event.
  */
+import { WINDOW } from '../cluster/recovery-window.ts';
 import { REVOKED } from '../cluster/revocations.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -80,9 +81,12 @@ export class SpaceReplica {
     if (requests.size > 0) this.#upkeep.holders.demand();
   }
 
-  /** Closes the links of leaves whose tokens the default space has revoked. */
+  /** Closes the links of leaves whose tokens the default space has revoked, or for which its recovery window has changed. */
   revocationsChanged(now: Now): void {
-    this.#parts.run(now, () => this.#parts.leaves?.changed(REVOKED));
+    this.#parts.run(now, () => {
+      this.#parts.leaves?.changed(REVOKED);
+      this.#parts.recovery?.changed(WINDOW);
+    });
   }
 
   /** Whether this copy has the events and GC watermarks that the member had when their open link began. */

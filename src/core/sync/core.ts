@@ -18,6 +18,7 @@ import type { Holders, SpaceRules } from './holders.ts';
 import type { Link } from './link.ts';
 import type { PathOrder } from './path-order.ts';
 import type { ClockBases } from './clock-bases.ts';
+import type { ConfirmedState } from './upload/confirmed.ts';
 import type { PeerClock } from './peer-clock.ts';
 
 /** This node's part of a round that several members share. */
@@ -77,6 +78,8 @@ export interface Core {
   packBases(link: Link, target: Clock): Uint8Array | undefined;
   /** Set by a leaf's role. */
   authorWait?: AuthorWait;
+  /** Returns undefined on a member, and on a leaf without a history. */
+  confirmed(): ConfirmedState | undefined;
   /** Set by a member's role. Adds the records that say who wrote these, if the peer is a member and lacks them. */
   withAuthors?: (records: readonly SentRecord[], link: Link, outbox: Sending) => readonly SentRecord[];
   /** Set by a member's role. Returns undefined if the records should be sent as they are (compressed-rounds.ts). */

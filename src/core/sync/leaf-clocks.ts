@@ -83,7 +83,14 @@ function readWhole(link: Link, bytes: Uint8Array): Clock {
 }
 
 function checkAhead(link: Link): void {
-  if (link.peer.ahead.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
+  // A return leaves no causal context, but each replaced event that the member has lost is a gap.
+  const intervalsMax = link.window === null ? CAUSAL_CONTEXT_INTERVALS_MAX : LOCAL_INTERVALS_MAX;
+  if (link.peer.ahead.intervalCount > intervalsMax) throw clockTooLarge();
+}
+
+/** Throws `ClockTooLarge` if the events that a returning leaf lists as seen are more than its clocks can have. */
+export function checkSeenBytes(link: Link, bytes: Uint8Array): void {
+  if (bytes.length > leafClockBytesMax(link)) throw clockTooLarge();
 }
 
 function checkGaps(link: Link, links: Iterable<Link>): void {

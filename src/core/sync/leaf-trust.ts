@@ -155,9 +155,9 @@ export class LeafTrust implements Trust {
     return kept;
   }
 
-  checkRecords(records: readonly SentRecord[]): void {
+  checkRecords(records: readonly SentRecord[], isReturn = false): void {
     for (const record of records) if (!record.path.startsWith(NOTICES)) this.#rights.check(record);
-    checkCausalContext(this.#core.engine, this.#link, records);
+    if (!isReturn) checkCausalContext(this.#core.engine, this.#link, records);
     checkNewGaps(this.#core.engine.clock, records);
     const { grant } = this.#rights;
     if (grant !== null)

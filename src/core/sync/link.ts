@@ -50,6 +50,8 @@ export interface PeerInfo {
   readonly keepsRefusals: boolean;
   /** See `Hello.keepsStocks`. */
   readonly keepsStocks: boolean;
+  /** See `Hello.returns`. */
+  readonly returns: boolean;
 }
 
 /** Whether a peer gets a writer's events only from here, and until when that is assumed. */
@@ -149,6 +151,12 @@ export class Link {
   // sender.ts
   /** On a leaf: the events of others that this member has declined (author-wait.ts). */
   declined: Clock | null = null;
+
+  // src/core/replica/recovery
+  /** The recovery window that admits the leaf of this link. */
+  window: { readonly id: string } | null = null;
+  /** On a leaf: this link carries the return of its confirmed state, and no other data. */
+  isReturning = false;
 
   // src/core/spaces
   /** The link joins two members' copies of a space. */

@@ -126,19 +126,25 @@ export class Outbox {
     return row.part(live.filter(({ actor, kind }) => kind === 'live' && actors.has(actor)));
   }
 
+  /** Like `needed`. For a return, it is the confirmed state instead. */
+  offered(path: Path, whole: StoredRecord): StoredRecord {
+    const confirmed = this.#link.isReturning ? this.#core.confirmed() : undefined;
+    return confirmed?.recordAt(path, whole) ?? this.needed(whole);
+  }
+
   /**
    * The record's current state for sending. Dots that the peer already has lose their payload, or are left out if they
    * are tombstones.
    */
   recordOf(path: Path, whole: StoredRecord): SentRecord {
-    const row = this.needed(whole);
+    const row = this.offered(path, whole);
     const { peer } = this.#link;
     let entries: Entry[] = [];
     for (const entry of row.entries) {
       if (!peer.has(entry.actor, entry.n)) entries = pushed(entries, entry);
       else if (entry.kind === 'live') entries.push(omitted(entry));
     }
-    const causalContext = this.#core.engine.causalContextOf(row, path);
+    const causalContext = this.#link.isReturning ? null : this.#core.engine.causalContextOf(row, path);
     return row.isPartial ? { path, entries, causalContext, isPartial: true } : { path, entries, causalContext };
   }
 

@@ -28,9 +28,9 @@
 import { Reader, refuseUnless, toByteString } from '../../../crdts/encoding/bytes.ts';
 import { isWellFormed } from '../../../crdts/records/check.ts';
 import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
-import { Clock } from '../../../crdts/causality/clock.ts';
+import { Clock, type DotSet } from '../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';
-import type { Engine } from '../../../crdts/engine/engine.ts';
+import { type Engine, PATHS_END } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isHashOf } from '../../../crdts/causality/hashed-clock.ts';
 import { type Path, PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
@@ -83,6 +83,17 @@ interface Round {
   /** The last message that the sender knew to be acknowledged. */
   readonly acked: number;
   hasFailed: boolean;
+  /** Null unless a recovery window admits this round. */
+  readonly recovery: RecoveryRound | null;
+}
+
+/** On a member: a leaf's round that restores lost data (src/core/replica/recovery/recovery.ts). Its removals are not judged. */
+export interface RecoveryRound {
+  /** For a return: the leaf's events that the round says nothing about. Null if the leaf only forwards. */
+  readonly pending: Clock | null;
+  /** Divides a message's records. Those in neither list are ignored. Throws `NotPermitted`. */
+  select(records: readonly SentRecord[]): { unjudged: readonly SentRecord[]; judged: readonly SentRecord[] };
+  completed(removedCount: number): void;
 }
 
 /** The replica's hooks around incoming records. */
@@ -114,6 +125,8 @@ export interface Gate {
   heldCountAt(path: Path): number | null;
   /** Takes a message's records. It passes to `apply` those that need no verdict, and may hold the others. */
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void;
+  /** Joins records without a verdict. `covered` is what their sender had seen. */
+  joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void;
   /** Joins or reverts a whole batch at once. Returns false if it is postponed. */
   batch(batch: Batch, seen: Seen, apply: Apply): boolean;
   /** Decides about all held records. Returns false if the round must fail because some were postponed. */
@@ -131,6 +144,8 @@ export interface Gate {
 export interface LeafParts {
   readonly trustOf: (rights: LeafRights) => Trust;
   readonly gate: Gate;
+  /** `own` are the actors that the round completes. */
+  readonly beginRecovery: (message: Begin, own: ReadonlySet<Actor>) => RecoveryRound | null;
   /** Returns false if the message is refused (upload/receive.ts). */
   readonly receiveUpload: (parts: UploadParts, message: Upload) => boolean;
 }
@@ -221,18 +236,22 @@ export class Receiver {
   #records(message: Records): void {
     checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);
+    const round = this.#round;
+    const returned = this.#seenByReturn();
     let valid = (this.#isBlocked ? [] : this.#validOf(all)).map((each) =>
-      each.isPartial ? withChainContext(each) : each,
+      returned ? withoutContext(each) : each.isPartial ? withChainContext(each) : each,
     );
-    valid = this.#trust.recordsWithinBudget(valid, this.#link.peer.ahead);
+    valid = this.#trust.recordsWithinBudget(valid, (returned ?? this.#link.peer).ahead);
     const isRefused = valid.length < all.length;
     // ⚑ document-whole: the refused record may be part of a document.
     if (isRefused) valid = valid.filter(({ path }) => documentsAt(path) === null);
-    this.#trust.checkRecords(valid);
-    const apply: Apply = (records, mayBeRefused = isRefused) => this.#apply(records, mayBeRefused);
-    if (this.gate) this.gate.records(valid, this.#number, message.records.length, apply);
-    else apply(valid);
-    const round = this.#round;
+    this.#trust.checkRecords(valid, returned !== undefined);
+    const apply: Apply = (records, mayBeRefused = isRefused) => this.#apply(records, mayBeRefused, returned);
+    const { unjudged, judged } = round?.recovery?.select(valid) ?? { unjudged: [], judged: valid };
+    if (unjudged.length > 0)
+      this.gate?.joinAll(unjudged, (records) => apply(records, true), returned?.covered ?? this.#link.peer);
+    if (this.gate === undefined) apply(judged);
+    else if (returned === undefined) this.gate.records(judged, this.#number, message.records.length, apply);
     if (isRefused) this.#link.refused = this.#number;
     if (round !== null) {
       if (isRefused) round.hasFailed = true;
@@ -243,7 +262,17 @@ export class Receiver {
     this.#acknowledge(isRefused);
   }
 
+  /**
+   * During a return: the leaf's confirmed clock. ⚑ return-no-context: the records keep none of it as causal context, because no
+   * round would ever deliver those events. A note stands for them instead (src/core/replica/recovery/dead-dots.ts).
+   */
+  #seenByReturn(): Seen | undefined {
+    const round = this.#round;
+    return round?.recovery?.pending && round.whole ? { covered: round.whole, ahead: new Clock() } : undefined;
+  }
+
   #apply(records: readonly SentRecord[], mayBeRefused: boolean, seen?: Seen): void {
+    this.#core.confirmed()?.received(records, this.#link.peer);
     this.#hooks.arriving(records);
     this.#learn(mayBeRefused, () => this.#trust.join(records, seen));
     this.#hooks.taken(this.#link, records);
@@ -304,9 +333,13 @@ export class Receiver {
     if (message.acked >= this.#link.refused) this.#isBlocked = false;
     const isIncluded = (actor: Actor): boolean => actors === null || actors.has(actor);
     if (this.#round !== null) this.#core.count('round: begun before the last was complete');
+    refuseUnless(message.returned === undefined || message.slow, 'a return that is no full round');
+    const recovery = (actors && this.#link.rights && this.#leafParts?.beginRecovery(message, actors)) ?? null;
+    const confirmed = (dots: Clock): Clock => (recovery?.pending ? dots.minus(recovery.pending) : dots);
     this.#round = {
-      target: filtered(peer.ahead, isIncluded),
-      whole: message.slow ? this.#wholeClock() : null,
+      recovery,
+      target: confirmed(filtered(peer.ahead, isIncluded)),
+      whole: message.slow ? confirmed(this.#wholeClock()) : null,
       scopes: new Clock(),
       dead: new Clock(),
       sent: new Clock(),
@@ -341,6 +374,7 @@ export class Receiver {
     if (round !== null && !round.hasFailed) {
       // Only the first list about a dot counts, so that a round walks it once.
       dead.removeAll(round.scopes);
+      if (round.recovery?.pending) dead.removeAll(round.recovery.pending);
       round.scopes.addAll(scope);
       round.dead.addAll(this.#trust.deadOf(dead));
       this.#trust.checkScopes(round.scopes);
@@ -377,6 +411,7 @@ export class Receiver {
     }
     const { engine } = this.#core;
     const dead = decodeClock(scope).minus(decodeClock(held));
+    this.#core.confirmed()?.removed(dead, toByteString(start), toByteString(end));
     engine.removeDeadBetween(toByteString(start), toByteString(end), dead, decodeClock(seen));
     this.#core.count('read: alive applied');
     this.#acknowledge(false);
@@ -409,6 +444,7 @@ export class Receiver {
       return this.#acknowledge(false);
     }
     this.#round = null;
+    if (round.recovery !== null) return this.#completeRecovery(round, round.recovery);
     // ⚑ lost-delete: a leaf's target lacks the deletes of other writers.
     const isInTarget = this.#link.rights === null || isBelow(round.target, engine.watermarks);
     const hasLostDelete = (): boolean => !isInTarget && engine.walk(round.dead.clone(), 1).length > 0;
@@ -417,6 +453,7 @@ export class Receiver {
     if (this.gate?.judgeRemovals(round.dead, isInTarget) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
     const isLostDelete = hasLostDelete();
+    this.#core.confirmed()?.removed(round.dead, '', PATHS_END);
     engine.removeDead(heldOf(engine, round.dead), new Clock());
     if (isLostDelete) this.#hooks.repeatedDelete();
     this.#hooks.from(this.#link, () => engine.complete(round.target));
@@ -426,6 +463,19 @@ export class Receiver {
       );
     this.#acknowledge(false);
     this.#hooks.completed(this.#link);
+  }
+
+  #completeRecovery({ dead, target }: Round, recovery: RecoveryRound): void {
+    const { engine } = this.#core;
+    const removedCount = engine.walk(dead.clone(), Infinity).length;
+    // Another leaf may hold an event of the target, and have got the record that replaced it without any causal context.
+    const isRemoving = removedCount > 0 || !engine.clock.contains(target);
+    engine.removeDead(dead, new Clock());
+    if (isRemoving) this.#hooks.repeatedDelete();
+    this.#hooks.from(this.#link, () => engine.complete(target));
+    this.#hooks.completed(this.#link);
+    this.#acknowledge(false);
+    recovery.completed(removedCount);
   }
 
   /** Whether another member may have events that the peer has and this one lacks. */
@@ -472,6 +522,11 @@ export class Receiver {
     if (this.gate) return this.gate.acknowledge(this.#number, refused);
     this.#link.acknowledge(this.#core.engine.shard, this.#number, refused, this.#core.batch());
   }
+}
+
+function withoutContext({ path, entries, isPartial }: SentRecord): SentRecord {
+  refuseUnless(isPartial === undefined, 'a partial record in a return');
+  return { path, entries, causalContext: null };
 }
 
 /** Returns a subset of `dots` with all that are held here. A leaf holds few of the dots in its clock. */

@@ -37,6 +37,8 @@ export class ReplicationBacklog {
   /** Whether the peer has everything that it can get from here. `noted` limits the check to an earlier local clock. */
   isDelivered(link: Link, noted?: Clock): boolean {
     if (link.parking !== null) return link.isSettled;
+    // The member may lack a delete that no event here shows.
+    if (link.isReturning) return false;
     const { behind } = link.peer;
     if (behind.isEmpty) return true;
     const lacking = noted === undefined ? behind : behind.intersect(noted);

@@ -35,6 +35,7 @@ import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { NO_BYTES, type StoredRecord, type SentRecord, without } from '../../../crdts/records/record.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { pathOfNode, REMOVALS } from '../cluster/node-record.ts';
+import type { Begin } from '../protocol/messages.ts';
 import { type Core, jittered } from './core.ts';
 import { inActorOrder } from './gone.ts';
 import { isBelow } from './watermarks.ts';
@@ -43,6 +44,7 @@ import { encodeClock } from './wire-clock.ts';
 import type { Outbox } from './outbox.ts';
 import type { PathOrder } from './path-order.ts';
 import { sizeOf } from './sizes.ts';
+import type { ConfirmedState } from './upload/confirmed.ts';
 
 /** Dots read from the index at a time, at most. */
 const WALK_DOTS = 512;
@@ -85,14 +87,16 @@ export interface RoundPeer {
   readonly outbox: Outbox;
   /** The round is a full one, whatever the peer lacks (author-wait.ts). */
   readonly isReview?: boolean;
+  /** The round is a full one over a leaf's confirmed state. See `Begin.returned`. */
+  readonly returned?: Begin['returned'];
 }
 
 /** Begins a round. `target` is what the peer lacks. `changedMax` limits the paths that may change ahead of the walk. */
 export function beginRound(core: Core, roundPeer: RoundPeer, target: Clock, changedMax: number, now: Now): Round {
-  const { link, outbox } = roundPeer;
+  const { link, outbox, isReview, returned } = roundPeer;
   const { engine, identity, role } = core;
   const actors = role === 'leaf' ? [...target.actors()].filter((actor) => identity.isOwn(actor)) : null;
-  const isSlow = isBelow(link.related(target), engine.watermarks) || roundPeer.isReview === true;
+  const isSlow = isBelow(link.related(target), engine.watermarks) || isReview === true || returned !== undefined;
   if (isSlow) core.count('round: slow');
   const round = new Round(core, roundPeer, target, isSlow, changedMax, now);
   core.count('round: begun');
@@ -104,6 +108,7 @@ export function beginRound(core: Core, roundPeer: RoundPeer, target: Clock, chan
     acked: outbox.acked,
     actors: actors === null ? null : packActors(actors),
     ...(core.authorWait?.awaitsAuthors(link) && { awaitsAuthors: true }),
+    ...(returned && { returned }),
   });
   return round;
 }
@@ -189,6 +194,14 @@ export class Round {
     this.#alivePaths = unlisted === null ? null : this.#inPathOrder((paths) => paths.isShort(unlisted));
     if (this.#paths !== null) core.count('round: by paths');
     if (this.#alivePaths !== null) core.count('round: alive by paths');
+    // The dot index lacks the confirmed entries that pending events have replaced.
+    for (const { path, entry } of this.#confirmed?.replaced ?? [])
+      if (target.has(entry.actor, entry.n) && link.wants(path)) this.#changed.add(path);
+  }
+
+  /** Undefined unless this round is a return. */
+  get #confirmed(): ConfirmedState | undefined {
+    return this.#link.isReturning ? this.#core.confirmed() : undefined;
   }
 
   /** Returns a path-order scan if the peer is a leaf with prefixes and the scan is cheaper. Otherwise returns null. */
@@ -333,7 +346,7 @@ export class Round {
           continue;
         }
         const whole = engine.recordOf({ actor, n, path });
-        const row = this.#outbox.needed(whole);
+        const row = this.#outbox.offered(path, whole);
         if (this.#isKnown(path, row)) {
           this.#core.count('round: skipped, the peer has it');
           visited.add(path);
@@ -455,6 +468,8 @@ export class Round {
   #sendAlive(scope: Clock, held: Clock): void {
     const { shard } = this.#core.engine;
     held.addAll(this.#spared.intersect(scope));
+    const replaced = this.#confirmed?.replacedDots;
+    if (replaced !== undefined) held.addAll(replaced.intersect(scope));
     if (this.#sendRelative(scope, held)) return;
     const gone = this.#sendsGone ? this.#core.packGone(scope, held) : null;
     const header = { type: 'alive', shard, scope: encodeClock(scope) } as const;

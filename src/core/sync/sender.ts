@@ -6,6 +6,7 @@
  * - An *answer* (answers.ts) sends the records that the peer has asked to read. It takes priority over the other two.
  *
  * A leaf *uploads* its own writes instead, as whole batches (upload/upload.ts). Its pushes and rounds send the rest.
+ * After a restore, one of its links may carry nothing but a *return*: a round over its confirmed state.
  *
  * Rounds are scheduled as follows:
  *
@@ -23,7 +24,7 @@
  */
 import type { Now } from '../protocol/terms.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
-import type { Path } from '../../../crdts/encoding/path.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD, type StoredRecord, type SentRecord } from '../../../crdts/records/record.ts';
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Answers } from './answers.ts';
@@ -33,8 +34,10 @@ import { canCatchUp, mayLackDelete } from './joining-round.ts';
 import type { Link } from './link.ts';
 import { Outbox } from './outbox.ts';
 import { beginRound, type Round } from './round.ts';
+import { encodeSeen, type SeenUnder } from './seen-lists.ts';
 import { sizeOf } from './sizes.ts';
 import { Upload, type Uploads } from './upload/upload.ts';
+import { encodeClock } from './wire-clock.ts';
 
 /** Paths waiting for a push. More are left to the next round, which finds them by their dots. */
 const PENDING_PATHS_MAX = 10_000;
@@ -57,6 +60,16 @@ const CONTEXT_MS = 2_000;
 /** The assignment of a prompt round. */
 const ALL_MINE: Assignment = { isMine: () => true, stallMs: 0 };
 
+/** On a leaf: what a link with `isReturning` needs (src/core/replica/recovery/returns.ts). */
+export interface Returning {
+  /** Whether the round may begin now. If not, an event will change that. */
+  mayBegin(link: Link): boolean;
+  /** Call when the round begins. Returns the events that the leaf has seen and the member lacks. */
+  begin(link: Link): readonly SeenUnder[];
+  /** Call when the member has the whole round durably. The link is closed next. */
+  completed(link: Link, recordCount: number): void;
+}
+
 export class Sender {
   readonly #core: Core;
   readonly #link: Link;
@@ -69,6 +82,10 @@ export class Sender {
   #isUploading = false;
   /** Null on a member. */
   readonly #reviews: AuthorReviews | null;
+  /** Null on a member. */
+  readonly #returns: Returning | null;
+  /** The records that the return has sent. */
+  #returnedCount = 0;
   readonly #pending = new Set<Path>();
   #round: Round | null = null;
   /** ⚑ joining-round: paths to send before the running round goes on. */
@@ -93,7 +110,15 @@ export class Sender {
   #contextEndMs = 0;
 
   /** `answersTo` is null in a web page, which does not answer reads. */
-  constructor(core: Core, link: Link, nowMs: number, answersTo: typeof Answers | null, uploads: Uploads | null = null) {
+  constructor(
+    core: Core,
+    link: Link,
+    nowMs: number,
+    answersTo: typeof Answers | null,
+    uploads: Uploads | null = null,
+    returns: Returning | null = null,
+  ) {
+    this.#returns = returns;
     this.#core = core;
     this.#link = link;
     this.#roundMs = nowMs;
@@ -147,6 +172,7 @@ export class Sender {
     if (!this.#link.isReady) return;
     // Reset first, because an answer may throw on a corrupt record.
     this.#isAnswering = false;
+    if (this.#link.isReturning) return this.#return(now);
     if (this.answers?.isIdle === false) this.#isAnswering = this.answers.advance(now.monoMs);
     this.#isUploading = this.#upload?.advance(now.monoMs) === false;
     if (this.#isUploading) return;
@@ -167,6 +193,7 @@ export class Sender {
     if (this.#isAnswering) return 0;
     if (this.#isUploading) return (this.#upload as Upload).dueMs;
     if (this.#round !== null) return this.#round.nextMs();
+    if (this.#link.isReturning) return this.#returns?.mayBegin(this.#link) ? this.#roundMs : Number.POSITIVE_INFINITY;
     return this.#isMissingSomething() ? this.#roundMs : Number.POSITIVE_INFINITY;
   }
 
@@ -192,6 +219,7 @@ export class Sender {
 
   /** The record's current state was sent, so neither a push nor the round needs to send it again. */
   #sent({ path, causalContext }: SentRecord, nowMs: number): void {
+    if (this.#link.isReturning && path[0] !== SYSTEM) this.#returnedCount++;
     if (this.#pending.size > 0) this.#pending.delete(path);
     this.#round?.sent(path);
     if (causalContext === null) return;
@@ -254,6 +282,21 @@ export class Sender {
     if (isReview) this.#reviews?.begun(target);
     this.#isRoundKept = isReview || target.dotCount > PROMPT_DOTS_MAX;
     this.#round = beginRound(core, { link: this.#link, outbox: this.#outbox, isReview }, target, this.#changedMax, now);
+  }
+
+  /** ⚑ return-first: the member joins all records on this link without rules, so no pending write may be among them. */
+  #return(now: Now): void {
+    const [core, link, returns] = [this.#core, this.#link, this.#returns];
+    const confirmed = core.confirmed();
+    if (returns === null || confirmed?.isExact !== true) return;
+    if (this.#round === null && now.monoMs >= this.#roundMs && returns.mayBegin(link)) {
+      const { pending } = confirmed;
+      const returned = { pending: encodeClock(pending), seen: encodeSeen(returns.begin(link)) };
+      const target = link.peer.behind.minus(pending);
+      this.#roundMs = Number.POSITIVE_INFINITY;
+      this.#round = beginRound(core, { link, outbox: this.#outbox, returned }, target, CHANGED_PATHS_MAX, now);
+    }
+    if (this.#round?.advance(now) === 'overrun') this.#abandon(now);
   }
 
   #sendRemovals({ monoMs }: Now): void {
@@ -329,6 +372,7 @@ export class Sender {
       else this.#walked.add(actor, from, to);
     });
     this.#link.peer.gainedAll(gained);
+    if (this.#link.isReturning) this.#returns?.completed(this.#link, this.#returnedCount);
     this.#reviews?.completed(target);
     this.#core.count('round: completed');
     this.#refusals = 0;

@@ -2,7 +2,7 @@
  * Decides which closed spaces are loaded. A space is loaded for one of two reasons:
  *
  *     a visit     needs no network: count its work after a crash, apply a new token, or finish its erasure
- *     a turn      it uploads its unsent writes, or asks a member whether it is lost
+ *     a turn      it uploads its unsent writes, returns its data after a restore, or asks a member whether it is lost
  *
  * Turns are limited in time while others wait, so that spaces whose holders are down do not block the rest.
  */
@@ -16,7 +16,7 @@ const VISITS_MAX = 4;
 /** The length of a turn. An interrupted upload continues where it stopped. */
 const BACKGROUND_LOAD_MS = { unconnected: 10_000, connected: 60_000 } as const;
 
-const needsMember = (slot: Slot<Loaded>): boolean => slot.mustSync || (slot.tally?.unsent ?? 0) > 0;
+const needsMember = (slot: Slot<Loaded>): boolean => slot.mustSync || (slot.tally?.unsent ?? 0) > 0 || slot.mustReturn;
 
 export class Background {
   readonly #wake: () => void;

@@ -225,6 +225,10 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     return this.space.host.stocks;
   }
 
+  get returns(): Loaded['returns'] {
+    return this.space.replica.returns;
+  }
+
   get isConnected(): boolean {
     return this.space.node.hasMember;
   }

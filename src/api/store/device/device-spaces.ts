@@ -7,6 +7,7 @@
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { grantIn } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
+import type { SpaceReturns } from '../../../core/replica/recovery/returns.ts';
 import type { Need } from '../../../core/replica/stock/wants.ts';
 import { storeClosed } from '../../../platform/storage/refusals.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
@@ -46,6 +47,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   /** The shares that `destroy` or `drop` has given away, by space. They are fetched back if that call fails. */
   readonly #returned = new Map<string, readonly Need[]>();
   #losses: LossWatch | undefined;
+  /** The recovery window as of the last review. */
+  #window: string | null = null;
   #isReviewDue = false;
   #isDiscovering = true;
   /** The status of the last event. Empty if a listener may know another one. */
@@ -68,6 +71,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
       },
       close: () => this.#close(),
     });
+    if (home.replica.returns) home.replica.returns.ofSpaces = (window) => this.#returnsTo(window);
     home.emitter.on('stopped', () => {
       this.#background.stop();
       this.#losses?.stop();
@@ -91,6 +95,12 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   #rightsIn(name: string): string | undefined {
     const claims = this.#signIn?.allClaims;
     return claims && JSON.stringify(grantIn(claims, name)?.prefixes ?? (this.#signIn?.isRevoked ? 'revoked' : null));
+  }
+
+  #returnsTo(window: string): SpaceReturns {
+    const counts = this.#present.map((slot) => slot.returnedTo(window));
+    const recordCount = counts.reduce((sum: number, count) => sum + (count ?? 0), 0);
+    return { isDone: !this.#isDiscovering && !counts.includes(undefined), recordCount };
   }
 
   #slotOf(name: string): Slot<Space> {
@@ -177,6 +187,9 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   #moved(isWatched: boolean): boolean {
     this.#tallier.moved();
+    const window = this.#home.replica.returns?.openWindow ?? null;
+    this.#isReviewDue ||= window !== this.#window;
+    this.#window = window;
     if (this.#isReviewDue && this.#home.node.state === 'open') {
       this.#isReviewDue = false;
       for (const [name, slot] of this.#slots) if (!slot.isPresent && !slot.isBusy) this.#slots.delete(name);

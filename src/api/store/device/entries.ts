@@ -17,6 +17,8 @@ export interface Entry {
   readonly rights?: string | undefined;
   /** The device had a share of a stock in it when it was last loaded. */
   readonly hasShares?: true;
+  /** The last recovery window to which the space has returned its data, and the records that it sent. */
+  readonly returned?: readonly [window: string, recordCount: number];
   /** The space is being removed, and its storage may be incomplete. */
   readonly isErasing?: true;
 }

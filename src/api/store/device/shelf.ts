@@ -1,5 +1,6 @@
 /** What `DeviceSpaces` needs from its platform: a place for each named space, and a way to load it. */
 import type { HearsayError } from '../../../../crdts/errors/error.ts';
+import type { Returns } from '../../../core/replica/recovery/returns.ts';
 import type { Tally } from '../../types/device.ts';
 import type { LocalStocks } from '../space/local-stocks.ts';
 
@@ -9,6 +10,8 @@ export interface Loaded {
   readonly isConnected: boolean;
   /** True once it has compared clocks with a member. */
   readonly isReady: boolean;
+  /** What it has returned to a recovery window. Undefined while another tab has the space open. */
+  readonly returns?: Pick<Returns, 'lastWindow' | 'recordCount'> | undefined;
   /** Why it has failed, if it has. */
   readonly error?: HearsayError | undefined;
   /** Set once `close` has failed to store its last writes. A page's tabs report that themselves. */

@@ -44,6 +44,7 @@ export class Slot<Space extends Loaded> {
   #lastTally: Tally = NOTHING;
   /** Undefined for a new space, so that one which starts without a right is not reported as lost. */
   #state: Tally['state'] | undefined;
+  #returned: Entry['returned'];
   #last: Promise<unknown> = Promise.resolve();
   #stepCount = 0;
   #doubtCount = 0;
@@ -59,6 +60,7 @@ export class Slot<Space extends Loaded> {
     this.isPresent = entry !== undefined;
     this.#tally = entry === undefined || entry.isErasing ? NOTHING : entry.tally;
     this.#state = entry && (entry.tally?.state ?? 'held');
+    this.#returned = Array.isArray(entry?.returned) ? entry.returned : undefined;
     this.rightsChanged();
   }
 
@@ -74,6 +76,19 @@ export class Slot<Space extends Loaded> {
 
   get failure(): HearsayError | undefined {
     return this.loaded?.error ?? this.error;
+  }
+
+  /** The records that it has returned to this recovery window. Undefined if it has yet to return them. */
+  returnedTo(window: string): number | undefined {
+    if ((this.tally?.state ?? 'held') !== 'held') return 0;
+    const [last, recordCount] = this.#returned ?? [];
+    return last === window ? recordCount : undefined;
+  }
+
+  /** Whether a member has opened a recovery window to which the space has yet to return its data. */
+  get mustReturn(): boolean {
+    const window = this.#parts.home.replica.returns?.openWindow ?? null;
+    return window !== null && this.isPresent && this.returnedTo(window) === undefined;
   }
 
   get isBusy(): boolean {
@@ -166,6 +181,8 @@ export class Slot<Space extends Loaded> {
     const tally = this.loaded?.tally();
     this.#lastTally = tally ?? this.#lastTally;
     const state = (this.#state = tally?.state ?? before);
+    const { lastWindow = null, recordCount = 0 } = this.loaded?.returns ?? {};
+    if (lastWindow !== null) this.#returned = [lastWindow, recordCount];
     if (this.loaded?.isReady === true || (state !== undefined && state !== 'held')) this.mustSync = false;
     if (before !== undefined && state !== before && state !== 'held') {
       const lost: LostSpace = { name: this.name, reason: state === 'lost' ? 'NotPermitted' : 'SpaceDeleted' };
@@ -192,7 +209,7 @@ export class Slot<Space extends Loaded> {
     // A closing space takes in no more writes, so its tally lacks those that were found meanwhile.
     else if (this.#doubtCount !== doubtCount) this.doubt();
     else if (tally.state !== 'held' && totalOf(tally) === 0) return this.erase();
-    else await this.#save({ tally, rights, ...shares });
+    else await this.#save({ tally, rights, ...shares, ...(this.#returned && { returned: this.#returned }) });
     this.rightsChanged();
   }
 
@@ -213,7 +230,7 @@ export class Slot<Space extends Loaded> {
 
   async #forget(): Promise<void> {
     this.isPresent = this.isDue = this.mustSync = false;
-    this.error = this.#state = undefined;
+    this.error = this.#state = this.#returned = undefined;
     this.#tally = this.#lastTally = NOTHING;
     await this.#save(undefined);
   }

@@ -172,7 +172,9 @@ export class Purge {
     if (isPurged) return Math.min(seenMs, nowMs) + rank * TURN_MS;
     // If this member's wall clock was behind when it got the mark, the device's is the better one, unless that is far ahead.
     const sinceMs = Number(mark) <= nowMs + retentionMs! ? Math.max(seenMs, Number(mark)) : seenMs;
-    return sinceMs + retentionMs! + rank * TURN_MS;
+    const dueMs = sinceMs + retentionMs! + rank * TURN_MS;
+    const isHeld = dueMs <= nowMs && this.#space.replica.recovery?.mayBeOutdated(Number(mark), nowMs) === true;
+    return isHeld ? nowMs + UNKNOWN_POLL_MS : dueMs;
   }
 
   /** True if the collection has a trash, or cascades from one that has. */

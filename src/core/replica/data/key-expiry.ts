@@ -11,6 +11,7 @@
  *
  * A key's flag goes last, so the rest of a large key stays hidden, and any member continues after a crash.
  */
+import { wallMsOf } from '../../../../crdts/causality/timestamp.ts';
 import { deadlineOf, isHiddenBy } from '../../../../crdts/deadlines/deadline.ts';
 import { isDeadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
@@ -49,6 +50,8 @@ export interface KeyExpiryParts {
   };
   /** Whether all other holders are connected, and agree with this member's wall clock. */
   readonly areHoldersPresent: () => boolean;
+  /** Whether a device may still return a later deadline than one that was set at this time (../recovery/recovery.ts). */
+  readonly mayBeOutdated: (writtenMs: number) => boolean;
 }
 
 export class KeyExpiry {
@@ -69,8 +72,13 @@ export class KeyExpiry {
   /** Takes over an expired record if it is a deadline, and then returns true. */
   retain(path: Path): boolean {
     if (!isDeadlinePath(path)) return false;
-    if (this.#state.type === 'idle') this.#state = { type: 'wanted' };
+    if (this.#state.type === 'idle' && !this.#isHeld(path)) this.#state = { type: 'wanted' };
     return true;
+  }
+
+  #isHeld(flag: Path): boolean {
+    const { core, mayBeOutdated } = this.#parts;
+    return core.engine.read(flag).entries.some(({ kind, time }) => kind === 'live' && mayBeOutdated(wallMsOf(time)));
   }
 
   sweep(now: Now): void {
@@ -101,7 +109,7 @@ export class KeyExpiry {
     this.#recordsLeft = RECORDS_A_SWEEP;
     for (const entry of page) {
       try {
-        if (isDeadlinePath(entry.path) && !this.#deleteKey(entry.path, state)) return;
+        if (isDeadlinePath(entry.path) && !this.#isHeld(entry.path) && !this.#deleteKey(entry.path, state)) return;
       } catch (error) {
         // The key waits for its repair, and must not block the others.
         if (!isCorruptionError(error)) throw error;

@@ -82,6 +82,10 @@ export interface HelloExchangeParts {
   readonly nonce: string;
   /** Whether this node would judge the writes of a leaf on this link. */
   readonly appliesRules: (link: Link) => boolean;
+  /** Whether this node is a member that takes uploads on this link. */
+  readonly offersUploads: (link: Link) => boolean;
+  /** Whether this node is a leaf that can return its confirmed state. */
+  readonly returns: () => boolean;
   readonly effect: (effect: Effect) => void;
   /** Called when the peer is identified and the link is accepted. */
   readonly linkAccepted: (link: Link, hello: Hello) => void;
@@ -144,9 +148,10 @@ export class HelloExchange {
         agrees: true,
         agreesInSpaces: true,
         readsSpaces: true,
-        readsUploads: true,
         relays: true,
       }),
+      ...(this.#parts.offersUploads(link) && { readsUploads: true }),
+      ...(this.#parts.returns() && { returns: true }),
       ...(this.#parts.appliesRules(link) && { judges: true }),
       ...(role === 'leaf' && { keepsRefusals: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
@@ -189,6 +194,7 @@ export class HelloExchange {
       appliesRules: hello.judges === true,
       keepsRefusals: hello.keepsRefusals === true,
       keepsStocks: hello.keepsStocks === true,
+      returns: hello.returns === true,
     };
     const refused = this.#parts.leaves?.admit(link) ?? null;
     if (refused !== null) return this.hangUp(link, ...refused);

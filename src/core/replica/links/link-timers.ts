@@ -11,6 +11,7 @@ import type { Contents } from '../checks/contents.ts';
 import type { Heartbeats } from './heartbeats.ts';
 import type { Holding } from '../leaves/holding.ts';
 import type { Leaves } from '../leaves/leaves.ts';
+import type { RoleHooks } from '../role.ts';
 import type { Links } from './links.ts';
 import type { Peer } from './peer.ts';
 
@@ -25,6 +26,7 @@ export interface LinkTimersParts {
   readonly heartbeats: Heartbeats;
   readonly holding: Holding;
   readonly leaves: Leaves | null;
+  readonly roleHooks: Pick<RoleHooks, 'recovery'>;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
 
@@ -46,9 +48,9 @@ export class LinkTimers {
   }
 
   #tickLink(peer: Peer, now: Now): void {
-    const { core, links, comparing, contents, heartbeats, leaves, hangUp } = this.#parts;
+    const { core, links, comparing, contents, heartbeats, leaves, roleHooks, hangUp } = this.#parts;
     const { link } = peer;
-    if (leaves?.endExpired(link, now.wallMs)) return;
+    if (leaves?.endExpired(link, now.wallMs) || roleHooks.recovery?.endExpired(link)) return;
     const dueMs = now.monoMs - links.graceMs(link);
     if (dueMs >= heartbeats.silentMs(link)) return hangUp(link, 'Silence', 'The peer was silent for too long.');
     if (!link.isReady && dueMs >= link.readyByMs(core.pace.silenceMs))

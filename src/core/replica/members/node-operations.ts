@@ -54,6 +54,11 @@ export class NodeOperations implements ReplicaAdmin {
     liveness.tableChanged();
   }
 
+  writeSystem(edit: Edit, now: Now): void {
+    this.#parts.enter(now).writing.applyWhole([edit]);
+    this.#progress.advance(now);
+  }
+
   // ---------------------------------------------------------------- failure detection
 
   isSuspect(node: string): boolean {

@@ -36,6 +36,8 @@ const SPLIT = 'The same batch changed data that this user may not write any more
 export interface GateParts extends HeldRecordsParts {
   readonly wake: (link: Link) => void;
   readonly unsettled: Unsettled;
+  /** Returns true, and closes the link, if the leaf must first forward lost data (../recovery/recovery.ts). */
+  readonly postponesRefusal: () => boolean;
 }
 
 export class LinkGate implements Gate {
@@ -111,7 +113,7 @@ export class LinkGate implements Gate {
       return holders;
     }
     if (!this.hasRules && !isSplit && !dependsOnRefused && !records.some(isOfLedger)) {
-      this.#joinAll(records, apply, covered);
+      this.joinAll(records, apply, covered);
       return null;
     }
     this.#parts.wake(this.#link);
@@ -132,6 +134,7 @@ export class LinkGate implements Gate {
     if (reason === undefined && judge.admitToRules() === 'postpone') return [];
     const verdict = judge.reachVerdict(arrivals, reason);
     if (verdict === null) return [];
+    if (verdict.refusal !== null && reason === undefined && this.#parts.postponesRefusal()) return [];
     const judges = verdict.refusal !== null && this.#isOvertaken(batch, later) ? this.#possibleHolders(batch) : [];
     const step = judge.scheduleVerdict(verdict, ahead);
     if (step === 'postpone' || judges.length > 0) {
@@ -148,7 +151,7 @@ export class LinkGate implements Gate {
   // ---------------------------------------------------------------- pushes and rounds
 
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void {
-    const join = (): void => this.#joinAll(records, apply, this.#link.peer);
+    const join = (): void => this.joinAll(records, apply, this.#link.peer);
     if (this.#link.rights === null) return this.#parts.unsettled.around(this.#link, records, join);
     this.#hasLedgerRecords ||= records.some(isOfLedger);
     if (!this.hasRules) return join();
@@ -186,7 +189,7 @@ export class LinkGate implements Gate {
 
   // ---------------------------------------------------------------- corrections
 
-  #joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void {
+  joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void {
     const { corrections } = this.#parts;
     const notes = this.#link.rights === null ? records.filter(({ path }) => path[0] === SYSTEM && isNote(path)) : [];
     if (notes.length === 0 && !this.#parts.notes.mayExist) return apply(records);

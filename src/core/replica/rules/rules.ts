@@ -66,6 +66,8 @@ export class Rules {
   readonly happenedTakes: HappenedTakes;
   /** Recognises the undo of a delete. Null unless a rule has `needsRestores`. */
   readonly restores: Restores | null;
+  /** The bytes that count against quotas. */
+  readonly usage: Usage;
   readonly #parts: RulesParts;
   /** What members remember about their corrections. */
   readonly #notes: Notes;
@@ -73,8 +75,6 @@ export class Rules {
   readonly #digests: Digests;
   /** Tells leaves of their refused batches. */
   readonly #notices: Notices;
-  /** The bytes that count against quotas. */
-  readonly #usage: Usage;
   /** Tells leaves of the additions that another member may have refused. */
   readonly #unsettled: Unsettled;
   /** One for each link that holds records. */
@@ -123,12 +123,12 @@ export class Rules {
     this.#notes = notes;
     this.#digests = digests;
     this.#notices = notices;
-    this.#usage = usage;
+    this.usage = usage;
     this.#unsettled = new Unsettled(core, linksTo);
   }
 
-  /** Creates the gate through which one link's records reach the engine. */
-  gate(link: Link, receiveHooks: ReceiveHooks): Gate {
+  /** Creates the gate through which one link's records reach the engine. See `GateParts` for `postponesRefusal`. */
+  gate(link: Link, receiveHooks: ReceiveHooks, postponesRefusal: () => boolean): Gate {
     const { core, now, links } = this.#parts;
     const { evaluator, runner, corrections, inquiries, happenedTakes, restores } = this;
     return new LinkGate({
@@ -136,6 +136,7 @@ export class Rules {
       now,
       link,
       receiveHooks,
+      postponesRefusal,
       wake: () => links.parking?.wake(link),
       evaluator,
       runner,
@@ -156,7 +157,7 @@ export class Rules {
     this.evaluator.changed(path);
     this.restores?.changed(path, before, after);
     if (path[0] !== SYSTEM) {
-      this.#usage.changed(path, before.entries, after.entries);
+      this.usage.changed(path, before.entries, after.entries);
       if (path.endsWith('\0c')) this.happenedTakes.changed(path, before.entries, after.entries);
     } else if (isNote(path)) this.#notes.changed();
     else if (path.startsWith(NOTICES)) this.#notices.changed(path, after);

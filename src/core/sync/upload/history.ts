@@ -32,6 +32,7 @@ import type { Timestamp } from '../../../../crdts/causality/timestamp.ts';
 import { NODES } from '../../cluster/node-record.ts';
 import { readChecksummed } from '../checksummed.ts';
 import type { Core } from '../core.ts';
+import { ConfirmedState } from './confirmed.ts';
 import { Dependencies } from './dependencies.ts';
 import { diff, patch } from './diff.ts';
 import { Overwrites } from './overwrites.ts';
@@ -73,6 +74,9 @@ const writer = new Writer();
 
 export class History {
   readonly runs: OwnRuns;
+  readonly confirmed: ConfirmedState;
+  /** Set by the leaf's role: whether this event is known to be refused or withheld. */
+  isHandedBack: (dot: Dot) => boolean = () => false;
   readonly dependencies: Dependencies;
   readonly unjudged: Unjudged;
   readonly overwrites = new Overwrites();
@@ -95,6 +99,7 @@ export class History {
     this.dependencies = new Dependencies(store, this.runs, (dots) => this.#inDoubt(dots));
     this.unjudged = new Unjudged(core.engine, this.runs);
     [this.#start, this.#overflow] = readChecksummed(store.get(START), readPositions) ?? [null, null];
+    this.confirmed = new ConfirmedState(store, this.runs, bytesMax, this.#start);
     for (const [key, value] of store.range(SPARED, endOfKeys(SPARED)))
       readChecksummed(value, (reader) => this.#spare(reader.byteStringBlob(), dotAt(key), Clock.read(reader)));
   }
@@ -125,8 +130,11 @@ export class History {
 
   #keep(path: Path, before: readonly Entry[], { keep, body }: Decision, by: Dot): void {
     const unsent = before.filter((entry) => this.#isUnsent(entry));
-    if (unsent.length === 0) return;
     const replaced = without(before, keep);
+    // The history has the others in less room, until `#keepConfirmed` passes them on.
+    const pending = unsent.filter((entry) => this.confirmed.isPending(entry));
+    for (const entry of without(replaced, pending)) this.confirmed.keep(path, entry, by);
+    if (unsent.length === 0) return;
     for (const entry of without(unsent, keep)) {
       const difference = mayBeDifference(entry) ? diff(body, entry.body) : entry.body;
       const stored = difference.length < entry.body.length ? { ...entry, body: difference } : entry;
@@ -149,6 +157,7 @@ export class History {
   /** An actor's first batch needs its node record, so the replaced ones stay while they take at most half the room. */
   #drop(): void {
     const { store } = this.#core.engine;
+    this.confirmed.giveUp();
     const kept: Replaced[] = [];
     let bytes = 0;
     for (const [key, value] of store.range(REPLACED, SPARED)) {
@@ -224,6 +233,7 @@ export class History {
   /** Erases the payloads of the unsent events at forbidden paths. Call it before their records are emptied. */
   withhold(isAllowed: (path: Path) => boolean): void {
     const { engine } = this.#core;
+    this.confirmed.giveUp();
     const isForbidden = (path: Path): boolean => path !== WITHHELD_PATH && !path.startsWith(SYSTEM) && !isAllowed(path);
     const held = engine
       .walk(this.runs.allFrom(this.#start), Infinity)
@@ -238,6 +248,30 @@ export class History {
   }
 
   // ---------------------------------------------------------------- forgetting
+
+  /** Confirms the leaf's events up to the first one in `undecided` (confirmed.ts). */
+  confirm(undecided: Clock): void {
+    this.#keepConfirmed(this.confirmed.confirm(undecided));
+  }
+
+  /** Passes on those of these events that a pending one has replaced. They are part of the confirmed state, or soon will be. */
+  #keepConfirmed(events: Clock): void {
+    const { confirmed } = this;
+    if (this.byteCount === 0 || !confirmed.hasPending || !confirmed.isExact) return;
+    const found: (Replaced | null)[] = [];
+    events.forEach((actor, from, to) => {
+      const range = [keyAt(REPLACED, { actor, n: from }), keyAt(REPLACED, { actor, n: to + 1 })] as const;
+      for (const [, value] of this.#core.engine.store.range(...range))
+        found.push(readChecksummed(Uint8Array.from(value), readReplaced));
+    });
+    const payloads = new Map<string, Uint8Array>();
+    for (const event of found) {
+      if (event !== null && (!confirmed.isPending(event.by) || this.isHandedBack(event.entry))) continue;
+      const entry = event && this.entryOf(event, payloads);
+      if (event === null || entry === null) return confirmed.giveUp();
+      confirmed.keep(event.path, entry, event.by);
+    }
+  }
 
   /** Forgets the events that all connected members have. */
   sweep(): void {
@@ -263,6 +297,7 @@ export class History {
     // The actors of the later events are skipped whole. Those of an earlier node id are not listed, and so count as old.
     let from = REPLACED;
     const later = runs.allFrom(position);
+    this.#keepConfirmed(this.confirmed.pending.minus(later));
     for (const actor of [...later.actors()].sort()) {
       this.#deleteRange(from, keyAt(REPLACED, { actor, n: actor === position.actor ? position.n : 0 }));
       from = endOfKeys(REPLACED + actor);

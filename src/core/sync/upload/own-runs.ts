@@ -18,6 +18,11 @@ const WRITTEN = 'h\0\0a';
 const NO_RUNS: readonly Run[] = [];
 
 export class OwnRuns {
+  /**
+   * The leaf has returned all that it had of its events before this position (src/core/replica/recovery/returns.ts). Those that
+   * its clock lacks are gone for good, and no upload waits for them.
+   */
+  givenUpBefore: Dot | null = null;
   readonly #core: Core;
   /** Null if the store has not noted its runs. All listed ones count then. */
   #written: Map<Actor, number> | null;
@@ -108,12 +113,27 @@ export class OwnRuns {
   /** Returns the first event from `position` on that the peer lacks, or null. */
   firstLacking({ behind, ahead }: PeerClock, position: Dot | null): Dot | null {
     for (const { actor, from, to } of this.#rangesFrom(position)) {
-      const forgotten = gapsIn(this.#core.engine.clock, actor, from, to).flatMap((gap) =>
-        gapsIn(ahead, actor, gap.from, gap.to),
-      );
+      const start = this.#firstNotGivenUp({ actor, n: from });
+      const gaps = start > to ? [] : gapsIn(this.#core.engine.clock, actor, start, to);
+      const forgotten = gaps.flatMap((gap) => gapsIn(ahead, actor, gap.from, gap.to));
       const unsent = behind.intervalsOf(actor).find((interval) => interval.to >= from);
       const n = Math.min(forgotten[0]?.from ?? Infinity, unsent?.from ?? Infinity);
       if (n <= to) return { actor, n: Math.max(from, n) };
+    }
+    return null;
+  }
+
+  #firstNotGivenUp(dot: Dot): number {
+    const end = this.givenUpBefore;
+    if (end === null || !this.isBefore(dot, end)) return dot.n;
+    return end.actor === dot.actor ? end.n : Infinity;
+  }
+
+  /** Returns the first event from `position` on that is among `dots`, or null. */
+  firstAmong(dots: Clock, position: Dot | null): Dot | null {
+    for (const { actor, from, to } of this.#rangesFrom(position)) {
+      const first = dots.intervalsOf(actor).find((interval) => interval.to >= from);
+      if (first !== undefined && first.from <= to) return { actor, n: Math.max(from, first.from) };
     }
     return null;
   }

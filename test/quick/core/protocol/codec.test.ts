@@ -95,6 +95,8 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
   ),
   postponed: fc.record({ type: type('postponed'), shard, dots: bytes(), members: bytesOrNone(32) }),
   unsettled: fc.record({ type: type('unsettled'), shard, dots: bytes() }),
+  recovery: fc.record({ type: type('recovery'), shard, window: bytes(8) }),
+  returned: fc.record({ type: type('returned'), shard, window: bytes(8), recordCount: count, isDone: fc.boolean() }),
   declined: fc.record({ type: type('declined'), shard, dots: bytes() }),
   holds: fc.record({ type: type('holds'), shard, dots: bytes(), node: bytesOrNone(16) }),
   'alive-range': fc.record({

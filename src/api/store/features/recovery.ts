@@ -1,0 +1,94 @@
+/** Opens and closes a member's recovery window, and adds its progress to the status (src/core/replica/recovery/). */
+import {
+  isWindowOpen,
+  type RecoveryWindow,
+  setWindow,
+  WINDOW_MS_DEFAULT,
+  WINDOW_MS_MAX,
+  windowIn,
+} from '../../../core/cluster/recovery-window.ts';
+import { hex } from '../../../core/protocol/terms.ts';
+import { concernsDevices, devicesOf, type RecoveryDevice } from '../../../core/replica/recovery/devices.ts';
+import { isUser } from '../../../platform/auth/issuer.ts';
+import { check, checkInteger, checkOptions } from '../../../platform/system/checks.ts';
+import type { RecoveryOperator, RecoveryOptions, RecoveryStatus } from '../../types/recovery.ts';
+import type { LocalSpace } from '../space/local-space.ts';
+import type { Feature } from './feature.ts';
+
+const USERS_MAX = 1_000;
+/** The most devices of each state that a status lists. */
+const LISTED_MAX = 500;
+
+export interface RecoveryFeature extends Feature {
+  readonly operator: RecoveryOperator;
+}
+
+type Progress = Pick<RecoveryStatus, 'devices' | 'returnedCount' | 'awaitedCount'>;
+
+export function memberRecovery(space: LocalSpace, randomBytes: (count: number) => Uint8Array): RecoveryFeature {
+  const { node, replica, config } = space;
+  /** Undefined after a change. Reading it takes time for each leaf that has ever written. */
+  let progress: Progress | undefined;
+  replica.changeListeners.add((path) => {
+    if (progress !== undefined && concernsDevices(path)) progress = undefined;
+  });
+
+  const write = async (window: RecoveryWindow): Promise<void> => {
+    node.change((_, at) => replica.admin.writeSystem(setWindow(window), at));
+    await node.limited(node.flush());
+  };
+
+  const operator: RecoveryOperator = {
+    open: async (options = {}) => {
+      const { durationMs, users } = checked(options);
+      space.checkOpen();
+      node.checkRoom();
+      const nowMs = Date.now();
+      const before = windowIn(replica.engine);
+      const { id, openedAtMs } =
+        before !== null && isWindowOpen(before, nowMs) ? before : { id: hex(randomBytes(8)), openedAtMs: nowMs };
+      const closesAtMs = nowMs + durationMs;
+      await write({ id, openedAtMs, closesAtMs, isClosed: false, users });
+      config.logger.warn({ closesAt: new Date(closesAtMs).toISOString(), users }, 'the recovery window is open');
+    },
+    close: async () => {
+      space.checkOpen();
+      const before = windowIn(replica.engine);
+      if (before === null || before.isClosed) return;
+      // This may use the margin of a full disk, because a device may be filling it.
+      await write({ ...before, closesAtMs: Math.min(before.closesAtMs, Date.now()), isClosed: true });
+      config.logger.info({}, 'the recovery window is closed');
+    },
+  };
+
+  const status = (): { recovery?: RecoveryStatus } => {
+    // A store that is closing may have released its storage.
+    const window = node.state === 'open' ? windowIn(replica.engine) : null;
+    if (window === null) return {};
+    const { openedAtMs, closesAtMs, users } = window;
+    progress ??= progressOf(devicesOf(replica.engine, window));
+    return { recovery: { isOpen: isWindowOpen(window, Date.now()), openedAtMs, closesAtMs, users, ...progress } };
+  };
+  return { operator, status };
+}
+
+/** Throws `InvalidOption`. */
+function checked(options: RecoveryOptions): { durationMs: number; users: string[] | null } {
+  checkOptions(options, ['durationMs', 'users']);
+  const { durationMs = WINDOW_MS_DEFAULT, users } = options;
+  checkInteger('durationMs', durationMs, 1, WINDOW_MS_MAX);
+  if (users === undefined) return { durationMs, users: null };
+  const isList = Array.isArray(users) && users.length > 0 && users.length <= USERS_MAX && users.every(isUser);
+  check('users', users, isList, `a list of 1–${USERS_MAX} user ids`);
+  return { durationMs, users: [...new Set(users)] };
+}
+
+function progressOf(all: readonly RecoveryDevice[]): Progress {
+  const returned = all.filter(({ state }) => state === 'returned');
+  const awaited = all.filter(({ state }) => state !== 'returned');
+  return {
+    devices: [...returned.slice(0, LISTED_MAX), ...awaited.slice(0, LISTED_MAX)],
+    returnedCount: returned.length,
+    awaitedCount: awaited.length,
+  };
+}

@@ -1,0 +1,38 @@
+/** The recovery window, in which devices return what a restored cluster lacks. See docs/lan/RECOVERY.md. */
+import type { RecoveryDevice } from '../../core/replica/recovery/devices.ts';
+
+export type { RecoveryDevice };
+
+export interface RecoveryOptions {
+  /** How long the window stays open from now, up to 90 days. Default: 7 days. */
+  readonly durationMs?: number | undefined;
+  /** Admits only the devices of these users, 1–1,000 of them. Default: every device. */
+  readonly users?: readonly string[] | undefined;
+}
+
+export interface RecoveryOperator {
+  /**
+   * Opens the window on all members and for all spaces. Each device then returns the saved data that members lack, once, and
+   * write rules are not asked about that. A modified client can meanwhile write anything that its token permits.
+   *
+   * If the window is open already, this replaces its end and its users, and keeps its progress. Resolves when it is durable
+   * locally. Throws `InvalidOption`, `StorageFull`, `StorageClosed`.
+   */
+  open(options?: RecoveryOptions): Promise<void>;
+  /** Closes the window: on this member at once, and on the others when they learn of it. Idempotent. Throws `StorageClosed`. */
+  close(): Promise<void>;
+}
+
+export interface RecoveryStatus {
+  readonly isOpen: boolean;
+  /** Wall-clock times. */
+  readonly openedAtMs: number;
+  readonly closesAtMs: number;
+  /** Null if it admits every device. */
+  readonly users: readonly string[] | null;
+  /** Up to 500 devices that have returned, and then up to 500 others. */
+  readonly devices: readonly RecoveryDevice[];
+  readonly returnedCount: number;
+  /** The known devices that have not returned, or not with all their spaces. */
+  readonly awaitedCount: number;
+}

@@ -1,0 +1,71 @@
+/**
+ * The *recovery window*: the time after a restore in which members take back what devices hold, without asking the write
+ * rules. It is one system record of the default space, which holds for all spaces and reaches no leaf.
+ *
+ * ⚑ window-closed: only a member writes the record, and only for its operator. If members disagree, the window is closed.
+ */
+import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
+import { hasCode } from '../../../crdts/errors/error.ts';
+import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../crdts/records/record.ts';
+import { byPrecedence, decodeValue, setRegister } from '../../../crdts/types/register.ts';
+
+/** Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of all releases remove the expired records. */
+export const RECOVERY: Path = `${SYSTEM}vw`;
+export const WINDOW: Path = `${RECOVERY}w`;
+
+const DAY_MS = 86_400_000;
+/** Long enough for a device that is off over a weekend or a short trip. */
+export const WINDOW_MS_DEFAULT = 7 * DAY_MS;
+export const WINDOW_MS_MAX = 90 * DAY_MS;
+/** How long the status goes on reporting a window that has closed. */
+export const WINDOW_REPORT_MS = 30 * DAY_MS;
+
+export interface RecoveryWindow {
+  /** 16 hexadecimal digits. A device returns its data once for each id. */
+  readonly id: string;
+  readonly openedAtMs: number;
+  /** Zero or more milliseconds after `openedAtMs`. */
+  readonly closesAtMs: number;
+  /** The operator has closed it, so no wall clock can open it again. */
+  readonly isClosed: boolean;
+  /** The users whose devices it admits. Null admits every device, also one whose token has no user. */
+  readonly users: readonly string[] | null;
+}
+
+export const isWindowOpen = (window: RecoveryWindow, nowMs: number): boolean =>
+  !window.isClosed && nowMs < window.closesAtMs;
+
+export const admitsUser = ({ users }: RecoveryWindow, user: string | null | undefined): boolean =>
+  users === null || (typeof user === 'string' && users.includes(user));
+
+/** Returns the latest window, open or not. Returns null if there is none, or its record is corrupt. */
+export function windowIn(engine: Engine): RecoveryWindow | null {
+  const entries = ofKind(engine.storedRecord(WINDOW)?.entries ?? [], 'live').sort(byPrecedence);
+  const windows = entries.flatMap((entry) => windowOf(entry) ?? []);
+  return windows.find(({ isClosed }) => isClosed) ?? windows[0] ?? null;
+}
+
+export const setWindow = ({ id, openedAtMs, closesAtMs, isClosed, users }: RecoveryWindow): Edit =>
+  setRegister(WINDOW, [id, openedAtMs, closesAtMs, isClosed, users && [...users]], closesAtMs + WINDOW_REPORT_MS);
+
+function windowOf({ body }: Entry): RecoveryWindow | null {
+  const [id, openedAtMs, closesAtMs, isClosed, users] = itemsOf(body);
+  if (typeof id !== 'string' || !/^[\da-f]{16}$/.test(id) || typeof isClosed !== 'boolean') return null;
+  if (typeof openedAtMs !== 'number' || typeof closesAtMs !== 'number') return null;
+  return users === null || isTextList(users) ? { id, openedAtMs, closesAtMs, isClosed, users } : null;
+}
+
+const isTextList = (value: unknown): value is string[] =>
+  Array.isArray(value) && value.every((item) => typeof item === 'string');
+
+/** Decodes the list in a record under `RECOVERY`. Anything else has no items. */
+export function itemsOf(body: Uint8Array): readonly unknown[] {
+  try {
+    const value = decodeValue(body);
+    return Array.isArray(value) ? value : [];
+  } catch (error) {
+    if (hasCode(error, ['Malformed'])) return [];
+    throw error;
+  }
+}

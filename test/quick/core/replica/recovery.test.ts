@@ -1,0 +1,336 @@
+/** The members are restored from a backup, and devices return what they hold through the recovery window. */
+import { describe, expect, test } from 'vitest';
+import { windowIn } from '../../../../src/core/cluster/recovery-window.ts';
+import { encodeMessage } from '../../../../src/core/protocol/codec.ts';
+import { unhex } from '../../../../src/core/protocol/terms.ts';
+import { devicesOf } from '../../../../src/core/replica/recovery/devices.ts';
+import { contentsOf, type Device, FORBIDDEN, LostCluster } from '../../../support/lost-cluster.ts';
+
+/** Since the backup, the server has written a key that no user may write. Ann holds it, and the members are restored. */
+function lostServerWrite(grant = {}, options = {}) {
+  const cluster = new LostCluster();
+  const ann = cluster.device('ann', grant, options);
+  cluster.backUp();
+  cluster.member.data.register('@server/a').set(1);
+  cluster.run();
+  cluster.restore();
+  return { cluster, ann };
+}
+
+function expectAllEqual(cluster: LostCluster, contents: Record<string, unknown>): void {
+  for (const node of [...cluster.members, ...cluster.devices.map((device) => device.node)]) {
+    expect(contentsOf(node), node.name).toEqual(contents);
+    expect(node.replica.status(cluster.world.now()).sync, node.name).toBe('in sync');
+  }
+}
+
+describe('a device returns its confirmed state', () => {
+  test('with the writes and deletes of others, which the rules would refuse from it', () => {
+    const cluster = new LostCluster();
+    const [ann, bob] = [cluster.device('ann'), cluster.device('bob')];
+    bob.data.register('@bob/old').set(1);
+    cluster.backUp();
+    bob.data.register('@bob/old').delete();
+    bob.data.counter('@bob/count').add(3);
+    cluster.member.data.register('@server/a').set(1);
+    cluster.run();
+    cluster.restore();
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    expect(contentsOf(cluster.member)).toEqual({ '@bob/count': 3, '@server/a': 1 });
+    cluster.bringBack(bob);
+    expectAllEqual(cluster, { '@bob/count': 3, '@server/a': 1 });
+    expect([ann.refused, bob.refused]).toEqual([[], []]);
+  });
+
+  test.each([false, true])('[return-first] and its forbidden writes are refused (restarted: %s)', (isRestarted) => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    cluster.backUp();
+    ann.data.register('title').set('saved');
+    cluster.member.data.register('locked').set(1);
+    cluster.run();
+    cluster.restore();
+    for (const write of [() => ann.data.register('title').set(FORBIDDEN), () => ann.data.register('locked').delete()]) {
+      write();
+      cluster.run(250);
+    }
+    ann.data.register('new').set(2);
+    if (isRestarted) ann.restart();
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    expectAllEqual(cluster, { title: 'saved', locked: 1, new: 2 });
+    expect(ann.refused).toEqual(['title', 'locked']);
+  });
+
+  test('[confirmed-verdict] but not a value that was refused just before the loss', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    cluster.backUp();
+    // The acknowledgement arrives, but the notice and the correction do not.
+    cluster.world.tap = ({ to, message, bytes }) => (to === 'ann' && message?.type === 'records' ? null : bytes);
+    ann.data.register('title').set(FORBIDDEN);
+    cluster.world.settle();
+    cluster.restore();
+    cluster.world.tap = ({ bytes }) => bytes;
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    expectAllEqual(cluster, {});
+    expect(ann.refused).toEqual(['title']);
+  });
+
+  test('[confirmed-current] but not a value that a member has replaced since a pending write hid it', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    cluster.backUp();
+    cluster.member.data.register('title').set('first');
+    cluster.run();
+    cluster.world.tap = ({ message, bytes }) => (message?.type === 'upload' ? null : bytes);
+    ann.data.register('title').set(FORBIDDEN);
+    cluster.member.data.register('title').set('second');
+    cluster.world.settle();
+    cluster.restore();
+    cluster.world.tap = ({ bytes }) => bytes;
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    expectAllEqual(cluster, { title: 'second' });
+  });
+
+  test('[return-forgets] and then has the same clock as the member, which has no causal context', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    cluster.backUp();
+    for (let i = 0; i < 5; i++) {
+      cluster.member.data.register('k').set(i);
+      cluster.run(250);
+    }
+    cluster.restore();
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    ann.data.register('k').set('later');
+    cluster.run();
+    const [there, here] = [cluster.member, ann.node].map(({ replica }) => replica.status(cluster.world.now()));
+    expect(here).toMatchObject({ clock: there?.clock, hasResidue: false });
+    expect(there?.hasResidue).toBe(false);
+    // A refusal does not wait for the lost events.
+    ann.data.register('k').set(FORBIDDEN);
+    cluster.run(250);
+    expect(ann.refused).toEqual(['k']);
+  });
+
+  test('once for each window', () => {
+    const { cluster, ann } = lostServerWrite();
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    ann.restart();
+    cluster.run();
+    expect(cluster.member.count('recovery: return joined')).toBe(1);
+    cluster.openWindow();
+    cluster.run();
+    expect(cluster.member.count('recovery: return joined')).toBe(2);
+  });
+
+  test('after it has changed its prefixes, and goes on uploading although some of its own writes are gone', () => {
+    const cluster = new LostCluster();
+    const till = cluster.device('till', {}, { interests: ['products/', 'sales/1/'] });
+    cluster.member.data.register('products/old').set(1);
+    cluster.backUp();
+    till.data.register('sales/1/a').set(1);
+    cluster.run();
+    till.restart({ interests: ['products/', 'sales/2/'] });
+    cluster.run();
+    till.data.register('sales/2/a').set(2);
+    cluster.member.data.register('products/old').delete();
+    cluster.run();
+    cluster.restore();
+    till.restart({ interests: ['products/', 'sales/3/'] });
+    till.data.register('sales/3/a').set(3);
+    cluster.openWindow();
+    cluster.bringBack(till);
+    till.data.register('sales/3/b').set(4);
+    cluster.run(250);
+    expect(contentsOf(cluster.member)).toEqual({ 'sales/2/a': 2, 'sales/3/a': 3, 'sales/3/b': 4 });
+    expect(contentsOf(till)).toEqual({ 'sales/3/a': 3, 'sales/3/b': 4 });
+    expect(till.node.replica.status(cluster.world.now())).toMatchObject({ sync: 'in sync', hasResidue: false });
+    expect(till.node.count('upload: gap in the history')).toBe(0);
+  });
+
+  test('when the member has lost more separate events than a leaf may be ahead on another day', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    cluster.backUp();
+    for (let i = 0; i < 11_000; i++) for (const value of [0, 1]) cluster.member.data.register(`k${i}`).set(value);
+    cluster.run(2_000);
+    cluster.restore();
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    expect(Object.values(contentsOf(cluster.member))).toEqual(Array(11_000).fill(1));
+    expect(ann.node.closed).not.toContain('ClockTooLarge');
+  });
+});
+
+describe('[dead-noted] a device that was behind revives nothing', () => {
+  test.each([
+    { order: 'first', grant: {} },
+    { order: 'last', grant: {} },
+    { order: 'first', grant: { mode: 'read' as const } },
+    { order: 'last', grant: { mode: 'read' as const } },
+  ])('if it returns $order, with the token $grant', ({ order, grant }) => {
+    const cluster = new LostCluster(2);
+    const [ann, bob] = [cluster.device('ann'), cluster.device('bob', grant)];
+    cluster.backUp();
+    for (const key of ['deleted', 'replaced', 'kept']) cluster.member.data.register(key).set('old');
+    cluster.run();
+    bob.disconnect();
+    cluster.member.data.register('deleted').delete();
+    cluster.member.data.register('replaced').set('new');
+    cluster.run(8_000);
+    expect(ann.node.count('ghost: dropped')).toBe(1);
+    cluster.restore();
+    cluster.openWindow();
+    for (const [i, device] of (order === 'first' ? [bob, ann] : [ann, bob]).entries()) {
+      device.member = i;
+      cluster.run();
+    }
+    expectAllEqual(cluster, { replaced: 'new', kept: 'old' });
+  });
+
+  test('but what lay outside the prefixes of an earlier device returns', () => {
+    const cluster = new LostCluster();
+    const [ann, bob] = [cluster.device('ann', { prefixes: ['a/'] }), cluster.device('bob', { writable: ['b/'] })];
+    const cat = cluster.device('cat', { prefixes: ['c/'] });
+    cluster.backUp();
+    for (const key of ['c/1', 'b/1', 'a/1']) cluster.member.data.register(key).set(1);
+    cluster.run();
+    cluster.restore();
+    cluster.openWindow();
+    cluster.bringBack(ann, bob, cat);
+    for (const node of [cluster.member, bob]) expect(contentsOf(node)).toEqual({ 'a/1': 1, 'b/1': 1, 'c/1': 1 });
+  });
+});
+
+describe('a device that cannot leave out its pending writes', () => {
+  test('returns the writes of others, and its own are judged on top of them', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann', {}, { historyBytes: 200 });
+    cluster.member.data.register('large').set('x'.repeat(300));
+    cluster.backUp();
+    cluster.member.data.register('@server/a').set(1);
+    cluster.run();
+    cluster.restore();
+    ann.data.register('large').set(FORBIDDEN);
+    ann.data.register('new').set(2);
+    expect(ann.node.replica.returns?.isAble).toBe(false);
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    cluster.run(20_000);
+    expectAllEqual(cluster, { '@server/a': 1, large: 'x'.repeat(300), new: 2 });
+    expect(ann.refused).toEqual(['large']);
+    expect(ann.node.replica.returns?.lastWindow).toBe(windowIn(cluster.member.replica.engine)?.id);
+  });
+});
+
+describe('[window-link] the member admits nothing', () => {
+  const SHUT: Record<string, (cluster: LostCluster) => void> = {
+    'without a window': () => {},
+    'once the window is closed': (cluster) => (cluster.openWindow(), cluster.closeWindow()),
+    'once the window has expired': (cluster) => (cluster.openWindow({ durationMs: 1_000 }), cluster.run(1_000)),
+    'from a user whom the window does not name': (cluster) => cluster.openWindow({ users: ['bob'] }),
+  };
+
+  test.each(Object.keys(SHUT))('%s', (name) => {
+    const { cluster, ann } = lostServerWrite();
+    SHUT[name]?.(cluster);
+    cluster.bringBack(ann);
+    cluster.run(20_000);
+    expect(contentsOf(cluster.member)).toEqual({});
+  });
+
+  test.each(Object.keys(SHUT))('%s, even if the leaf begins a return', (name) => {
+    const { cluster, ann } = lostServerWrite();
+    SHUT[name]?.(cluster);
+    // The member's `ask` is preceded by a `recovery` that it has never sent.
+    cluster.world.tap = ({ to, link, message, bytes }) => {
+      const recovery = encodeMessage({ type: 'recovery', shard: 0, window: unhex('0000000000000001') });
+      if (to === 'ann' && message?.type === 'ask') ann.node.replica.receive(link, recovery, cluster.world.now());
+      return bytes;
+    };
+    cluster.bringBack(ann);
+    expect(cluster.member.closed).toContain('NotPermitted');
+    expect(contentsOf(cluster.member)).toEqual({});
+  });
+
+  test.each(['closes', 'expires'])('after the window %s in the middle of a return', (how) => {
+    const { cluster, ann } = lostServerWrite();
+    cluster.openWindow({ durationMs: 2_000 });
+    cluster.world.tap = ({ from, message, bytes }) => {
+      if (from !== 'ann' || message?.type !== 'records') return bytes;
+      cluster.world.tap = (sent) => sent.bytes;
+      if (how === 'closes') cluster.closeWindow();
+      else cluster.world.monoMs += 2_000;
+      return bytes;
+    };
+    cluster.bringBack(ann);
+    expect(cluster.world.sent.some(({ message }) => message?.type === 'begin' && message.returned)).toBe(true);
+    expect(contentsOf(cluster.member)).toEqual({});
+  });
+
+  test('[window-token] outside the prefixes that the token may write', () => {
+    const { cluster, ann } = lostServerWrite();
+    cluster.openWindow();
+    // The leaf believes in a wider token than the one that it has proven.
+    cluster.world.connect(ann.node, cluster.member, { ...ann.grant, writable: ['@ann/'] });
+    cluster.run();
+    expect(cluster.member.closed).toEqual(['NotPermitted']);
+    expect(contentsOf(cluster.member)).toEqual({});
+  });
+
+  test('[window-token] beyond twice the quota of the token', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann', { quotaBytes: 1_000 });
+    cluster.backUp();
+    for (let i = 0; i < 20; i++) cluster.member.data.register(`k${i}`).set('x'.repeat(40_000));
+    cluster.run();
+    cluster.restore();
+    cluster.openWindow();
+    cluster.bringBack(ann);
+    expect(Object.keys(contentsOf(cluster.member)).length).toBeLessThanOrEqual(1);
+    expect(cluster.member.closed).toEqual(['NotPermitted']);
+  });
+});
+
+test('a window that opens while a device is connected admits it', () => {
+  const { cluster, ann } = lostServerWrite();
+  ann.member = 0;
+  cluster.run(1_000);
+  cluster.openWindow({ users: ['ann'] });
+  cluster.run();
+  expectAllEqual(cluster, { '@server/a': 1 });
+});
+
+test('every member lists the devices that have returned, and those that are awaited', () => {
+  const cluster = new LostCluster(2);
+  const [ann, bob] = [cluster.device('ann'), cluster.device('bob')];
+  for (const { data } of [ann, bob]) data.counter('n').add(1);
+  cluster.backUp();
+  for (const key of ['a', 'b']) ann.data.register(key).set(1);
+  cluster.run();
+  cluster.restore();
+  cluster.openWindow();
+  cluster.bringBack(ann);
+  cluster.run(1_000);
+  cluster.device('new').data.register('c').set(1);
+  cluster.run();
+  const { engine } = (cluster.members[1] as Device['node']).replica;
+  expect(devicesOf(engine, windowIn(engine)!)).toEqual([
+    {
+      node: ann.node.replica.node,
+      name: 'ann',
+      user: 'ann',
+      state: 'returned',
+      recordCount: 2,
+      returnedAtMs: expect.any(Number),
+    },
+    { node: bob.node.replica.node, name: 'bob', user: 'bob', state: 'awaited', recordCount: 0, returnedAtMs: null },
+  ]);
+});
