@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { type Outcome, runInReusedProcess } from './reused-process.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bin/hearsay.js', import.meta.url));
 
@@ -12,12 +13,7 @@ const environment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !/^(npm_|NO_COLOR|FORCE_COLOR|HEARSAY_|NODE_)/.test(name)),
 );
 
-export interface Outcome {
-  readonly code: number | null;
-  readonly signal: NodeJS.Signals | null;
-  readonly out: string;
-  readonly err: string;
-}
+export type { Outcome };
 
 export interface RunningOptions {
   readonly env?: Readonly<Record<string, string>> | undefined;
@@ -32,6 +28,8 @@ export interface RunningOptions {
 
 export interface RunOptions extends RunningOptions {
   readonly input?: string | Uint8Array;
+  /** Starts a process for this command alone. Set it if the test is about the process, such as what it loads. */
+  readonly isAlone?: boolean;
 }
 
 /** A loopback address other than the one that local-only nodes listen on. Only Linux has one by default. */
@@ -79,11 +77,32 @@ async function outcomeOf(child: ChildProcess): Promise<Outcome> {
 /** The pause between polls with a command, because each start keeps a core busy. */
 export const pause = (): Promise<void> => sleep(200);
 
-/** Runs a command to its end. */
-export function run(args: readonly string[], { input, ...options }: RunOptions = {}): Promise<Outcome> {
+/** These commands start other programs, or hold what only an exit releases, such as a directory. */
+const WHOLE_PROCESS = /^(start|service|demo|simulate|shell|new|restore|compact|lock|mirror|doctor|backups)$/;
+/** A directory that the command opens itself, a module of the app, or one of the process's own streams. */
+const PROCESS_ARGUMENT = /^-$|^--dir\b|\.[cm]?[jt]sx?$|^\/dev\//;
+/** Node or the bundle may read any other variable once, at its start. */
+const PLAIN_VARIABLE = /^(HEARSAY_(URL|TOKEN|SPACE)|NO_COLOR)$/;
+
+function needsOwnProcess(args: readonly string[], { env = {}, ...options }: RunOptions): boolean {
+  return (
+    process.env['HEARSAY_TEST_COMMANDS'] === 'alone' ||
+    Boolean(options.isAlone || options.input?.length || options.isOnTerminal || options.first || options.program) ||
+    WHOLE_PROCESS.test(args[0] ?? '') ||
+    nodeArgs(args).length > 0 ||
+    args.some((arg) => PROCESS_ARGUMENT.test(arg)) ||
+    Object.keys(env).some((name) => !PLAIN_VARIABLE.test(name))
+  );
+}
+
+/** Runs a command to its end. Most commands run in a process that has run others before, which saves its start. */
+export function run(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
+  const { input = '', env, cwd } = options;
+  if (!needsOwnProcess(args, options))
+    return runInReusedProcess(PROGRAM, { args, env: { ...environment, ...env }, cwd });
   const child = launch(args, options);
   child.stdin?.on('error', () => {});
-  child.stdin?.end(input ?? '');
+  child.stdin?.end(input);
   return outcomeOf(child);
 }
 

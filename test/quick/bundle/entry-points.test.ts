@@ -32,7 +32,7 @@ test('the command runs a node with its console and metrics, and a write outlives
   const dir = temporaryDir();
   const node = await startNode(['--dir', dir]);
   later(() => node.stop());
-  expect(await run(['set', 'drink', 'tea', '--url', node.url])).toMatchObject({ code: 0 });
+  expect(await run(['set', 'drink', 'tea', '--url', node.url], { isAlone: true })).toMatchObject({ code: 0 });
   expect(await (await fetch(`${node.url}/ui/`)).text()).toContain('<script');
   expect(await (await fetch(`${node.url}/metrics`)).text()).toContain('# TYPE hearsay_');
   await node.stop('SIGKILL');
