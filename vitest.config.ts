@@ -7,6 +7,7 @@ import { randomInt } from 'node:crypto';
 import { dirname, join, relative, resolve } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { slowestFiles } from './test/support/slowest-files.ts';
 import { ALL, BUNDLE, isIsolated, isMocking, isPublic, isRandom, isScaling, tierOf } from './test/support/suites.ts';
 
 interface Plan {
@@ -75,6 +76,8 @@ export default defineConfig(({ mode }) => {
   const env = {
     HEARSAY_TEST_EFFORT: process.env['HEARSAY_TEST_EFFORT'] ?? String(effort),
     HEARSAY_TEST_SEED: process.env['HEARSAY_TEST_SEED'] ?? String(seed),
+    // Before a release, no command runs in a reused process (test/support/cli-process.ts).
+    HEARSAY_TEST_COMMANDS: process.env['HEARSAY_TEST_COMMANDS'] ?? (mode === 'explore' ? 'alone' : 'reused'),
     // Node spends 0.1 s on extra certificates at every start. Only npm needs them (test/support/package.ts).
     NODE_EXTRA_CA_CERTS: '',
     HEARSAY_TEST_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
@@ -108,8 +111,8 @@ export default defineConfig(({ mode }) => {
       maxWorkers: 3,
       sequence: { sequencer: SimulationsFirst },
       teardownTimeout: 10_000,
-      // `npm test` prints only failures and the summary. Other runs add the time of each file, and of slow tests.
-      reporters: [mode === 'quick' ? 'minimal' : 'default'],
+      // `npm test` prints only failures, its slowest files and the summary. Other runs add the time of each file, and of slow tests.
+      reporters: mode === 'quick' ? [slowestFiles(5), 'minimal'] : [slowestFiles(30), 'default'],
       slowTestThreshold: 5_000,
     },
   };
