@@ -1,4 +1,4 @@
-/** A tab with a newer app takes the lead. For tabs of earlier releases, see test/full/e2e/browser/released-tabs.test.ts. */
+/** A tab with a newer app takes the lead. For tabs of earlier releases, see test/daily/e2e/browser/released-tabs.test.ts. */
 import 'fake-indexeddb/auto';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';

@@ -1,4 +1,4 @@
-/** The named spaces of a store in the tabs of a page. In Chromium: test/full/e2e/browser/spaces.test.ts. */
+/** The named spaces of a store in the tabs of a page. In Chromium: test/daily/e2e/browser/spaces.test.ts. */
 import 'fake-indexeddb/auto';
 import { setMaxListeners } from 'node:events';
 import { afterEach, describe, expect, test, vi } from 'vitest';

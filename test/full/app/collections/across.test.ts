@@ -1,4 +1,4 @@
-/** `queryAcross`: its rows, and whether it says that they are complete. In React: test/full/e2e/browser/react-across.test.ts. */
+/** `queryAcross`: its rows, and whether it says that they are complete. In React: test/daily/e2e/browser/react-across.test.ts. */
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';
 import { describe, expect, expectTypeOf, test } from 'vitest';

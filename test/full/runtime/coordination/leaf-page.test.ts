@@ -1,4 +1,4 @@
-/** Agreement in the tabs of a page, over an IndexedDB in memory. In Chromium: test/full/e2e/browser/agreement.test.ts. */
+/** Agreement in the tabs of a page, over an IndexedDB in memory. In Chromium: test/daily/e2e/browser/agreement.test.ts. */
 import 'fake-indexeddb/auto';
 import { expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
