@@ -1,5 +1,5 @@
 /**
- * The process of test/full/e2e/processes/device-kill.test.ts: an offline leaf that writes to spaces, and ends by SIGKILL. It dies in
+ * The process of test/daily/e2e/processes/device-kill.test.ts: an offline leaf that writes to spaces, and ends by SIGKILL. It dies in
  * its `removal`-th removal of a file during `drop` or `destroy`, or else after that call. It prints `finished` in that case.
  */
 import { existsSync, promises, rmSync, writeSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * The process that test/full/e2e/processes/limits.test.ts runs with a small heap. It has members, and peers that send small
+ * The process that test/daily/e2e/processes/limits.test.ts runs with a small heap. It has members, and peers that send small
  * messages that are expensive to decode. Its argument is the sender's role: `leaf` or `member`. It prints one JSON line
  * per message, with its name and the reason why the link was closed.
  */

@@ -1,4 +1,4 @@
-/** Limits the parts of dist/browser that a page loads on first use. test/full/project/template-size.test.ts covers whole apps. */
+/** Limits the parts of dist/browser that a page loads on first use. test/daily/project/template-size.test.ts covers whole apps. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
