@@ -1,4 +1,4 @@
-/** A test of an app under Node's own test runner. test/full/testing/test-app.test.ts starts it. */
+/** A test of an app under Node's own test runner. test/daily/testing/test-app.test.ts starts it. */
 import assert from 'node:assert';
 import { test } from 'node:test';
 import type { AppTestOptions } from '../../src/testing/app/options.ts';

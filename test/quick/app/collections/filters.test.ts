@@ -1,4 +1,4 @@
-/** The filters of `where`, and sums. test/full/app/collections/filter-property.test.ts compares them with plain arrays. */
+/** The filters of `where`, and sums. test/daily/app/collections/filter-property.test.ts compares them with plain arrays. */
 import fc from 'fast-check';
 import { createElement } from 'react';
 import { renderToString } from 'react-dom/server';

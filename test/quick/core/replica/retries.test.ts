@@ -1,4 +1,4 @@
-/** What members do about a write that two of them have applied. full/testing/retries.test.ts has the random histories. */
+/** What members do about a write that two of them have applied. daily/testing/retries.test.ts has the random histories. */
 import { describe, expect, test } from 'vitest';
 import type { Handles } from '../../../../crdts/handles/handles.ts';
 import { endOfPrefix } from '../../../../crdts/encoding/path.ts';
