@@ -2,7 +2,7 @@
 import { TEAMS } from './app-mutants.ts';
 import type { BoardOptions } from './board-app.ts';
 
-/** So many stories of each setting run at every change. */
+/** So many stories of each setting are fixed (first-stories.ts). */
 export const FIRST_STORY_COUNT = 2;
 
 /** Each with its number of stories per unit of effort. */
