@@ -13,12 +13,14 @@ import { statusWithSpaces } from './placement.ts';
 
 export interface EnableOptions extends NodeOptions {
   readonly copies?: number | 'all';
+  /** ms */
+  readonly timeout?: number;
 }
 
-export async function enable({ json, copies, ...options }: EnableOptions): Promise<void> {
+export async function enable({ json, copies, timeout, ...options }: EnableOptions): Promise<void> {
   const client = connect(options);
   const members = (await client.members()).filter(({ isCurrent, role }) => isCurrent && role === 'member');
-  const answer = await client.spaces.enable({ copies }).catch(nameMissing(members));
+  const answer = await client.spaces.enable({ copies, timeoutMs: timeout }).catch(nameMissing(members));
   if (json) return printJson(answer);
   await print(`Spaces are enabled. Each space is kept on ${copiesText(answer.copies)}.`);
   noteNextSteps(answer.copies, members.length);

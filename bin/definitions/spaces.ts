@@ -30,6 +30,7 @@ export function defineSpaces(program: Command): void {
 
   nodeCommand(commands, 'enable', 'Enable spaces for the cluster. Every member must be connected.')
     .option('--copies <members>', 'members that keep each space, or all; default: all', parseCopies)
+    .option('--timeout <duration>', 'how long to wait for a slow or absent member; default: 30s', parseTimeout(10))
     .addHelpText('after', '\nRun it once per cluster. See docs/apps/SPACES.md.')
     .addHelpText('after', examples('hearsay spaces enable --copies 3'))
     .action(async (options: EnableOptions) => (await spaces()).enable(options));

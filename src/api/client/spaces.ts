@@ -35,8 +35,10 @@ export interface SpaceLocation extends SlotReport {
 /** The response of `GET /v1/placement`. docs/reference/HTTP.md explains its fields. */
 export type Placement = operator.Placement;
 
-/** The node's default. It waits that long for the slots to reach their owners, and then succeeds anyway. */
+/** The node's default. It waits that long for the other members, and for the slots to reach their owners. */
 const ENABLE_MS = 30_000;
+/** The node lets its last question to the other members run out. */
+const QUESTION_MS = 15_000;
 
 /** One step of a move may copy the largest file to a slow member. */
 const MOVE_STEP_MS = 600_000;
@@ -59,7 +61,7 @@ export class RemoteSpaces {
     return this.#ask('POST', '/v1/spaces', {
       body: { copies: options.copies },
       ...waiting(options),
-      waitMs: options.timeoutMs ?? ENABLE_MS,
+      waitMs: (options.timeoutMs ?? ENABLE_MS) + QUESTION_MS,
     });
   }
 

@@ -45,40 +45,48 @@ export class Operations {
     this.#parts = parts;
   }
 
-  /** Asks each peer, and calls back with the answers by node. Those that are refused or missing are left out. */
+  /**
+   * Asks each peer, and calls back with the answers by node. Those that are refused or missing are left out.
+   * `silent` has the nodes whose link closed, or whose answer did not come in time.
+   */
   #askAll(
     to: readonly Peer[],
     question: Parameters<CopiesParts['peers']['ask']>[1],
-    done: (answers: Map<string, Answer>) => void,
+    done: (answers: Map<string, Answer>, silent: readonly string[]) => void,
   ): void {
     const answers = new Map<string, Answer>();
+    const silent: string[] = [];
     let left = to.length;
-    if (left === 0) return done(answers);
+    if (left === 0) return done(answers, silent);
     for (const peer of to)
       this.#parts.peers.ask(peer, question, (answer) => {
-        if (answer?.isAccepted === true) answers.set(peer.node, answer);
-        if (--left === 0) done(answers);
+        if (answer === null) silent.push(peer.node);
+        else if (answer.isAccepted) answers.set(peer.node, answer);
+        if (--left === 0) done(answers, silent);
       });
   }
 
   // ---------------------------------------------------------------- enabling
 
-  /** Every member must agree, so that two members cannot both write the first holder lists. */
+  /**
+   * Every member must agree, so that two members cannot both write the first holder lists. A refusal has
+   * `facts.isUnanswered` if no member has objected. The caller may then repeat the call at once.
+   */
   enable(copies: CopyCount, done: Done): void {
     const { context, owners, peers } = this.#parts;
     if (owners.copies !== null) return this.#confirm(copies, done);
     const others = owners.members.filter((node) => node !== context.node);
     const missing = others.filter((node) => peers.to(node) === undefined);
-    if (missing.length > 0)
-      return done(refused('Every member must be connected and run a version that supports spaces.', { missing }));
+    if (missing.length > 0) return done(unanswered(missing));
     if (!this.#promise(context.node)) return done(refused(BUSY));
     this.#askAll(
       others.flatMap((node) => peers.to(node) ?? []),
       { type: 'propose' },
-      (answers) => {
+      (answers, silent) => {
         if (owners.copies !== null) return this.#confirm(copies, done);
         if (answers.size < others.length) {
           this.#promised = null;
+          if (answers.size + silent.length === others.length) return done(unanswered(silent));
           return done(refused(BUSY, { missing: others.filter((node) => !answers.has(node)) }));
         }
         // A member that knew only of itself and this one would declare itself a holder of every slot.
@@ -232,10 +240,16 @@ export class Operations {
   }
 }
 
-const BUSY = 'Another member is enabling them, or did not answer. Retry in half a minute.';
+const BUSY = 'Another member is enabling them. Retry in half a minute.';
 
 const refused = (reason: string, facts: Record<string, unknown> = {}): HearsayError =>
   new HearsayError('SpacesRefused', `Cannot enable spaces. ${reason}`, facts);
+
+const unanswered = (missing: readonly string[]): HearsayError =>
+  refused('Every member must be connected, and some did not answer in time. Start or remove them, and retry.', {
+    missing,
+    isUnanswered: true,
+  });
 
 const byKey = (a: string, b: string): number => (keyOfName(a) < keyOfName(b) ? -1 : 1);
 

@@ -40,6 +40,9 @@ import type { ReauthorizeOptions } from './rights/authorize.ts';
 import { SpaceRights } from './rights/space-rights.ts';
 import { RunningSpaces, SLOW_TIMEOUT_MS } from './running-spaces.ts';
 
+/** The pause before `enable` asks the members again. */
+const ENABLE_RETRY_MS = 100;
+
 export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   readonly running: RunningSpaces;
   readonly rights: SpaceRights;
@@ -74,17 +77,38 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
       const text = 'Cannot enable spaces. This node has not reached its cluster yet. Check status().peers.';
       throw new HearsayError('SpacesRefused', text);
     }
-    const isMet = (): boolean =>
-      this.copies !== null || this.#others().every((node) => this.running.lanes.reachOf(node) !== 'absent');
-    await this.running.until(isMet, { timeoutMs: Math.min(leftMs(), QUORUM_TIMEOUT_MS), signal });
+    await this.#othersMet({ timeoutMs: leftMs(), signal });
     const wasOn = this.copies !== null;
     if (!wasOn) this.#node.checkRoom();
     if (!this.#node.subject().identity.isKnown) this.#node.change((replica, at) => replica.admin.register(at));
     const driver = await this.running.start();
     this.running.membersChanged();
-    await this.running.ask<void>(driver, (machine, at, done) => machine.enable(copies, at, done), signal);
+    for (;;) {
+      try {
+        await this.running.ask<void>(driver, (machine, at, done) => machine.enable(copies, at, done), signal);
+        break;
+      } catch (error) {
+        // A busy member answers late, and two members that have dialled each other close one of their links.
+        if ((error as HearsayError).facts?.['isUnanswered'] !== true || leftMs() <= 0) throw error;
+      }
+      await this.running.until(() => this.copies !== null, { timeoutMs: Math.min(leftMs(), ENABLE_RETRY_MS), signal });
+      await this.#othersMet({ timeoutMs: leftMs(), signal });
+    }
     // The slots are empty, so they reach their owners quickly. Until then quorums would count fewer holders.
     if (!wasOn) await this.running.until(() => this.#isSettled(), { timeoutMs: leftMs(), signal });
+  }
+
+  /** Waits until all members are connected, or the time is up. Throws `SpacesRefused` if one cannot have spaces. */
+  async #othersMet(wait: SpacesWait): Promise<void> {
+    const othersThatAre = (...reaches: string[]): string[] =>
+      this.copies === null ? this.#others().filter((node) => reaches.includes(this.running.lanes.reachOf(node))) : [];
+    const unable = (): string[] => othersThatAre('unsupported', 'stopped');
+    await this.running.until(() => unable().length > 0 || othersThatAre('absent').length === 0, wait);
+    const missing = unable();
+    if (missing.length === 0) return;
+    const text =
+      'Cannot enable spaces. Some members run an older release, or have failed to start spaces. Upgrade or restart them.';
+    throw new HearsayError('SpacesRefused', text, { missing });
   }
 
   async setCopies(copies: CopyCount, options: SpacesWait = {}): Promise<void> {

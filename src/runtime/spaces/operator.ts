@@ -34,7 +34,8 @@ export interface SpacesOperator {
   /** How many members hold each space, or null while spaces are not enabled. */
   readonly copies: CopyCount | null;
   /**
-   * Enables spaces, once per cluster. `copies` defaults to `all`. Every member must be connected.
+   * Enables spaces, once per cluster. `copies` defaults to `all`. Every member must answer, and the call waits for a
+   * slow or absent one up to `timeoutMs`, by default 30 s.
    * Repeating the call with the same `copies` does nothing, also after `setCopies`. Throws `SpacesRefused`.
    */
   enable(options?: SpacesWait & { readonly copies?: CopyCount | undefined }): Promise<void>;
