@@ -11,7 +11,7 @@ import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
 import { bytesText, exactCountText } from '../formats/format.ts';
 import { note, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
-import { notReplaced, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
+import { keepEarlier, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
 import { hasKeys, noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
 
 export interface BackupOptions extends NodeOptions {
@@ -37,8 +37,8 @@ export async function backup(
   await noteLeafSpaces(source, options);
   const isEmpty = await warnOfEmptySpace(source, options);
   const isGuarded = !allowEmpty && file !== '-' && (await sizeOf(target)) > 0;
-  if (isGuarded && isEmpty) await checkSameSpace(target, options.space);
-  if (isGuarded && !options.space && !(await hasData(source.client))) await checkSameNode(target, source.client);
+  if (isGuarded && isEmpty) await keepOtherSpace(target, options.space);
+  if (isGuarded && !options.space && !(await hasData(source.client))) await keepOtherNode(target, source.client);
   if (!cluster && !options.space && !json) await reportMissingSlots(source.client);
   const chunks = await source.data.backup({ ...body, cluster });
   let bytes = 0;
@@ -66,9 +66,9 @@ export async function backup(
 }
 
 /** An earlier backup of this space proves that its name is not mistyped. */
-async function checkSameSpace(target: string, space: string | undefined): Promise<void> {
+async function keepOtherSpace(target: string, space: string | undefined): Promise<void> {
   const earlier = await backupInfo(target).catch(() => undefined);
-  if (earlier?.spaces?.name !== space) throw notReplaced(target, 'There is nothing to back up');
+  if (earlier?.spaces?.name !== space) await keepEarlier(target, 'There is nothing to back up');
 }
 
 /** Whether the node has a key, or is a member that knows a named space. True in doubt, as when a record is corrupt. */
@@ -82,10 +82,10 @@ async function hasData(client: Client): Promise<boolean> {
 }
 
 /** An earlier backup of this node proves that it is neither the wrong node, nor one that has lost its directory. */
-async function checkSameNode(target: string, client: Client): Promise<void> {
+async function keepOtherNode(target: string, client: Client): Promise<void> {
   const earlier = await backupInfo(target).catch(() => undefined);
   if (earlier?.of.node === (await client.status()).node && earlier.spaces?.name === undefined) return;
-  throw notReplaced(target, 'The node has no keys', 'Check --url or --dir.');
+  await keepEarlier(target, 'The node has no keys', 'Check --url or --dir.');
 }
 
 async function reportMissingSlots(client: Client): Promise<void> {

@@ -108,9 +108,8 @@ export async function undelete(prefix: string, flags: UndeleteOptions): Promise<
   if (doubt !== undefined) note(doubt.join(' '));
   // Nobody reads the plan then, and a total that was entered again would count twice.
   if (yes && !dryRun && !addAmounts && !addCounters && plan.summed.count > 0)
-    throw usageFailure(
-      `The old amounts would be added to new ones in ${counted(plan.summed.count, 'key')}. Nothing was changed.`,
-      'Pass --add-counters, and then subtract any total that you have entered again.',
+    note(
+      `The old amounts are added to new ones in ${counted(plan.summed.count, 'key')}. Subtract any total that you have entered again. --add-counters omits this warning.`,
     );
   let result = plan;
   if (!dryRun && plan.backup !== null) {

@@ -15,7 +15,7 @@ import { asciiJson } from '../output/controls.ts';
 import { usageFailure } from '../output/failure.ts';
 import { listOf, quoted } from '../import/table.ts';
 import { isTerminal, note, printJson } from '../output/output.ts';
-import { notReplaced, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
+import { keepEarlier, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
 import { isRecoded } from '../system/platform.ts';
 import { Progress } from '../output/progress.ts';
 import { sourceOf } from '../access/source.ts';
@@ -44,7 +44,7 @@ export async function exportCollection(name: string, prefix: string, options: Ex
     await replaceFile(target, async (part) => {
       await pipeline(text, createWriteStream(part));
       if (frame.counts.end === 0 && !allowEmpty && (await sizeOf(target)) > (await sizeOf(part)))
-        throw notReplaced(target, `The app shows no rows of ${quoted(name)}`);
+        await keepEarlier(target, `The app shows no rows of ${quoted(name)}`);
     });
   report(frame);
   const { end: rows, orphans, hidden, trashed, invalid } = frame.counts;

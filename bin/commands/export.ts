@@ -12,7 +12,7 @@ import { count, quoted } from '../import/table.ts';
 import { isTerminal, note, printJson } from '../output/output.ts';
 import { isRecoded } from '../system/platform.ts';
 import { Progress } from '../output/progress.ts';
-import { notReplaced, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
+import { keepEarlier, replaceFile, sizeOf, targetOf } from '../output/output-file.ts';
 import { noteLeafSpaces, sourceOf, type NodeOptions, warnOfEmptySpace } from '../access/source.ts';
 import { counted } from '../formats/spaces-text.ts';
 import { textLines } from '../input/text.ts';
@@ -62,7 +62,7 @@ export async function exportValues(
   else
     await replaceFile(target, async (part) => {
       await pipeline(seen, createWriteStream(part));
-      if (lines === 1 && !allowEmpty) await checkNothingLost(target, prefix, endOf(tail));
+      if (lines === 1 && !allowEmpty) await keepIfFilled(target, prefix);
     });
   progress.end();
   const end = endOf(tail);
@@ -108,7 +108,7 @@ async function exportCsv(
   progress.end();
   const { text, rowCount } = sheet.finish();
   const end = endOf(`${last}\n`);
-  if (target !== undefined && itemCount === 0 && !allowEmpty) await checkNothingLost(target, prefix, end);
+  if (target !== undefined && itemCount === 0 && !allowEmpty) await keepIfFilled(target, prefix);
   if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
   else await replaceFile(target, (part) => writeFile(part, text));
   if (sheet.leftOutCount > 0)
@@ -129,13 +129,11 @@ async function exportCsv(
 const isEmptyExport = (text: string): boolean =>
   /^\{"export".*\n\{"end".*\n$/.test(text) || text === `\ufeff${csvLine([KEY_HEADER])}`;
 
-/** For an export without items. Throws unless the file is absent, or has no items either. */
-async function checkNothingLost(target: string, prefix: string, end: EndLine): Promise<void> {
+/** For an export without items. Keeps a copy of the file, unless it is absent or has no items either. */
+async function keepIfFilled(target: string, prefix: string): Promise<void> {
   const bytes = await sizeOf(target);
   if (bytes === 0 || (bytes < LAST_LINE_CHARS && isEmptyExport(await readFile(target, 'utf8')))) return;
-  reportMissing(end);
-  warnOfWildcards(prefix, 'hearsay export');
-  throw notReplaced(target, prefix === '' ? 'There is nothing to export' : `No key starts with ${quoted(prefix)}`);
+  await keepEarlier(target, prefix === '' ? 'There is nothing to export' : `No key starts with ${quoted(prefix)}`);
 }
 
 function noteNoKeys(prefix: string): void {

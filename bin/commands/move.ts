@@ -30,10 +30,14 @@ export async function move(options: MoveOptions): Promise<void> {
   const settings = { prefix, to, keepsPrefix: keepPrefix, prefer, addsCounters: addCounters, timeoutMs: timeout };
   const attempt = (stopsAtRules: true | undefined): Promise<MoveResult> =>
     client.spaces.move({ ...settings, stopsAtRules, onProgress: ({ moved }) => progress.show(moved) });
+  // The first attempt only finds out whether to warn. It is refused before anything moves.
   const result = await attempt(skipRules ? undefined : true)
     .catch((error: unknown) => {
-      if (!failureOf(error).message.includes("unknown field 'stopsAtRules'")) throw error;
-      note('The member is of an earlier release. If it has write rules, they do not judge the moved records.');
+      const { code, message } = failureOf(error);
+      if (code === 'WriteRefused') note(RULES_WARNING);
+      else if (message.includes("unknown field 'stopsAtRules'"))
+        note('The member is of an earlier release. If it has write rules, they do not judge the moved records.');
+      else throw error;
       return attempt(undefined);
     })
     .catch((error: unknown) => Promise.reject(withHint(error)));
@@ -43,15 +47,14 @@ export async function move(options: MoveOptions): Promise<void> {
   await report(result, options);
 }
 
+const RULES_WARNING =
+  'The members have write rules, which do not judge the moved records. Check the data in the space. --skip-rules omits this warning.';
+
 /** The errors after which the same command may succeed. */
 const PASSING = ['QuorumNotReached', 'OutcomeUnknown', 'SpaceUnavailable', 'Overloaded', 'Closing', 'Unreachable'];
 
 function withHint(error: unknown): unknown {
   const { code, message, exitCode } = failureOf(error);
-  if (code === 'WriteRefused') {
-    const hint = 'Check that the data under the prefix may be in the space. Then add --skip-rules.';
-    return new Failure(exitCode, code, message, { hint, cause: error });
-  }
   if (!PASSING.includes(code)) return error;
   const hint =
     'Nothing is lost. Run the command again when the members are up (see: hearsay status). Counters and stocks need all holders of the space.';

@@ -52,7 +52,7 @@ nothing and gives the reason in notRepaired. In that case, run "hearsay diff
   withSpace(readOnlyCommand(program, 'backup', "Write a snapshot of the node's data to a file."))
     .argument('<file>', 'the file to write; - is standard output')
     .option('--since <file>', 'write only the changes since this backup')
-    .option('--allow-empty', 'replace the file even if the node or space has no keys')
+    .option('--allow-empty', 'keep no copy of the earlier file if the node or space has no keys')
     .addOption(
       new Option('--cluster', "include all spaces of the cluster, not only this node's").conflicts(['since', 'dir']),
     )
@@ -97,7 +97,7 @@ standard output.`,
     .addOption(atOption('use'))
     .option('--parts', 'also bring back fields, elements, items and reset counts of keys that exist')
     .option('--add-amounts', 'add the old amount to a stock that was created again')
-    .option('--add-counters', 'let --yes add the old amount to a counter that has begun again')
+    .option('--add-counters', 'do not warn when --yes adds the old amount to a counter that has begun again')
     .option('--dry-run', 'only show what would be done')
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText(
@@ -153,7 +153,7 @@ See docs/lan/BACKUP.md.`,
       ]),
     )
     .addOption(atOption())
-    .option('--allow-empty', 'replace the --out file even if there is nothing to export')
+    .option('--allow-empty', 'keep no copy of the earlier --out file if there is nothing to export')
     .option('--no-files', 'leave out the contents of files')
     .addHelpText(
       'after',
@@ -209,7 +209,7 @@ records, except counters.`,
     .option('--stocktake', 'also set the stocks that exist to the amounts in the file')
     .option('--allow-shortfall', 'let the stocks in the file accept sales that have already happened')
     .option('--without-quorum', 'create and recount stocks although too few members are connected')
-    .option('--restart-stocks', 'create deleted stocks again although devices have shares of them')
+    .option('--restart-stocks', 'do not warn when a deleted stock is created again while devices have shares of it')
     .option('--counter <column>', 'load this column as counters; repeatable', collect)
     .option('--ignore <column>', 'collection: leave out this column; repeatable', collect)
     .addOption(

@@ -1,8 +1,9 @@
 /** Writes a command's output file, so that a failure never leaves a partial file in place of an older one. */
-import { open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { constants, copyFile, open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { EXIT, Failure } from './failure.ts';
+import { note } from './output.ts';
 import { syncDirectory } from '../system/sync-directory.ts';
 
 /** Writes a file under a temporary name, and renames it once it is complete and synced to disk. */
@@ -54,11 +55,15 @@ export async function targetOf(file: string, toPrint: string): Promise<string> {
 /** Returns 0 if there is no such file. */
 export const sizeOf = async (file: string): Promise<number> => (await stat(file).catch(() => null))?.size ?? 0;
 
-/** For an empty result, which more often comes from a mistyped name than from deleted data. */
-export const notReplaced = (file: string, reason: string, advice = 'Check for a mistyped name.'): Failure =>
-  new Failure(EXIT.failed, 'OutputFailed', `${reason}, so ${file} was not replaced.`, {
-    hint: `${advice} To replace the file anyway, add --allow-empty.`,
-  });
+/**
+ * Keeps a copy of a file that an empty result is about to replace, and warns. Such a result may be right, but more often
+ * comes from a mistyped name than from deleted data.
+ */
+export async function keepEarlier(file: string, reason: string, advice = 'Check for a mistyped name.'): Promise<void> {
+  const kept = `${file}.before-empty`;
+  await replaceFile(kept, (part) => copyFile(file, part, constants.COPYFILE_FICLONE));
+  note(`${reason}, so the earlier ${file} is kept as ${kept}.`, `${advice} --allow-empty keeps no such copy.`);
+}
 
 function systemFailure(file: string, error: unknown): unknown {
   const { syscall, message } = error as NodeJS.ErrnoException;

@@ -94,8 +94,8 @@ export type ErrorCode =
   | 'ShareTooSmall'
   /**
    * The stock has enough, but the replicas that hold it did not answer. Nothing was taken. `facts.holders` has their ids.
-   * With `facts.isDeleted`, an import would [restart a deleted stock](docs/lan/STOCK.md#deleting) of which devices have shares.
-   * Remedy: Retry when they are back, or reclaim the share of a replica that is lost. For an import, pass `restartsStocks`.
+   * With `facts.isDeleted`, an import with `restartsStocks: false` would [restart a deleted stock](docs/lan/STOCK.md#deleting) of which devices have shares.
+   * Remedy: Retry when they are back, or reclaim the share of a replica that is lost.
    */
   | 'ShareUnreachable'
   /** The time to live (TTL) is invalid. Remedy: Pass a positive number of milliseconds. */
@@ -282,8 +282,8 @@ export type ErrorCode =
    */
   | 'MirrorRefused'
   /**
-   * A table or column is not the mirror's own, the schema mirrors another feed or cluster, the database is not
-   * UTF-8, or options that match nothing would empty the tables.
+   * A table or column is not the mirror's own, the schema mirrors another feed or cluster, or the database is not
+   * UTF-8.
    * Remedy: Rename it, use another schema, or correct the options.
    */
   | 'MirrorConflict'

@@ -60,6 +60,7 @@ export const noCounts = (): ImportCounts => ({ created: 0, updated: 0, unchanged
 
 export interface ImportAnswer extends ImportCounts {
   readonly lastPosition?: string | undefined;
+  readonly restartedStocks?: number;
   /** Only in a dry run. */
   readonly columns?: readonly FileColumn[];
   readonly reports?: readonly RowReport[];

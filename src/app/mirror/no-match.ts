@@ -1,27 +1,27 @@
 /**
- * Refuses to finish a copy whose options look mistyped. `--spaces 't:*'` is a valid prefix that no space has, and the
- * end of the copy would delete the rows of all spaces. `--collection task` would likewise empty the table `tasks`.
+ * Warns of a copy whose options look mistyped. `--spaces 't:*'` is a valid prefix that no space has, and the
+ * end of the copy deletes the rows of all spaces. `--collection task` likewise empties the table `tasks`.
+ * The options may be right, and a restart with other ones copies the rows again, so the mirror goes on.
  *
  * Both need two things: an option that matches nothing, and rows that the options no longer cover. So a first copy may
  * be empty, and so may a copy after the data was deleted.
  */
 import type { Mirrored } from './collections.ts';
 import type { Database } from './database.ts';
-import { conflict } from './errors.ts';
 import { qualified } from './names.ts';
 import type { Settings } from './options.ts';
 import { type Plan, spaceCell } from './plan.ts';
 
-const ADVICE = 'If that is intended, add --allow-empty (allowEmpty).';
+const ADVICE = 'If that is intended, --allow-empty (allowEmpty) omits this warning.';
 
-/** Call it after the plan's writes and before its sweeps. Throws `MirrorConflict`. */
-export async function checkMatches(
+/** Call it after the plan's writes and before its sweeps. Returns the warning, if there is one. */
+export async function noMatchWarning(
   database: Database,
   { schema, scope, allowEmpty }: Settings,
   collections: readonly Mirrored[],
   plan: Plan,
-): Promise<void> {
-  if (plan.sweepAll === null || allowEmpty) return;
+): Promise<string | undefined> {
+  if (plan.sweepAll === null || allowEmpty) return undefined;
   const hasRows = async (tables: readonly string[], condition = 'true', values: unknown[] = []): Promise<boolean> => {
     for (const table of tables) {
       const rows = await database.query(`SELECT 1 FROM ${qualified(schema, table)} WHERE ${condition} LIMIT 1`, values);
@@ -33,14 +33,11 @@ export async function checkMatches(
   const all = Array.from(plan.work.keys(), ({ name }) => name);
   const hasMatch = await hasRows(all, "space <> '' AND starts_with(space, $1)", [spaceCell(scope.spaces ?? '')]);
   if (!hasMatch && (await hasRows(all, scope.defaultSpace ? "space <> ''" : 'true')))
-    throw conflict(
-      `No space with data starts with ${JSON.stringify(scope.spaces)}, so the mirror would only delete rows. Check --spaces, which takes a prefix without wildcards. ${ADVICE}`,
-    );
+    return `No space with data starts with ${JSON.stringify(scope.spaces)}, so the mirror only deletes rows. Check --spaces, which takes a prefix without wildcards. ${ADVICE}`;
 
-  if (!(await hasRows(plan.retired))) return;
+  if (!(await hasRows(plan.retired))) return undefined;
   for (const { hasSchema, table, definition } of collections)
     if (!hasSchema && !(await hasRows([table])))
-      throw conflict(
-        `The collection ${JSON.stringify(definition.name)} has no rows, and the mirror would empty ${plan.retired.join(', ')}. Check --collection. ${ADVICE}`,
-      );
+      return `The collection ${JSON.stringify(definition.name)} has no rows, and the mirror empties ${plan.retired.join(', ')}. Check --collection. ${ADVICE}`;
+  return undefined;
 }

@@ -3,6 +3,7 @@
  * refuses a row, the transaction runs again, carefully (row-writer.ts). Calls run one after another.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
+import type { Logger } from '../../runtime/node/logger.ts';
 import { type Catalog, isUnchanged, readCatalog, type Table, writeLabels } from './catalog.ts';
 import type { Mirrored } from './collections.ts';
 import { Collisions } from './collisions.ts';
@@ -10,7 +11,7 @@ import type { Database } from './database.ts';
 import { rowFaultOf } from './errors.ts';
 import { type Locks, withLocks } from './locks.ts';
 import { GENERATION, PROBLEMS, qualified, STATE } from './names.ts';
-import { checkMatches } from './no-match.ts';
+import { noMatchWarning } from './no-match.ts';
 import type { Settings } from './options.ts';
 import { Orphans } from './orphans.ts';
 import type { Plan, Problem } from './plan.ts';
@@ -36,6 +37,7 @@ export class Writer {
   readonly #rows: RowWriter;
   readonly #orphans: Orphans;
   readonly #collisions: Collisions;
+  readonly #log: Logger;
   #known: Known;
   /** Of the last plan that was written. */
   #last: Pick<Plan, 'position' | 'progress'> | undefined;
@@ -46,8 +48,10 @@ export class Writer {
     settings: Settings,
     collections: readonly Mirrored[],
     signature: string,
+    log: Logger,
     known: Known,
   ) {
+    this.#log = log;
     this.#database = database;
     this.#settings = settings;
     this.#collections = collections;
@@ -67,7 +71,7 @@ export class Writer {
           return this.#commit(plan, true, mustUnpark);
         });
       } catch (error) {
-        // The feed has started over with the mistyped prefix. It would refuse the stored position once that is corrected.
+        // The feed has started over with the new options. It would refuse the stored position once they are reverted.
         if (hasCode(error, ['MirrorConflict']))
           await forgetPosition(this.#database, this.#settings, this.#known.revision);
         throw error;
@@ -141,7 +145,8 @@ export class Writer {
       const recorded: Problem[] = [];
       for await (const writes of this.#orphans.writesOf(plan))
         recorded.push(...(await this.#rows.write(writes, isCareful, isCareful || this.#collisions.mayHaveRows)));
-      await checkMatches(this.#database, this.#settings, this.#collections, plan);
+      const warning = await noMatchWarning(this.#database, this.#settings, this.#collections, plan);
+      if (warning !== undefined) this.#log.warn({}, warning);
       await this.#rows.sweep(plan);
       const hasParked = recorded.some(({ parked }) => parked !== undefined);
       if (isCareful || hasParked) this.#collisions.expectRows();

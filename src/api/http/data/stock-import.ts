@@ -39,11 +39,16 @@ export const STOCK_IMPORT_BODY = {
   'restartsStocks?': {
     ...BOOLEAN,
     description:
-      'Create a deleted stock again although a device has a share of it. By default, that fails with `ShareUnreachable`.',
+      'Whether to create a deleted stock again although a device has a share of it. `restartedStocks` counts those. With `false`, that fails with `ShareUnreachable`. Default: true.',
   },
 };
 
-export const STOCK_IMPORT_ANSWER = { 'skippedStocks?': COUNT, 'loosenedStocks?': COUNT, 'recountedStocks?': COUNT };
+export const STOCK_IMPORT_ANSWER = {
+  'skippedStocks?': COUNT,
+  'loosenedStocks?': COUNT,
+  'recountedStocks?': COUNT,
+  'restartedStocks?': COUNT,
+};
 
 const mapOf = ({ key, fields = [] }: ExportedItem): Path => typed(prefixOf(key, fields), 'map');
 
@@ -69,7 +74,7 @@ export async function importingStocks(
   const work = async (): Promise<object> => {
     const host = batchingHostOf(store);
     const skipped = new Set(newStocks === 'skip' ? absent() : []);
-    refuseRestarts(call, host, stocks);
+    const restarts = checkRestarts(call, host, stocks);
     const isStrict = (stock: StockHandle<unknown>): boolean => stock.exists && !stock.allowsShortfall;
     const loosening = body['allowsShortfall'] === true ? stocks : [];
     const loosenedStocks = loosening.filter((item) => isStrict(new StockHandle(host, mapOf(item)))).length;
@@ -80,6 +85,7 @@ export async function importingStocks(
     const skippedStocks = newStocks === 'skip' && isStocktake === true ? stocks.length : skipped.size;
     const result = {
       ...written,
+      ...restarts,
       ...(skippedStocks > 0 && { skippedStocks }),
       ...(loosenedStocks > 0 && { loosenedStocks }),
     };
@@ -98,9 +104,14 @@ export async function importingStocks(
   return result;
 }
 
-/** Throws `ShareUnreachable` if the request would restart a deleted stock of which a device has a share, and may not. */
-export function refuseRestarts({ context, body }: Call, host: Host<unknown>, items: readonly ExportedItem[]): void {
-  if (body['newStocks'] === 'skip' || body['restartsStocks'] === true) return;
+/** Counts the deleted stocks of which a device has a share. Throws `ShareUnreachable` if they may not be restarted. */
+export function checkRestarts(
+  { context, body }: Call,
+  host: Host<unknown>,
+  items: readonly ExportedItem[],
+): { readonly restartedStocks?: number } {
+  if (body['newStocks'] === 'skip') return {};
+  let restartedStocks = 0;
   let replicas: ReadonlySet<string> | undefined;
   const isDevice = (holder: string): boolean => {
     if (replicas === undefined) {
@@ -112,9 +123,12 @@ export function refuseRestarts({ context, body }: Call, host: Host<unknown>, ite
   for (const item of items) {
     const holders = new Ledger(host, mapOf(item)).formerHolders.filter(isDevice);
     if (holders.length === 0) continue;
+    restartedStocks++;
+    if (body['restartsStocks'] !== false) continue;
     const text = `The stock in ${JSON.stringify(item.key)} was deleted while devices had shares of it. What they sell offline would not lower the imported amount. Let them sync and correct the amount, then allow the import to restart the stock.`;
     throw new HearsayError('ShareUnreachable', text, { key: item.key, holders, isDeleted: true });
   }
+  return restartedStocks > 0 ? { restartedStocks } : {};
 }
 
 async function allowShortfalls(host: BatchingHost, items: readonly ExportedItem[]): Promise<void> {

@@ -240,8 +240,8 @@ function judgedCollection(
 }
 
 /**
- * `!changed.includes('/bdy')` is always true, and would let everybody edit the body. Types cannot catch that, so the call
- * throws, which refuses the write and logs the reason. Plain `rowRules` allow undeclared keys, so any name may be right there.
+ * `!changed.includes('/bdy')` is always true, and would let everybody edit the body. Types cannot catch that, so the first
+ * such call logs a warning. Plain `rowRules` allow undeclared keys, so any name may be right there.
  *
  * `documents` are those of the whole schema, because collections with different documents may share one rule.
  */
@@ -252,9 +252,10 @@ function withCheckedNames(
 ): RowRules<Fields> {
   const { update } = rules;
   if (typeof update !== 'function') return rules;
+  let hasWarned = false;
   function includes(this: Changed<Fields>, name: string, start?: number): boolean {
     const isChanged = Array.prototype.includes.call(this, name, start);
-    if (!isChanged) checkDocumentName(definition, name, documents);
+    if (!isChanged) hasWarned ||= warnOfDocumentName(definition, name, documents);
     return isChanged;
   }
   return {
@@ -264,14 +265,15 @@ function withCheckedNames(
   };
 }
 
-/** A longer name may be that of a file, or of a row of another collection under this row. */
-function checkDocumentName({ name, files }: Definition, changed: string, documents: readonly string[]): void {
+/** A longer name may be that of a file, or of a row of another collection under this row. Returns whether it has warned. */
+function warnOfDocumentName({ name, files }: Definition, changed: string, documents: readonly string[]): boolean {
   const [, document] = /^\/([^/]+)$/.exec(changed) ?? [];
-  if (document === undefined || documents.includes(document)) return;
+  if (document === undefined || documents.includes(document)) return false;
   const advice = files.includes(document)
     ? `For its files, look for names that start with '${changed}/'.`
     : 'Correct the name, or add it to the option documents.';
-  throw invalidOption(`A rule asks whether '${changed}' has changed, but ${name} has no such document. ${advice}`);
+  console.warn(`hearsay: a rule asks whether '${changed}' has changed, but ${name} has no such document. ${advice}`);
+  return true;
 }
 
 function checkFlags(owner: string, flags: Readonly<Record<string, unknown>>): void {

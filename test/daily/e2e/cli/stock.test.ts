@@ -222,7 +222,7 @@ test('the commands record a sale that has happened, and name a shortfall', async
   expect((await hearsay('status')).out).toContain('1 stock has a shortfall');
 });
 
-test('an import does not start a deleted stock again while a device has a share, unless it is told to', async () => {
+test('an import warns when it starts a deleted stock again while a device has a share', async () => {
   const validate = schemaRule(defineCollection('products', { left: stock() }));
   const store = await openMember({ validate });
   const device = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
@@ -241,24 +241,35 @@ test('an import does not start a deleted stock again while a device has a share,
     'import rows.csv --collection products',
     'import rows.csv --prefix products/ --key id --stock left --stocktake',
   ];
-  const refused = await hearsay(...imports);
-  expect(refused.err.match(/add --restart-stocks/g)?.length, refused.err).toBe(3);
-  expect([refused.code, [...store.keys()]]).toEqual([1, []]);
+  const deletes = ['del pot', 'del products/a'];
+  const warned = await hearsay(...imports.slice(0, 2), 'del products/a', imports[2]!);
+  expect(warned.err.match(/creates a deleted stock again/g)?.length, warned.err).toBe(3);
+  expect([warned.code, store.stock('pot').get()], warned.err).toEqual([0, 5]);
 
-  const allowed = await hearsay(...imports.slice(0, 2).map((line) => `${line} --restart-stocks`));
-  expect([allowed.code, store.stock('pot').get()], allowed.err).toEqual([0, 5]);
-  // Only the member has a share of the new stocks, but the device still has its shares of the first ones.
-  const refusedAgain = await hearsay('del pot', 'del products/a', ...imports);
-  expect(refusedAgain.err.match(/add --restart-stocks/g)?.length, refusedAgain.err).toBe(3);
+  const quiet = await hearsay(...deletes, ...imports.map((line) => `${line} --restart-stocks`), ...deletes);
+  expect([quiet.code, quiet.err.includes('deleted stock')], quiet.err).toEqual([0, false]);
+
+  // Only the member had a share of the new stocks, but the device still has its shares of the first ones.
+  const post = (more: object) =>
+    fetch(`http://127.0.0.1:${store.port}/v1/import`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ items: [{ key: 'pot', type: 'stock', value: 5 }], ...more }),
+    }).then((response) => response.json());
+  expect(JSON.stringify(await post({ restartsStocks: false }))).toContain('ShareUnreachable');
+  expect([...store.keys()]).toEqual([]);
+  expect(await post({})).toMatchObject({ restartedStocks: 1 });
+  await hearsay('del pot');
 
   await device.stock('pot').release();
   await device.map('products/a').field('left').stock().release();
   await device.synced();
   const again = await hearsay(...imports);
   expect([again.code, [...store.keys()]], again.err).toEqual([0, ['pot', 'products/a']]);
+  expect(again.err).not.toContain('deleted stock');
 });
 
-test('import --collection refuses a deleted stock with a device share before the first write', async () => {
+test('import --collection warns of a deleted stock with a device share, also in a dry run', async () => {
   const store = await openMember({ validate: schemaRule(defineCollection('products', { left: stock() })) });
   const device = await openStore({ storage: 'memory', role: 'leaf', join: [String(store.address)] });
   const hearsay = commandOn(store);
@@ -269,10 +280,9 @@ test('import --collection refuses a deleted stock with a device share before the
   // The file takes several requests.
   const file = `id,left\n${Array.from({ length: 500 }, (_, at) => `r${at},\n`).join('')}green,30\n`;
   const load = (flags: string) => hearsay(`import - --format csv --collection products${flags}`, file);
-  for (const flags of [' --dry-run', ''])
-    expect(await load(flags)).toMatchObject({ code: 1, err: expect.stringMatching(/green.*add --restart-stocks/s) });
-  expect((await load(' --dry-run --restart-stocks')).err).toContain('501 new');
+  const warned = { code: 0, err: expect.stringMatching(/creates a deleted stock again.*501 new/s) };
+  expect(await load(' --dry-run')).toMatchObject(warned);
   expect([...store.keys()]).toEqual([]);
-  expect((await load(' --restart-stocks')).err).toContain('501 new');
+  expect(await load('')).toMatchObject(warned);
   expect(leftOn(store, 'green')).toBe(30);
 });

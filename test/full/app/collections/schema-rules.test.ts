@@ -1,5 +1,5 @@
 /** `defineRules` on a running member, and the refused work of a schema on its leaves. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
 import { z } from 'zod';
 import { Client } from '../../../../src/api/client/index.ts';
@@ -262,14 +262,14 @@ test("a schema's prefixes are rights, and it describes what they withhold", asyn
   ]);
 });
 
-test('a rule that asks about an undeclared document refuses the write', async () => {
+test('a rule that asks about an undeclared document decides as written, and is warned of once', async () => {
+  using warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
   let name = '';
   const { member } = await setUp(rulesWith({ tasks: { update: ({ changed }) => !changed.includes(name) } }));
   const rows = collection(clientOf(member), tasks);
-  const allowed: string[] = [];
-  for (name of ['/body', '/bdy', '/files', '/files/a.png', '/', 'title'])
-    if ((await answerTo(rows.update('a', { title: name }))) === 'ok') allowed.push(name);
-  expect(allowed).toEqual(['/body', '/files/a.png', '/']);
+  for (name of ['/body', '/files/a.png', '/', '/bdy', '/bdy'])
+    expect(await answerTo(rows.update('a', { title: `${name}${warn.mock.calls.length}` }))).toBe('ok');
+  expect(warn.mock.calls).toEqual([[expect.stringMatching(/'\/bdy'.*no such document/)]]);
 });
 
 test('collections may share a rule about a document that only one of them has', async () => {

@@ -29,19 +29,19 @@ describe.skipIf(!hasPostgres)('with Postgres', () => {
   }
 
   test.each([{ spaces: 't:*' }, { spaces: 'x', defaultSpace: true }, { collections: ['task'] }])(
-    '%j deletes no rows, unless that is allowed',
+    '%j is warned of, and the corrected options bring the rows back',
     async (typo) => {
       const { copy, rowCount, tasksIn } = await setUp();
       await copy();
-      // A service manager starts it again.
-      for (const once of [true, false])
-        await expect(copy({ ...typo, once })).rejects.toMatchObject({ code: 'MirrorConflict' });
-      expect(await rowCount()).toBe(2);
+      const warnings: string[] = [];
+      const logger = { ...QUIET, warn: (_: object, text: string) => void warnings.push(text) };
+      await copy({ ...typo, logger });
+      expect([await rowCount(), warnings]).toEqual([0, [expect.stringContaining('--allow-empty')]]);
       await tasksIn('t:3').insert({});
       await copy();
       expect(await rowCount()).toBe(3);
-      await copy({ ...typo, allowEmpty: true });
-      expect(await rowCount()).toBe(0);
+      await copy({ ...typo, allowEmpty: true, logger });
+      expect([await rowCount(), warnings.length]).toEqual([0, 1]);
     },
   );
 

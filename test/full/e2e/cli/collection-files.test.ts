@@ -179,7 +179,7 @@ test('a pushed schema serves a named space, and the commands say what only the c
   expect(jobs.get('2')).toBeUndefined();
   const args = ['export', '--collection', 'jobs', '--out', join(temporaryDir(), 'jobs.csv')];
   expect(JSON.parse((await hearsay([...args, '--space', 'team', '--json'])).out)).toMatchObject({ rows: 3 });
-  expect((await hearsay(args)).err).toContain('was not replaced');
+  expect((await hearsay(args)).err).toContain('is kept as');
 });
 
 test('commands name an invalid stored value, a field that the schema lacks, and a stored name', async () => {

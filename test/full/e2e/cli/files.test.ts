@@ -89,22 +89,31 @@ test('spaces move names what stays, and says what happens to later writes', asyn
   expect([[...store.keys()], space.register('a').get(), space.register('b').get()]).toEqual([[], 1, 2]);
 });
 
-test('spaces move stops at write rules if it has records to move, unless it may skip them', async () => {
+test('spaces move warns that write rules do not judge its records, and stops only on request', async () => {
   const stores = await openCluster(2, { copies: 1, validate: () => false });
   const [store] = holdersOf(stores, 't').others as [Store];
   const line = 'spaces move --prefix t/ --to t';
   const hearsay = (...lines: string[]) =>
     run(['shell', '--keep-going', '--url', String(store.address)], { input: lines.join('\n') });
   await store.with({ w: 'all' }).register('t/a').set(1);
-  const refused = await hearsay(line);
-  expect([refused.code, [...store.keys()]]).toEqual([1, ['t/a']]);
-  expect(refused.err).toMatch(/write rules.*--skip-rules/s);
-  const allowed = await hearsay(`${line} --skip-rules`, line);
-  expect([allowed.code, allowed.out]).toEqual([0, expect.stringMatching(/Moved 1 record.*Nothing was moved/s)]);
+  const { spaces } = new Client(String(store.address));
+  const stopped = spaces.move({ prefix: 't/', to: 't', stopsAtRules: true });
+  await expect(stopped).rejects.toMatchObject({ code: 'WriteRefused' });
+  const warned = await hearsay(line);
+  expect([warned.code, warned.out, warned.err]).toEqual([
+    0,
+    expect.stringContaining('Moved 1 record'),
+    expect.stringContaining('have write rules'),
+  ]);
+
+  await store.with({ w: 'all' }).register('t/c').set(1);
+  const quiet = await hearsay(`${line} --skip-rules`, line);
+  expect([quiet.code, quiet.out]).toEqual([0, expect.stringMatching(/Moved 1 record.*Nothing was moved/s)]);
+  expect(quiet.err).not.toContain('have write rules');
 
   // A program needs no option.
   await store.with({ w: 'all' }).register('t/b').set(1);
-  expect(await new Client(String(store.address)).spaces.move({ prefix: 't/', to: 't' })).toMatchObject({ moved: 1 });
+  expect(await spaces.move({ prefix: 't/', to: 't' })).toMatchObject({ moved: 1 });
 });
 
 test('spaces move works on a member that cannot stop at write rules, and says so', async () => {

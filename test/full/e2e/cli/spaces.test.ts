@@ -142,37 +142,40 @@ test('a backup of the cluster is restored in parts', async () => {
   expect((await run(['restore', 'one', '--dir', 'r'], { cwd })).out).toContain('restored the backup as new node');
 });
 
-test('a mistyped space or prefix replaces no file, unless that is allowed', async () => {
+test('an empty result keeps a copy of the file that it replaces, unless that is waived', async () => {
   const cwd = temporaryDir();
   const [store] = (await openCluster(1, { copies: 1 })) as [Store];
   const commands = (more: string) =>
     ['export --out j', 'export --format csv --out c', 'backup b'].map((each) => `${each} ${more}`);
-  const contents = () => ['j', 'c', 'b'].map((name) => readFileSync(join(cwd, name), 'latin1'));
+  const contents = (end = '') => ['j', 'c', 'b'].map((name) => readFileSync(join(cwd, name + end), 'latin1'));
   await script(store, ['set k 1 --space a', ...commands('--space a')], cwd);
   const before = contents();
-  const refused = await script(store, [...commands('--space typo'), 'export typo/ --space a --out j'], cwd);
-  expect([refused.code, refused.err.match(/was not replaced/g)?.length]).toEqual([1, 4]);
-  expect(contents()).toEqual(before);
-  // The second round needs no flag, because the files have nothing to lose.
-  const allowed = await script(store, [...commands('--space new --allow-empty'), ...commands('--space new')], cwd);
-  expect(allowed.code, allowed.err).toBe(0);
+  // The second round keeps no copy, because the files have nothing to lose.
+  const typo = [...commands('--space typo'), ...commands('--space typo'), 'export typo/ --space a --out j'];
+  const warned = await script(store, typo, cwd);
+  expect([warned.code, warned.err.match(/is kept as/g)?.length], warned.err).toEqual([0, 3]);
   expect(contents().filter((text) => before.includes(text))).toEqual([]);
+  expect(contents('.before-empty')).toEqual(before);
+  const waived = await script(store, [...commands('--space a'), ...commands('--space new --allow-empty')], cwd);
+  expect([waived.code, waived.err.includes('is kept as')], waived.err).toEqual([0, false]);
 });
 
-test("the backup of an empty node replaces no other node's, unless that is allowed", async () => {
+test("the backup of an empty node keeps a copy of another node's, unless that is waived", async () => {
   const cwd = temporaryDir();
   const [[spaced], [emptySpaced]] = (await Promise.all([openCluster(1), openCluster(1)])) as [[Store], [Store]];
   const empty = await openMember();
-  await script(spaced, ['set k 1 --space a', 'backup b'], cwd);
-  const before = readFileSync(join(cwd, 'b'), 'latin1');
-  const lines = ['backup b', 'backup b --cluster', `backup b --url ${urlOf(empty)}`];
-  const refused = await script(emptySpaced, lines, cwd);
-  expect([refused.code, refused.err.match(/was not replaced/g)?.length], refused.err).toEqual([1, 3]);
-  expect(readFileSync(join(cwd, 'b'), 'latin1')).toBe(before);
-  // No flag is needed for a new file, for the node's own backup, or if the node has data in a space.
-  const more = ['backup new', 'backup b --allow-empty', 'backup b', `backup b --url ${urlOf(spaced)}`];
-  const allowed = await script(empty, more, cwd);
-  expect(allowed.code, allowed.err).toBe(0);
+  await script(spaced, ['set k 1 --space a'], cwd);
+  for (const line of ['backup b', 'backup b --cluster', `backup b --url ${urlOf(empty)}`]) {
+    await script(spaced, ['backup b'], cwd);
+    const before = readFileSync(join(cwd, 'b'), 'latin1');
+    const warned = await script(emptySpaced, [line, line], cwd);
+    expect([warned.code, warned.err.match(/is kept as/g)?.length], warned.err).toEqual([0, 1]);
+    expect(readFileSync(join(cwd, 'b.before-empty'), 'latin1')).toBe(before);
+  }
+  // No copy is kept of a new file, of the node's own backup, or if the node has data in a space.
+  const more = ['backup new', 'backup b', `backup b --url ${urlOf(spaced)}`, 'backup b --allow-empty'];
+  const quiet = await script(empty, more, cwd);
+  expect([quiet.code, quiet.err.includes('is kept as')], quiet.err).toEqual([0, false]);
 });
 
 test('moves are grouped by member, and each problem names its members', () => {

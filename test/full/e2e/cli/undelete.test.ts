@@ -63,12 +63,11 @@ test('an operator reads the past and undoes a delete', { timeout: 120_000 }, asy
   await take();
   for (const key of ['r/a', 'r/b']) await again.counter(key).reset();
   for (const key of ['r/a', 'r/b']) await again.counter(key).add(5);
-  expect(await hearsay('undelete', 'r/', '--yes')).toMatchObject({
-    code: 2,
-    err: expect.stringContaining('--add-counters'),
-  });
   await again.counter('r/a').reset();
-  await hearsay('undelete', 'r/', '--yes', '--add-counters');
+  expect(await hearsay('undelete', 'r/', '--yes')).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('Subtract any total'),
+  });
   expect([await again.counter('r/a').get(), await again.counter('r/b').get()]).toEqual([5, 10]);
   expect((await hearsay('status')).out).toMatch(/backups +the last good one is .* old; \d kept/);
   expect((await hearsay('doctor')).out).toMatch(/backups .*the last good one is/);

@@ -21,7 +21,7 @@ import { checkKey } from '../../server/callers.ts';
 import { catalogOf } from '../catalog.ts';
 import { signatureOf } from '../row-lookups.ts';
 import { prepareUniques, RowRelations } from '../row-relations.ts';
-import { importingStocks, recountedKeys, refuseRestarts } from '../stock-import.ts';
+import { importingStocks, recountedKeys, checkRestarts } from '../stock-import.ts';
 import { batchingHostOf } from '../store-host.ts';
 import { allColumns, collectionNamed } from './columns.ts';
 import { type EmptyCells, type GivenRow, RowPlan } from './row-plan.ts';
@@ -157,7 +157,7 @@ async function checkRows(request: Request): Promise<ImportAnswer> {
   const host = batchingHostOf(call.store);
   await prepareUniques(host, collection);
   const plans = plansOf(request);
-  refuseRestarts(call, host, [...stocksIn(request).keys()]);
+  const restarts = checkRestarts(call, host, [...stocksIn(request).keys()]);
   const reports = plans
     .map((plan, at) => ({
       id: plan.id,
@@ -166,7 +166,7 @@ async function checkRows(request: Request): Promise<ImportAnswer> {
       claims: claimsOf(plan),
     }))
     .filter(({ issues, unshown, claims }) => issues.length + unshown.length + claims.length > 0);
-  return { ...countsOf(request, plans), columns: allColumns(collection), reports };
+  return { ...countsOf(request, plans), ...restarts, columns: allColumns(collection), reports };
 }
 
 function claimsOf(plan: RowPlan): RowReport['claims'] {
