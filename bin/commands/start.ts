@@ -10,6 +10,7 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { type Backend, open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
 import { PORT_DEFAULT } from '../input/arguments.ts';
 import { parseNodeUrl } from '../access/client.ts';
@@ -85,6 +86,8 @@ type Settings = StartOptions & { readonly host: string };
 
 /** The time limit for a graceful stop. Supervisors kill the process soon after. */
 const STOP_MS = 9_000;
+/** The same with `--backups`, whose last backup may take 8 s. The files in ops/ allow 20 s. */
+const STOP_WITH_BACKUP_MS = 17_000;
 
 /** How long to wait before warning that no member has responded. */
 const NO_PEERS_WARNING_MS = 5_000;
@@ -94,6 +97,9 @@ const PROGRESS_MS = 2_000;
 
 /** The maximum number of other clusters to warn about. */
 const OTHER_CLUSTERS_MAX = 16;
+
+const KEY_NOTE =
+  'The cluster key is in no backup. Keep a copy off this machine, and again after a rotation: "hearsay invite" prints it.';
 
 export async function start(flags: StartOptions, version: string): Promise<void> {
   const options = settingsOf(flags);
@@ -124,7 +130,7 @@ export async function start(flags: StartOptions, version: string): Promise<void>
       throw error;
     },
   );
-  stopOnSignal(store, logger);
+  stopOnSignal(store, logger, options.backups !== undefined);
   store.on('error', (error) => {
     process.stderr.write(`${paint('error:', 'red', process.stderr)} ${harmless(error.message)} [${error.code}]\n`);
     note('Until it is restarted, this node serves reads but rejects writes and does not sync.');
@@ -137,6 +143,7 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   await store.flush();
   endFounding(options.dir, credentials);
   recordStart(store, options, credentials, logger);
+  if (options.json && options.backups !== undefined && credentials.key !== undefined) logger.info({}, KEY_NOTE);
   await (options.json
     ? printJson(introduction(store, options, credentials, version))
     : introduce(store, options, credentials, version));
@@ -274,32 +281,34 @@ const peerUrl = (text: string): string => (/^[a-z]+:\/\//i.test(text) ? text : p
 
 // ---------------------------------------------------------------- shutdown
 
-function stopOnSignal(store: Store, logger: Logger): void {
+function stopOnSignal(store: Store, logger: Logger, hasBackups: boolean): void {
   let isStopping = false;
   for (const signal of stopSignals()) {
     process.on(signal, () => {
       if (isStopping) process.exit(EXIT.failed);
       isStopping = true;
       logger.info({ signal }, 'stopping gracefully; signal again to exit immediately');
-      stop(store, logger);
+      stop(store, logger, hasBackups);
     });
   }
   store.on('left', () => {
     isStopping = true;
     logger.info({}, 'left the cluster');
-    stop(store, logger);
+    stop(store, logger, hasBackups);
   });
 }
 
-function stop(store: Store, logger: Logger): void {
+function stop(store: Store, logger: Logger, hasBackups: boolean): void {
+  const limitMs = hasBackups ? STOP_WITH_BACKUP_MS : STOP_MS;
   setTimeout(() => {
-    logger.error({}, `still not stopped after ${STOP_MS / 1_000} s; exiting now, acknowledged writes are on disk`);
+    logger.error({}, `still not stopped after ${limitMs / 1_000} s; exiting now, acknowledged writes are on disk`);
     process.exit(EXIT.failed);
-  }, STOP_MS).unref();
+  }, limitMs).unref();
   const closed = store.drain().then(() => store.close());
   closed.then(
-    () => {
+    async () => {
       logger.info({}, 'stopped');
+      if (hasBackups && store.backups.status().failure?.code === 'Timeout') await endIfDiskHangs();
       process.exit(EXIT.ok);
     },
     (error: unknown) => {
@@ -307,6 +316,16 @@ function stop(store: Store, logger: Logger): void {
       process.exit(EXIT.failed);
     },
   );
+}
+
+/** `process.exit` waits for file operations, which a hung disk never ends. systemd counts SIGTERM as a clean exit. */
+async function endIfDiskHangs(): Promise<void> {
+  const isHung = (): boolean => process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
+  // A disk that is only slow ends the aborted backup soon.
+  for (let turn = 0; turn < 10 && isHung(); turn++) await pause(100);
+  if (!isHung()) return;
+  process.removeAllListeners('SIGTERM');
+  process.kill(process.pid, 'SIGTERM');
 }
 
 // ---------------------------------------------------------------- output
@@ -403,6 +422,8 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
     ['node', `${oneLine(name)} (${node})${role === 'leaf' ? ', a leaf' : ''}`],
     ['data', options.dir],
     ...(key === undefined ? [] : [['key', `${keyFileOf(options.dir)}${isNewKey ? ' (new; keep it secret)' : ''}`]]),
+    ...(options.backups === undefined ? [] : [['backups', oneLine(options.backups)]]),
+    ...(options.backups === undefined || key === undefined ? [] : [['', KEY_NOTE]]),
     [
       'cluster',
       cluster ?? (credentials.isFounding ? 'new' : 'none yet: it joins the cluster of the first node it connects to'),

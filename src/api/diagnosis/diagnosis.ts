@@ -62,7 +62,11 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     members: status === null ? [] : checkMemberVersions(status),
     agreement: linked === null ? [] : checkAgreement(linked, quote),
     spaces: linked === null ? [] : checkSpaces(linked, quote),
-    backups: status?.backups && isFine('backups') ? [good(`Backups: ${backupsText(status.backups)}.`)] : [],
+    backups: [
+      ...(status?.backups && isFine('backups') ? [good(`Backups: ${backupsText(status.backups)}.`)] : []),
+      // Only a node with a key counts refused proofs.
+      ...(status?.backups && status.peers.refusedProofs !== null ? [KEY_COPY] : []),
+    ],
     stock: status === null ? [] : stockProblemsOf(status, quote),
     'sign-in': providersOf(status).flatMap((each) => checkProvider(each, quote)),
     // The bad findings are among the warnings. With a certificate that ends, the pages outlive nothing.
@@ -110,6 +114,11 @@ const ROTATION = {
     'See "hearsay key status". When the devices have connected, end it with "hearsay key retire".',
   ),
 };
+
+/** No check can tell whether a copy exists. */
+const KEY_COPY = skipped(
+  'The cluster key is in no backup. Keep a copy off this machine, and again after a rotation: "hearsay invite" prints it.',
+);
 
 /** Returns nothing for a provider that has a warning. */
 function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Status['oidc']>, quote: Quote): Found[] {

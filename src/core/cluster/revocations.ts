@@ -7,9 +7,10 @@
  * A user token (version 2) lives for a limited time, so a revocation that concerns only such tokens expires after the
  * last of them. The records therefore number at most one per user and one per token revoked in the last 31 days.
  */
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
-import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { ofKind } from '../../../crdts/records/record.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 
@@ -31,6 +32,17 @@ export interface Revocable {
 export function isRevoked(engine: Engine, { id, user, issuedMs = 0 }: Revocable): boolean {
   if (ofKind(engine.read(REVOKED + id).entries, 'live').length > 0) return true;
   return user !== undefined && issuedMs <= cutoffOf(engine, user);
+}
+
+/** Whether the path is that of a token's or a user's revocation. Other records share the prefix. */
+export const isRevocationPath = (path: Path): boolean =>
+  path.startsWith(REVOKED) && /^(user:|[0-9a-f]+$)/.test(path.slice(REVOKED.length));
+
+/** Whether a revocation is stored whose event is not in `clock`. It reads all revocations. */
+export function hasRevocationBeyond(engine: Engine, clock: Clock): boolean {
+  for (const [path, { entries }] of engine.records(REVOKED, endOfPrefix(REVOKED)))
+    if (isRevocationPath(path) && ofKind(entries, 'live').some(({ actor, n }) => !clock.has(actor, n))) return true;
+  return false;
 }
 
 /** Returns the user's cutoff, or -1 if there is none. Ignores values of other types, which a peer can send. */

@@ -677,10 +677,10 @@ export class Node extends ReplicaView {
 
   /**
    * Commits pending writes, says goodbye to peers and closes the storage. Rejects if the last commit fails, but still
-   * releases everything. Idempotent.
+   * releases everything. Idempotent. `readLast` runs just before the storage closes, and must not reject.
    */
-  close(): Promise<void> {
-    this.#closing ??= this.#close().catch((error: unknown) => {
+  close(readLast?: () => Promise<unknown>): Promise<void> {
+    this.#closing ??= this.#close(readLast).catch((error: unknown) => {
       // The next start makes up for the node's own records and for the last checkpoint.
       const isHarmless = hasCode(error, ['StorageFull']) && this.ownRoom?.hasLostWrites === false;
       if (!isHarmless) throw error;
@@ -688,7 +688,7 @@ export class Node extends ReplicaView {
     return this.#closing;
   }
 
-  async #close(): Promise<void> {
+  async #close(readLast: (() => Promise<unknown>) | undefined): Promise<void> {
     try {
       this.stopWriting();
       this.#storage.stall?.giveUp();
@@ -716,6 +716,7 @@ export class Node extends ReplicaView {
       this.#timer.stop();
       await this.#links.shutDown();
       this.#lastStatus = this.#replica.status(now());
+      if (readLast !== undefined) await readLast();
       await this.#storage.close();
       this.#state = 'closed';
     }

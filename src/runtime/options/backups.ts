@@ -25,6 +25,8 @@ export interface BackupsConfig {
 
 /** Each backup is a file, and the directory is listed for every backup. */
 export const BACKUPS_MAX = 5_000;
+/** A stop waits this long for its backup. `docker stop` allows 10 s by default, and the files in ops/ allow 20 s. */
+export const LAST_BACKUP_MS = 8_000;
 /** With one full backup left of each old chain, this many intervals fit `BACKUPS_MAX`. */
 const INTERVALS_MAX = 100_000;
 const HOUR_MS = 3_600_000;

@@ -1,6 +1,7 @@
 /** The backups that a member takes by itself, and what is read from them. It is loaded only with the option `backups`. */
 import { resolve } from 'node:path';
 import { keysPrefix } from '../../../../crdts/encoding/path.ts';
+import { hasRevocationBeyond, isRevocationPath } from '../../../core/cluster/revocations.ts';
 import { changesBetween } from '../../../runtime/backup/history/changes.ts';
 import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
 import { scanForExpired } from '../../../runtime/backup/history/deletes.ts';
@@ -27,6 +28,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
     node: () => local.node.id,
     logger: local.config.logger,
     backup: (each) => local.backup(each),
+    hasRevocationBeyond: (clock) => hasRevocationBeyond(local.replica.engine, clock),
     isReady: () => local.isReady,
     tidy: () => copies.drop(),
   });
@@ -81,11 +83,20 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
 
   return {
     start: () => schedule.start(),
-    close: () =>
-      schedule
-        .close()
-        .then(() => copies.drop(true))
-        .catch((error: unknown) => local.config.logger.warn({ error }, 'cannot remove the copy of a backup')),
+    pathsChanged: (paths) => {
+      if (paths === null || paths.some(isRevocationPath)) schedule.revoked(paths !== null);
+    },
+    close: () => void schedule.stop(),
+    closed: () => {
+      const { identity } = local.replica;
+      // A member that has left has handed its spaces over. Its newest backup must stay one that has them.
+      const isWanted = identity.isKnown && !(identity.hasSpaces && identity.self.status === 'left');
+      return schedule.close(isWanted ? (each) => local.finalBackup(each) : null, () =>
+        copies
+          .drop(true)
+          .catch((error: unknown) => local.config.logger.warn({ error }, 'cannot remove the copy of a backup')),
+      );
+    },
     operator: {
       status: () => schedule.status(),
       list: () => schedule.list(),

@@ -49,6 +49,8 @@ export interface Feature {
    * and only to report lost writes. The store's `close` then rejects, after it has released everything.
    */
   close?(): Promise<void> | undefined;
+  /** Called after the node's last commit, while its storage can still be read. Must not reject. */
+  closed?(): Promise<void>;
 }
 
 /** Sends a request to one member. `bytes` is the hash list for `begin`, and the chunk for `write`. */

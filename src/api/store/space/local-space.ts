@@ -278,9 +278,18 @@ export class LocalSpace implements SpaceBackend {
 
   // ---------------------------------------------------------------- snapshots
 
-  async *backup(options: BackupOptions): AsyncGenerator<Uint8Array, void> {
+  backup(options: BackupOptions): AsyncGenerator<Uint8Array, void> {
+    return this.#backup(options, () => this.#snapshot());
+  }
+
+  /** Like `backup`, for the hook `closed`. */
+  finalBackup(options: BackupOptions): AsyncGenerator<Uint8Array, void> {
+    return this.#backup(options, () => this.storage.snapshot());
+  }
+
+  async *#backup(options: BackupOptions, take: () => Snapshot | Promise<Snapshot>): AsyncGenerator<Uint8Array, void> {
     const backupOf = this.#platform.backup(options);
-    const snapshot = await this.#snapshot();
+    const snapshot = await take();
     try {
       yield* backupOf(snapshot);
     } finally {
@@ -429,7 +438,10 @@ export class LocalSpace implements SpaceBackend {
     const closeSpace = async (): Promise<void> => {
       // The storage is released even if a feature fails to close.
       const results = await Promise.allSettled(this.#features.map(async (feature) => feature.close?.()));
-      await this.node.close();
+      const readers = this.#features.filter((feature) => feature.closed !== undefined);
+      await this.node.close(
+        readers.length === 0 ? undefined : () => Promise.all(readers.map(async (each) => each.closed?.())),
+      );
       for (const result of results) if (result.status === 'rejected') throw result.reason;
     };
     await (this.#owner.close?.(closeSpace) ?? closeSpace());

@@ -29,6 +29,21 @@ const reachMsOf = (retention: Retention): number =>
 export const chainFilesMaxOf = (retention: Retention): number =>
   Math.min(CHAIN_FILES_MAX, Math.ceil(reachMsOf(retention) / retention.everyMs / 2));
 
+/** Revocations and stops add files to a chain, up to this many times its usual length. */
+export const EXTRA_FACTOR = 6;
+
+/**
+ * Whether the next scheduled backup should start a new chain. A chain must also span its usual time, because more full
+ * backups would make the size limit delete the oldest ones early.
+ */
+export function isComplete(chain: readonly Numbered[], retention: Retention): boolean {
+  const filesMax = chainFilesMaxOf(retention);
+  if (chain.length >= EXTRA_FACTOR * filesMax) return true;
+  const spanMs = chain.slice(1).reduce((sum, file, at) => sum + gapMs(chain[at] as Numbered, file, retention), 0);
+  // Half an interval allows for backups that are a little early by the wall clock.
+  return chain.length >= filesMax && spanMs >= (filesMax - 1.5) * retention.everyMs;
+}
+
 /** Returns the files to keep, oldest first, like `chains`. They include the whole newest chain. */
 export function retained<File extends Numbered>(chains: readonly (readonly File[])[], retention: Retention): File[] {
   const unexpired = chains.slice(expiredCount(chains, retention));
