@@ -86,7 +86,7 @@ export function memberBackups(local: LocalSpace, options: BackupsConfig): Member
     pathsChanged: (paths) => {
       if (paths === null || paths.some(isRevocationPath)) schedule.revoked(paths !== null);
     },
-    close: () => void schedule.stop(),
+    close: async () => schedule.stop(),
     closed: () => {
       const { identity } = local.replica;
       // A member that has left has handed its spaces over. Its newest backup must stay one that has them.

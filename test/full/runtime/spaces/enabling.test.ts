@@ -19,6 +19,7 @@ async function threeMembers(): Promise<[Store, Store, Store]> {
 
 /** Calls `instead` in place of sending the first proposal. Returns whether that has happened. */
 function onFirstProposal(instead: (lanes: Lanes, link: Parameters<Lanes['send']>[0]) => void): () => boolean {
+  // oxlint-disable-next-line typescript/unbound-method -- it is called with `call`
   const { send } = Lanes.prototype;
   let hasHappened = false;
   vi.spyOn(Lanes.prototype, 'send').mockImplementation(function (this: Lanes, link, bytes) {
@@ -53,6 +54,7 @@ test('enable names a member that is still down at its timeout, and changes nothi
 });
 
 test('enable does not wait for a member that cannot have spaces', async () => {
+  // oxlint-disable-next-line typescript/unbound-method -- it is called with `call`
   const { identified } = Lanes.prototype;
   vi.spyOn(Lanes.prototype, 'identified').mockImplementation(function (this: Lanes, link, greeting) {
     identified.call(this, link, { ...greeting, readsSpaces: false });
