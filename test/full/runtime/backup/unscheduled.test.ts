@@ -10,11 +10,11 @@ import { silent } from '../../../../src/runtime/node/logger.ts';
 import { holdersOf, openCluster, openMember } from '../../../support/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../../../support/stores.ts';
 
-const disk = vi.hoisted(() => ({ state: 'good' as 'good' | 'full' | 'hung', hungCount: 0 }));
+const disk = vi.hoisted(() => ({ state: 'good' as 'good' | 'full' | 'hung', hung: [] as (() => void)[] }));
 vi.mock('node:fs/promises', async (original) => {
   const real = await original<typeof Files>();
   const statfs = async (path: string): Promise<object> => {
-    if (disk.state === 'hung') return new Promise(() => disk.hungCount++);
+    if (disk.state === 'hung') await new Promise<void>((resolve) => disk.hung.push(resolve));
     return disk.state === 'full' ? { bsize: 1, blocks: 1e9, bavail: 0 } : real.statfs(path);
   };
   return { ...real, statfs };
@@ -23,7 +23,7 @@ vi.mock('node:fs/promises', async (original) => {
 afterEachTidy();
 afterEach(() => {
   vi.useRealTimers();
-  Object.assign(disk, { state: 'good', hungCount: 0 });
+  disk.state = 'good';
 });
 
 const HOUR_MS = 3_600_000;
@@ -113,10 +113,11 @@ test.each([
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'], shouldAdvanceTime: true });
   const closed = store.close();
   if (state === 'hung') {
-    await until(() => disk.hungCount > 0);
+    await until(() => disk.hung.length > 0);
     vi.advanceTimersByTime(8_000);
   }
   await closed;
+  for (const wake of disk.hung.splice(0)) wake();
   expect(warn).toHaveBeenCalledWith(
     expect.objectContaining({ code }),
     expect.stringContaining('without a last backup'),
