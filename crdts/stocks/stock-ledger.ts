@@ -465,6 +465,14 @@ export class Ledger {
     });
   }
 
+  /** Like `pay`, for a replaced member from which too much was reclaimed. It is a gift, so no overdraft stays on record. */
+  refund(writer: string, replaced: string): Edit[] {
+    return this.#open.flatMap((generation) => {
+      const line: Line = { generation: generation.number, writer, sign: '>', other: replaced };
+      return this.#transfer(line, least(balanceIn(generation, writer), debtIn(generation, replaced)));
+    });
+  }
+
   /** Raises a line between two holders, by at most a safe integer. There is no edit if nothing would move. */
   #transfer(line: Line, amount: bigint): Edit[] {
     if (amount <= 0n || line.writer === line.other) return [];

@@ -18,7 +18,7 @@ import type { Served, StoreServices } from './platform.ts';
 import type { SyncedOptions } from './space/calls.ts';
 import { LocalSpace, type SpaceOwner, type SpaceParts } from './space/local-space.ts';
 import { checkWait } from '../../platform/system/checks.ts';
-import { Store, type StoreBackend, type StoreFeatures, type TokenOptions } from './store.ts';
+import { type Removal, Store, type StoreBackend, type StoreFeatures, type TokenOptions } from './store.ts';
 import { AppUpdate } from '../../runtime/leaves/app-update.ts';
 import { updateReporter } from './update-event.ts';
 
@@ -234,12 +234,12 @@ class LocalStore implements StoreBackend {
     this.space.emitter.emitSafely('left');
   }
 
-  async remove(id: string, { isForced = false }: { readonly isForced?: boolean }): Promise<void> {
+  async remove(id: string, { isForced = false, isReplaced }: Removal): Promise<void> {
     const { features, node } = this.space;
     this.space.checkOpen();
     for (const feature of features) feature.checkRemoval?.(id);
     node.checkRoom();
-    node.change((replica, at) => replica.admin.remove(id, isForced, at));
+    node.change((replica, at) => replica.admin.remove(id, isForced, at, isReplaced));
     await node.limited(node.flush());
   }
 

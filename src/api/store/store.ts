@@ -53,6 +53,12 @@ export interface StoreFeatures extends SpaceFeatures {
   readonly spaces: SpacesFeature;
 }
 
+export interface Removal {
+  readonly isForced?: boolean;
+  /** Internal, for take-over.ts: this member takes the node's place. See `MemberEntry.replacedBy`. */
+  readonly isReplaced?: boolean;
+}
+
 /** The methods have the contracts of those of `Store`. */
 export interface StoreBackend {
   /** The default space. Closing it closes the store. */
@@ -64,7 +70,7 @@ export interface StoreBackend {
   join(url: string): void;
   renewToken(): Promise<void>;
   leave(options: SyncedOptions): Promise<void>;
-  remove(node: string, options: { readonly isForced?: boolean }): Promise<void>;
+  remove(node: string, options: Removal): Promise<void>;
   createToken(options: TokenOptions): Promise<string>;
   issueToken(options: IssueOptions): Promise<string>;
   revokeUser(user: string): Promise<void>;

@@ -456,9 +456,14 @@ export class Identity {
     write(setRegister(pathOfNode(this.#node), value, 0));
   }
 
-  /** Permanently removes a node, at an operator's request. */
-  remove(node: string, write: (edit: ReturnType<typeof setRegister>) => void, wallMs: number): void {
-    write(setRegister(REMOVALS + node, [Math.floor(wallMs), this.#node], 0));
+  /** Permanently removes a node, at an operator's request. With `isReplaced`, this member takes its place. */
+  remove(
+    node: string,
+    write: (edit: ReturnType<typeof setRegister>) => void,
+    wallMs: number,
+    isReplaced = false,
+  ): void {
+    write(setRegister(REMOVALS + node, [Math.floor(wallMs), this.#node, ...(isReplaced ? [true] : [])], 0));
   }
 
   #withoutTheForgotten(runs: readonly Run[]): Run[] {

@@ -40,6 +40,8 @@ export interface MemberEntry {
    * does not listen.
    */
   readonly addresses: readonly string[];
+  /** Set if the restore of a lost cluster has removed this member: the id of the member that took its place. */
+  readonly replacedBy?: string;
 }
 
 /** The maximum number of addresses per entry. Each is tried when the node is dialled. */

@@ -98,6 +98,24 @@ export function readRecord(node: string, body: Uint8Array): NodeRecord | null {
   }
 }
 
+/**
+ * Returns what a removal record changes in its node's entry, or undefined if the node is not removed. Its value is the time,
+ * the id of the member that wrote it, and `true` if that member replaces the node.
+ */
+export function removalOf(
+  row: StoredRecord | null | undefined,
+): Pick<MemberEntry, 'status' | 'replacedBy'> | undefined {
+  const removal = row?.entries.find(({ kind }) => kind === 'live');
+  if (removal === undefined) return undefined;
+  try {
+    const [, replacedBy, isReplaced] = decodeValue(removal.body) as unknown[];
+    if (isReplaced === true && typeof replacedBy === 'string') return { status: 'removed', replacedBy };
+  } catch {
+    // A malformed record still removes the node.
+  }
+  return { status: 'removed' };
+}
+
 /** Up to this many runs are searched, which saves a map for each of a member's leaves. */
 const SEARCHED_RUNS_MAX = 16;
 const RUNS = new WeakMap<NodeRecord, ReadonlyMap<Actor, Run>>();

@@ -20,7 +20,7 @@ import { NO_BYTES, type StoredRecord } from '../../../crdts/records/record.ts';
 import { SortedMap } from '../../../crdts/ordered/sorted-map.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
-import { type NodeRecord, NODES, pathOfNode, recordOf, REMOVALS, runOf } from './node-record.ts';
+import { type NodeRecord, NODES, pathOfNode, recordOf, removalOf, REMOVALS, runOf } from './node-record.ts';
 
 /** With more index entries than this, the index is stored. Reading that many records takes about 5 ms. */
 const UNSTORED_ENTRIES_MAX = 256;
@@ -113,9 +113,8 @@ export class NodeTable {
     if (record === undefined) return null;
     // A member that is missing from a corrupt index would not count for quorums.
     if (record.entry.role === 'member' && this.#index.get(this.#memberPrefix + node) === undefined) this.rebuild();
-    const removal = this.#engine.storedRecord(REMOVALS + node);
-    const isRemoved = removal?.entries.some(({ kind }) => kind === 'live') === true;
-    return isRemoved ? { ...record, entry: { ...record.entry, status: 'removed' } } : record;
+    const removal = removalOf(this.#engine.storedRecord(REMOVALS + node));
+    return removal ? { ...record, entry: { ...record.entry, ...removal } } : record;
   }
 
   /** All nodes that are or were members, in the order of their ids. */

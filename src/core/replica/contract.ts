@@ -400,7 +400,7 @@ export interface ReplicaAdmin {
   /** Cancels `leave`. */
   stay(now: Now): void;
   /** Removes a node from the cluster permanently. Throws `MemberUnknown`, `RemoveSelf` or `MemberAlive`. */
-  remove(node: string, isForced: boolean, now: Now): void;
+  remove(node: string, isForced: boolean, now: Now, isReplaced?: boolean): void;
   /** Takes a new id after this node was removed. Throws `NotRemoved`. */
   rejoin(now: Now): void;
   /** Whether a member is suspect or down, and so should be dialled even if a link exists. */

@@ -51,6 +51,7 @@ const MEMBER = object(
     incarnation: COUNT,
     status: oneOf('joining', 'up', 'leaving', 'left', 'removed'),
     addresses: list(TEXT),
+    'replacedBy?': { ...ID, description: 'The member that took its place in the restore of a lost cluster.' },
     isSelf: BOOLEAN,
     isCurrent: BOOLEAN,
     peer: orNull(PEER),

@@ -150,7 +150,7 @@ export class ClusterState {
    * Removes a node permanently, at an operator's request. Throws `MemberUnknown`, `NotReady`, `RemoveSelf`, or `MemberAlive`
    * if the node is connected and `isForced` is false.
    */
-  remove(node: string, isForced: boolean, now: Now): void {
+  remove(node: string, isForced: boolean, now: Now, isReplaced?: boolean): void {
     const identity = this.#identity;
     if (node === identity.node)
       throw new HearsayError(
@@ -174,7 +174,7 @@ export class ClusterState {
         { node, name: entry.name },
       );
     this.#parts.ensureActor();
-    identity.remove(node, this.#parts.apply, now.wallMs);
+    identity.remove(node, this.#parts.apply, now.wallMs, isReplaced);
     this.#core.log('warn', 'node removed from the cluster', { node, name: entry.name });
   }
 

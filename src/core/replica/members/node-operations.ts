@@ -42,8 +42,8 @@ export class NodeOperations implements ReplicaAdmin {
     this.#parts.enter(now).cluster.stay();
   }
 
-  remove(node: string, isForced: boolean, now: Now): void {
-    this.#parts.enter(now).cluster.remove(node, isForced, now);
+  remove(node: string, isForced: boolean, now: Now, isReplaced?: boolean): void {
+    this.#parts.enter(now).cluster.remove(node, isForced, now, isReplaced);
     this.#progress.advance(now);
   }
 

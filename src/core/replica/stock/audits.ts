@@ -1,12 +1,13 @@
 /**
  * A member *audits* a stock at each review (reviews.ts): it records the problems that `StockStatus` counts. The richest
  * member also pays each debt, so that the shares add up to the amount again. A debt is an overdraft, or comes from a take
- * that had already happened.
+ * that had already happened. Before that, the balances of replaced members are settled (succession.ts).
  */
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
 import { placeOfStock, stockPrefix } from '../../../../crdts/stocks/stock-path.ts';
 import { richestOf, type Shares } from './shares.ts';
+import { awaitsRefund, settleReplaced } from './succession.ts';
 
 /** Each count of `StockStatus` stops here. */
 const FOUND_MAX = 50_000;
@@ -52,8 +53,9 @@ export class StockAudits {
   /** Records the problems of the stock and pays its debts, or does neither if a debt may not be real. Call again then. */
   audit(map: Path): 'done' | 'postponed' {
     const shares = this.#shares;
+    settleReplaced(shares, map);
     const ledger = shares.ledgerOf(map);
-    const { holders } = ledger;
+    const holders = ledger.holders.filter((holder) => !awaitsRefund(shares, ledger, holder));
     const debtors = holders.filter((holder) => ledger.debtOf(holder) > 0n);
     // A take may have arrived before the gift that allowed it. The taker then seems to be in debt until the gift arrives.
     if (debtors.length > 0 && !this.#hasAllCauses(map)) return 'postponed';

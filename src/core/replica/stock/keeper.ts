@@ -280,6 +280,10 @@ export class ShareKeeper {
     const hasVanished = after.entries.length === 0 && before.entries.some(({ kind }) => kind === 'live');
     if (hasVanished) this.lost();
     this.#schedule(map);
+    // Until the review, this member may hold what a replaced one had sold or given away.
+    const isOfReplaced =
+      role === 'member' && line.writer !== this.holder && shares.successorOf(line.writer) !== undefined;
+    if (isOfReplaced) this.reviews.hurry(this.#parts.now().monoMs);
     // A leaving member waits only for reviews of all stocks, so a late gift must schedule one of those.
     const isLateGift = role === 'member' && space === undefined && line.other === this.holder && !shares.isResident;
     if (isLateGift) this.reviews.scheduleAll();

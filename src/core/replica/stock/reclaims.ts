@@ -11,6 +11,7 @@
  * from the ledger. It asks only those, and at its deadline goes on without the ones that are silent.
  *
  * Only an operator starts a claim, even on a member that has left. That member may return behind a partition, and sell its share.
+ * The members that a restore has replaced need no claim (succession.ts).
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Edit } from '../../../../crdts/engine/engine.ts';

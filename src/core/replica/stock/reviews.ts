@@ -90,6 +90,11 @@ export class Reviews {
     else this.scheduleAll();
   }
 
+  /** Makes the scheduled reviews due at once. */
+  hurry(nowMs: number): void {
+    this.#changedDueMs = nowMs;
+  }
+
   /** Begins a pass, which replaces the reviews of single stocks. A pass that is under way starts again. */
   scheduleAll(): void {
     if (!this.#shares.index.isUsed) return;

@@ -100,7 +100,7 @@ export class Shares {
     this.write(this.ledgerOf(map).give(this.holder, amount, receiver), 'given');
   }
 
-  write(edits: readonly Edit[], what: 'given' | 'paid'): void {
+  write(edits: readonly Edit[], what: 'given' | 'paid' | 'inherited'): void {
     if (edits.length === 0) return;
     this.#parts.write(edits);
     this.core.count(`stock: share ${what}`);
@@ -118,6 +118,11 @@ export class Shares {
   /** In a space, the entry of a member comes from the default space. */
   entryOf(node: string): MemberEntry | undefined {
     return this.core.space?.memberOf(node) ?? this.core.identity.nodes().get(node)?.entry;
+  }
+
+  /** Returns the member that a restore has put in this holder's place, if any. */
+  successorOf(holder: string): string | undefined {
+    return this.entryOf(holder)?.replacedBy;
   }
 
   /** Returns a working link on which the messages of stocks may be sent. */
