@@ -97,7 +97,18 @@ export type { SpaceReader } from './core/replica/rules/reader.ts';
 export type { AnyRule, BatchRule, ProposedWrite, ReadingRule, Rule } from './core/replica/rules/rule.ts';
 export type { AppClaims } from './core/cluster/grants.ts';
 export type { Receipt, ReplicatedOptions, Replication, Write } from './runtime/node/write.ts';
-export { backupInfo, backupSince, compact, openReadOnly, restore } from './api/store/maintenance.ts';
+export {
+  backupInfo,
+  backupSince,
+  compact,
+  openReadOnly,
+  planClusterRestore,
+  restore,
+  restoreCluster,
+} from './api/store/maintenance.ts';
+export type { ClusterRestoreOptions, ClusterRestoreProgress, RestoredCluster } from './api/store/restore-cluster.ts';
+export type { DamagedBackup } from './runtime/backup/catalog.ts';
+export type { ClusterRestorePlan, PlannedChain, PlannedSpaces } from './runtime/backup/cluster-plan.ts';
 export type { Compacted, CompactOptions } from './runtime/backup/compact.ts';
 export type { Lost } from './runtime/backup/salvage.ts';
 export type { ExportedItem } from './runtime/backup/export.ts';

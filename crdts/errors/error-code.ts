@@ -446,6 +446,11 @@ export type ErrorCode =
    * Remedy: Pass the full backup, then each incremental one in order.
    */
   | 'BackupOrder'
+  /**
+   * The restore of a lost cluster would lack data: a newer backup is damaged, or some spaces are in none of the backups.
+   * Remedy: Add the backups of the other members, or accept the loss with `--allow-incomplete`.
+   */
+  | 'BackupIncomplete'
   /** The node takes no backups by itself. Remedy: Start a member with `--backups`, or the option `backups`. */
   | 'BackupsOff'
   /** The directory of backups cannot be written or read. Remedy: Check the directory and its disk. */

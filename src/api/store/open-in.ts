@@ -196,7 +196,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       new Inspector({ ...host, repairSpaces: async (...values) => member?.spaces.operator.repair(...values) ?? null }),
     backup: ({ since, signal }) => {
       const earlier = since === undefined ? null : decodeSince(since);
-      return (snapshot) => backupOf(snapshot, earlier, signal);
+      return (snapshot) => backupOf(snapshot, earlier, signal, undefined, keyring?.ids ?? []);
     },
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
   };

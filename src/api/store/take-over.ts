@@ -7,23 +7,17 @@
  */
 import { isCurrent } from '../../core/cluster/membership.ts';
 import type { CopyCount } from '../../core/protocol/spaces.ts';
+import type { RecoveryOptions } from '../types/recovery.ts';
 import type { Removal, Store } from './store.ts';
 
 export interface TakeOver {
   /** The lost cluster's number of copies, if it had spaces. */
   readonly copies?: CopyCount | undefined;
   /** Opens the recovery window with these options. Default: no window. */
-  readonly recovery?: RecoveryChoice | undefined;
+  readonly recovery?: RecoveryOptions | undefined;
   /** The named spaces that may have stocks. Default: all. */
   readonly spacesWithStocks?: readonly string[] | undefined;
   readonly signal?: AbortSignal | undefined;
-}
-
-export interface RecoveryChoice {
-  /** How long the window stays open. Default: seven days. */
-  readonly durationMs?: number | undefined;
-  /** The users whose devices may return their data. Default: every device. */
-  readonly users?: readonly string[] | undefined;
 }
 
 const REPLACED: Removal = { isForced: true, isReplaced: true };
@@ -51,7 +45,7 @@ export async function takeOver(store: Store, options: TakeOver = {}): Promise<st
       }
     }
   }
-  if (recovery !== undefined) await openWindow(store, recovery);
+  if (recovery !== undefined) await store.recovery.open(recovery);
   await store.flush();
   return replaced;
 }
@@ -63,6 +57,3 @@ async function* namesOfSpaces(store: Store): AsyncGenerator<string> {
     after = next;
   }
 }
-
-const openWindow = (store: Store, choice: RecoveryChoice): Promise<void> =>
-  (store as Store & { recovery: { open(choice: RecoveryChoice): Promise<void> } }).recovery.open(choice);

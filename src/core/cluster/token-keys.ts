@@ -10,7 +10,7 @@
  * The records lie among those of the token list (tokens.ts), where earlier releases skip them as malformed.
  */
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
-import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
+import { endOfPrefix, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { decodeValue, setRegister } from '../../../crdts/types/register.ts';
 
 export const TOKEN_KEYS: Path = `${SYSTEM}Tk`;
@@ -26,6 +26,23 @@ export function keysOfToken(engine: Engine, id: string): { readonly keys: string
   return {
     keys: [...new Set(keys)].filter((key): key is string => typeof key === 'string' && /^[0-9a-f]{16}$/.test(key)),
     seen: notes.map(([, key]): unknown => key),
+  };
+}
+
+export const isKeyNote = (path: Path): boolean => path.startsWith(TOKEN_KEYS) || path.startsWith(ENDED_KEYS);
+
+/** The ids of the keys with which listed tokens were made, and of those that have ended. */
+export interface NotedKeys {
+  readonly used: readonly string[];
+  readonly ended: readonly string[];
+}
+
+export function notedKeys(engine: Engine): NotedKeys {
+  const namesUnder = (prefix: Path): string[] =>
+    Array.from(engine.records(prefix, endOfPrefix(prefix)), ([path]) => path.slice(prefix.length));
+  return {
+    used: [...new Set(namesUnder(TOKEN_KEYS).flatMap((id) => keysOfToken(engine, id).keys))],
+    ended: namesUnder(ENDED_KEYS).filter((key) => hasKeyEnded(engine, key)),
   };
 }
 

@@ -30,6 +30,7 @@ export interface BackupOptions {
 
 /**
  * Yields the bytes of a backup of `snapshot`, and leaves the snapshot open. With `space`, it covers only that space.
+ * `keys` goes into the header.
  * Throws `RecordDamaged` if a record is
  * unreadable or the records do not match the fingerprint, and `BackupAhead` if the store lacks events that the earlier
  * backup has. If the signal is aborted, throws its reason.
@@ -39,8 +40,9 @@ export async function* backupOf(
   since: BackupSince | null,
   signal: AbortSignal | undefined,
   space?: string,
+  keys?: readonly string[],
 ): AsyncGenerator<Uint8Array> {
-  const out = new Streaming(signal);
+  const out = new Streaming(signal, keys);
   const bound = snapshot.get(LEAF_SPACE_KEY);
   if (bound === undefined && space === undefined && !hasSpaces(snapshot))
     return yield* out.write(piecesOf(snapshot, since, sha256));
@@ -55,9 +57,11 @@ export async function* backupOf(
 export class Streaming {
   readonly #writer = new BackupWriter();
   readonly #signal: AbortSignal | undefined;
+  readonly #keys: readonly string[] | undefined;
 
-  constructor(signal: AbortSignal | undefined) {
+  constructor(signal: AbortSignal | undefined, keys?: readonly string[]) {
     this.#signal = signal;
+    this.#keys = keys;
   }
 
   async *write(pieces: Iterable<BackupPiece | null>): AsyncGenerator<Uint8Array, void> {
@@ -67,7 +71,9 @@ export class Streaming {
     for (const piece of pieces) {
       this.#signal?.throwIfAborted();
       if (piece !== null) {
-        const bytes = this.#writer.bytesOf(piece);
+        const bytes = this.#writer.bytesOf(
+          piece.type === 'header' ? { ...piece, header: { ...piece.header, keys: this.#keys } } : piece,
+        );
         chunk.push(bytes);
         byteCount += bytes.length;
       }

@@ -34,6 +34,10 @@ const BACKUP_VERSION = 2;
 const MAGIC = 'hearsay backup ';
 const END_MARK = 'end\n';
 
+/** The name of a scheduled backup (history/shelf.ts). The groups are the node, the sequence number and the backup's id. */
+export const SCHEDULED_NAME =
+  /^hearsay-([0-9a-f]{8})-(\d{6,15})-\d{8}T\d{6}Z-([0-9a-f]{8})\.(?:full|incremental)\.backup$/;
+
 /** What a key space stores besides its records. */
 export interface BackupClocks {
   readonly clock: Clock;
@@ -86,6 +90,8 @@ export interface BackupHeader extends BackupClocks {
   readonly agreement?: string | undefined;
   /** The number of named spaces of a leaf, which the backup does not contain. Absent if it has none. */
   readonly spacesLeftOut?: number | undefined;
+  /** The ids of the cluster keys that the node accepted, which are not secret. Absent if the writer did not know them. */
+  readonly keys?: readonly string[] | undefined;
 }
 
 export const HOLDING_KEYS: readonly Key[] = ['h\0\0', 'w\0\0', 'h\0\0E'];
@@ -305,6 +311,7 @@ const isHeader = ({
   agreement,
   spaces,
   spacesLeftOut = 0,
+  keys = [],
 }: BackupHeader): boolean =>
   [id, node].every(isId) &&
   [cluster, since].every((each) => each === null || isId(each)) &&
@@ -315,6 +322,7 @@ const isHeader = ({
   (agreement === undefined || typeof agreement === 'string') &&
   (spaces === undefined || isSpaces(spaces)) &&
   Number.isSafeInteger(spacesLeftOut) &&
+  isTexts(keys) &&
   Number.isFinite(createdMs);
 
 const isClocks = ({ bases, removals }: BackupClocks): boolean =>

@@ -23,10 +23,10 @@ export class Refill {
   readonly #sum: Fingerprint;
   #stocks: StockIndex | undefined;
 
-  /** `store` must be empty. */
+  /** `store` is empty, except in a merge. */
   constructor(store: OrderedStore, hash: (bytes: Uint8Array) => Uint8Array) {
     this.engine = new Engine(store);
-    this.#sum = new Fingerprint(hash);
+    this.#sum = new Fingerprint(hash, store.get('k\0\0'));
   }
 
   add(records: readonly SentRecord[]): void {
@@ -65,6 +65,11 @@ export class Refill {
     if (dots === this.dots && (!isFull || fingerprint === hex(this.#sum.bytes()))) return;
     const text = `The contents of ${file} do not match the store that was backed up. Make a new full backup and restore that.`;
     throw new HearsayError('BackupBroken', text, { file, dots, found: this.dots });
+  }
+
+  /** For a merge, which has no original: the fingerprint is the stored one with all changes since. */
+  keepSum(): void {
+    this.fingerprint = hex(this.#sum.bytes());
   }
 
   /** Writes the clocks and the fingerprint. */

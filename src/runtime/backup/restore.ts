@@ -1,9 +1,8 @@
 /**
  * Creates a new data directory from a full backup and the incremental backups that follow it.
  *
- * The store is built in a temporary directory beside the target and renamed as the last step, so a killed restore never
- * leaves a partial store that can be opened. The pieces of a backup (format.ts) are read, verified and committed one at
- * a time, so memory use does not grow with the backup.
+ * The store is built in a temporary directory (target.ts). The pieces of a backup (format.ts) are read, verified and committed
+ * one at a time, so memory use does not grow with the backup.
  *
  * ⚑ restored-self: the restored node belongs to the same cluster but has a new id, because the original may still be
  * running and two nodes with one id would conflict. The option `keepId` keeps the old id, to replace a node whose
@@ -14,15 +13,10 @@
  *
  * Restored spaces are guest copies (spaces-restore.ts).
  */
-import { messageOf } from '../../platform/storage/refusals.ts';
-import { syncDirectory } from '../../platform/storage/fsync.ts';
-import { removePath, renamePath } from '../../platform/storage/held-files.ts';
-import { removeRestores, restorePrefixOf } from '../../platform/storage/lmdb/abandoned-work.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { mkdir, open, readdir, rmdir, stat } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { stat } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { callListener } from '../../platform/system/listeners.ts';
@@ -36,18 +30,24 @@ import {
   HOLDING_KEYS,
   isSameScope,
   readBackup,
+  SCHEDULED_NAME,
 } from './format.ts';
 import { finishLmdb } from '../../platform/storage/lmdb/data-file.ts';
 import { openLmdb } from '../../platform/storage/lmdb/lmdb.ts';
 import { sha256 } from '../../platform/system/hash.ts';
 import { LEAF_SPACE_KEY, saveIdentity } from '../../core/cluster/identity.ts';
+import { chunksOf, headerIn, unreadable } from './reading.ts';
 import { Refill } from './refill.ts';
 import type { SpacesBuilding } from './spaces-restore.ts';
+import { buildBeside, buildInside, checkTarget } from './target.ts';
 
 export interface RestoreOptions {
-  /** The directory for the new store. It must be empty or not exist. */
+  /** The directory for the new store. It must be empty or not exist, and may be the root of a disk. */
   readonly dir: string;
-  /** A full backup, followed by its incremental backups, oldest first. */
+  /**
+   * A full backup, followed by its incremental backups, oldest first. For a directory of scheduled backups, or all of its
+   * files, the newest chain is restored.
+   */
   readonly files: readonly string[];
   /**
    * Keeps the id of the node that was backed up. That node must never run again. By default, the result is a new node
@@ -136,24 +136,27 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
       option: 'files',
     });
   checkPart(options);
-  const home = resolve(dir);
-  await refuseInUse(home);
-  await removeRestores(home);
-  const workDir = restorePrefixOf(home) + hex(randomBytes(4));
-  try {
-    await attempt(home, () => mkdir(dirname(home), { recursive: true }));
-    const restored = await build(workDir, options);
-    await finishLmdb(workDir);
-    // The next open recreates LMDB's reader table.
-    await removePath(join(workDir, 'lock.mdb'));
-    await rmdir(home).catch(() => {});
-    await attempt(home, () => renamePath(workDir, home));
-    await syncParent(home);
-    return restored;
-  } catch (error) {
-    await removePath(workDir);
-    throw aboutHome(error, workDir, home);
-  }
+  const buildIn = (await checkTarget(dir)) ? buildInside : buildBeside;
+  const chain = (await isCollection(files)) ? await newestChainIn(options) : files;
+  return buildIn(dir, (storeDir) => buildStore(storeDir, { ...options, files: chain }));
+}
+
+/** Whether these are directories, or files of `--backups` with more than one chain. Any other list must be one chain. */
+async function isCollection(files: readonly string[]): Promise<boolean> {
+  for (const file of files) if ((await stat(file).catch(() => undefined))?.isDirectory() === true) return true;
+  const names = files.map((file) => basename(file));
+  return names.every((name) => SCHEDULED_NAME.test(name)) && names.filter((name) => name.includes('.full.')).length > 1;
+}
+
+async function newestChainIn({ files, keepId, signal }: RestoreOptions): Promise<readonly string[]> {
+  const { chains, damaged } = await (await import('./catalog.ts')).catalogOf(files, { signal });
+  const chain = chains[0].files;
+  if (keepId === true && chains.some(({ header }) => header.node !== chains[0].header.node))
+    throw invalid('keepId', 'These are backups of several members. Pass only the files of the one whose id to keep.');
+  if (damaged[0] === undefined) return chain;
+  const range = chain.length === 1 ? chain[0] : `the files from ${chain[0]} to ${chain.at(-1)}`;
+  const text = `${damaged[0].reason} To restore the newest good state, of ${new Date(chains[0].header.createdMs).toISOString()}, pass ${range}.`;
+  throw new HearsayError('BackupBroken', text, { file: damaged[0].file, files: chain });
 }
 
 const invalid = (option: string, text: string): HearsayError => new HearsayError('InvalidOption', text, { option });
@@ -164,16 +167,6 @@ function checkPart({ part, keepId }: RestoreOptions): void {
   if (i < 1 || i > n || n > PARTS_MAX)
     throw invalid('part', `The option part must be two integers i and n, with 1 ≤ i ≤ n ≤ ${PARTS_MAX}.`);
   if (keepId === true) throw invalid('keepId', 'The option keepId cannot be used with part. Each part is a new node.');
-}
-
-/** Rewrites an error to name the target directory, because the caller never sees the temporary one. */
-function aboutHome(error: unknown, workDir: string, home: string): unknown {
-  if (!(error instanceof HearsayError) || error.facts['dir'] !== workDir) return error;
-  const text =
-    error.code === 'StorageFull'
-      ? `There is not enough disk space to restore to ${home}. The partial store was removed. Free up space, or choose a directory on another disk.`
-      : error.message.replaceAll(workDir, home);
-  return new HearsayError(error.code, text, { ...error.facts, dir: home }, error.cause);
 }
 
 /**
@@ -198,72 +191,16 @@ export async function backupInfo(file: string): Promise<BackupInfo> {
 
 const withoutSums = ({ sums: _, ...rest }: HeaderSpaces): BackupSpaces => rest;
 
-export async function headerIn(file: string): Promise<BackupHeader> {
-  await refuseCutOff(file);
-  for await (const piece of readBackup(chunksOf(file), file)) if (piece.type === 'header') return piece.header;
-  throw new HearsayError('BackupBroken', `${file} is empty. Use another backup.`, { file });
-}
-
-async function refuseCutOff(file: string): Promise<void> {
-  const handle = await open(file, 'r').catch((cause: unknown) => Promise.reject(unreadable(file, cause)));
-  try {
-    const { size } = await handle.stat();
-    const { buffer } = await handle.read(Buffer.alloc(4), 0, 4, Math.max(0, size - 4));
-    if (buffer.toString('latin1') === 'end\n') return;
-  } finally {
-    await handle.close();
-  }
-  throw new HearsayError('BackupBroken', `${file} is truncated or is not a backup. Use another backup.`, { file });
-}
-
-async function refuseInUse(home: string): Promise<void> {
-  const names = await readdir(home).catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? [] : null));
-  if (names?.length === 0) return;
-  const what = names === null ? 'is not a readable directory' : 'is not empty';
-  const text = `${home} ${what}. A restore creates a new store, so choose a new or empty directory.`;
-  throw new HearsayError('DirectoryInUse', text, { dir: home });
-}
-
-/** Runs a file system operation in or beside `home`, and reports a failure as `DirectoryNotWritable`. */
-async function attempt(home: string, act: () => Promise<unknown>): Promise<void> {
-  try {
-    await act();
-  } catch (cause) {
-    throw new HearsayError(
-      'DirectoryNotWritable',
-      `Cannot create ${home} (${messageOf(cause)}).`,
-      { dir: home },
-      cause,
-    );
-  }
-}
-
-/** Makes the rename durable. If that fails, the store is removed again: it might not survive a power cut. */
-async function syncParent(home: string): Promise<void> {
-  try {
-    await syncDirectory(dirname(home));
-  } catch (cause) {
-    await removePath(home);
-    const text = `${home} could not be synced to the disk (${messageOf(cause)}). Check the disk, then restore again.`;
-    throw new HearsayError('StorageFailed', text, { dir: home }, cause);
-  }
-}
-
-function unreadable(file: string, cause: unknown): HearsayError {
-  return new HearsayError('FileUnreadable', `Cannot read ${file} (${messageOf(cause)}).`, { file }, cause);
-}
-
-async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
-  try {
-    yield* createReadStream(file, { highWaterMark: 256 * 1024 }) as AsyncIterable<Uint8Array>;
-  } catch (cause) {
-    throw unreadable(file, cause);
-  }
+/** Creates a finished and closed store in `dir` from one chain. After an error, the caller must remove `dir`. */
+export async function buildStore(dir: string, options: Omit<RestoreOptions, 'dir'>): Promise<Restored> {
+  const restored = await build(dir, options);
+  await finishLmdb(dir);
+  return restored;
 }
 
 async function build(
   workDir: string,
-  { files, keepId = false, part, onProgress, signal }: RestoreOptions,
+  { files, keepId = false, part, onProgress, signal }: Omit<RestoreOptions, 'dir'>,
 ): Promise<Restored> {
   const sizes = await Promise.all(
     files.map((file) => stat(file).catch((cause) => Promise.reject(unreadable(file, cause)))),
@@ -284,7 +221,7 @@ async function build(
         callListener('progress', () => onProgress?.({ file, records, bytes, bytesTotal }));
       };
       let isInSpaces = false;
-      const counted = counting(chunksOf(file), (count) => (bytes += count));
+      const counted = chunksOf(file, (count) => (bytes += count));
       for await (const piece of readBackup(counted, file)) {
         if (piece.type !== 'last') (isInSpaces && spaces !== undefined ? spaces : building).take(file, piece);
         if (piece.type === 'header') {
@@ -307,16 +244,6 @@ async function build(
     return { ...restored, spaces: { ...withoutSums(described), count: spaces.count, deleted: spaces.deleted } };
   } finally {
     await storage.close();
-  }
-}
-
-async function* counting(
-  chunks: AsyncIterable<Uint8Array>,
-  count: (bytes: number) => void,
-): AsyncGenerator<Uint8Array> {
-  for await (const chunk of chunks) {
-    count(chunk.length);
-    yield chunk;
   }
 }
 

@@ -18,7 +18,8 @@ import type { KeptBackup } from '../../../runtime/backup/history/contract.ts';
 import { coversSpace } from '../../../runtime/backup/history/deletes.ts';
 import type { Schedule } from '../../../runtime/backup/history/schedule.ts';
 import { reserveOf, type Shelved } from '../../../runtime/backup/history/shelf.ts';
-import { headerIn, restore } from '../../../runtime/backup/restore.ts';
+import { headerIn } from '../../../runtime/backup/reading.ts';
+import { restore } from '../../../runtime/backup/restore.ts';
 import { ReadOnlyStore } from '../read-only.ts';
 
 /** One space of a backup. */

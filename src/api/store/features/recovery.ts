@@ -40,7 +40,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
 
   const operator: RecoveryOperator = {
     open: async (options = {}) => {
-      const { durationMs, users } = checked(options);
+      const { durationMs, users } = checkRecovery(options);
       space.checkOpen();
       node.checkRoom();
       const nowMs = Date.now();
@@ -73,7 +73,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
 }
 
 /** Throws `InvalidOption`. */
-function checked(options: RecoveryOptions): { durationMs: number; users: string[] | null } {
+export function checkRecovery(options: RecoveryOptions): { durationMs: number; users: string[] | null } {
   checkOptions(options, ['durationMs', 'users']);
   const { durationMs = WINDOW_MS_DEFAULT, users } = options;
   checkInteger('durationMs', durationMs, 1, WINDOW_MS_MAX);

@@ -13,6 +13,8 @@ import { type DirectoryLock, lockDirectory } from './lock.ts';
 
 export const DATA_FILE = 'data.mdb';
 export const LOCK_FILE = 'lock.mdb';
+/** The temporary directory of a restore that works inside its target. */
+export const RESTORING_DIR = '.restoring';
 
 /**
  * With less free space, LMDB's files are not created. LMDB maps its lock file into memory, and a mapped page that
@@ -33,19 +35,29 @@ export async function refuseMissing(dir: string): Promise<void> {
   throw new HearsayError('StorageMissing', `There is no store in ${dir}. Check the path.`, { dir }, cause);
 }
 
+/** Throws `StorageTorn` if a restore into `dir` has not finished. A node would otherwise start there without its data. */
+export function refuseRestoring(dir: string): void {
+  if (!isDirectory(join(dir, RESTORING_DIR)) || statOf(join(dir, DATA_FILE)) !== undefined) return;
+  const text = `A restore into ${dir} has not finished. Wait for it, or run it again.`;
+  throw new HearsayError('StorageTorn', text, { dir });
+}
+
 /**
  * Creates the directory, checks its free space and locks it. Taking the lock also proves that files can be created
  * there.
  */
-export async function prepareDirectory(dir: string, os: NodeJS.Platform): Promise<DirectoryLock> {
+export async function prepareDirectory(
+  dir: string,
+  os: NodeJS.Platform,
+  freeBytesMin = FREE_BYTES_MIN,
+): Promise<DirectoryLock> {
   try {
     await makeDirectory(resolve(dir), 0o700);
     accessSync(dir, constants.W_OK);
     const { bavail, bsize } = statfsSync(dir);
     const freeBytes = bavail * bsize;
     const hasFiles = [DATA_FILE, LOCK_FILE].every((name) => (statOf(join(dir, name))?.blocks ?? 0) > 0);
-    if (!hasFiles && freeBytes < FREE_BYTES_MIN)
-      throw storageFull(dir, undefined, { freeBytes, freeBytesMin: FREE_BYTES_MIN });
+    if (!hasFiles && freeBytes < freeBytesMin) throw storageFull(dir, undefined, { freeBytes, freeBytesMin });
     return await lockDirectory(dir, os);
   } catch (cause) {
     if (cause instanceof HearsayError) throw cause;

@@ -34,7 +34,7 @@ import { LoggedStorage } from '../wal/logged-storage.ts';
 import { ReadOnlyView } from '../wal/read-only-view.ts';
 import { type LeftLog, takeOver } from '../wal/recovery.ts';
 import { removeCompactions } from './abandoned-work.ts';
-import { DATA_FILE, prepareDirectory, refuseMissing, statOf } from './directory.ts';
+import { DATA_FILE, prepareDirectory, refuseMissing, refuseRestoring, statOf } from './directory.ts';
 import type { LmdbTree } from './lmdb-tree.ts';
 import type { DirectoryLock } from './lock.ts';
 import { openTree, type TreeOptions } from './open-tree.ts';
@@ -63,6 +63,7 @@ export async function openLmdb(options: LmdbOptions, machine: Partial<LmdbPlatfo
       ? tree
       : new ReadOnlyView(options.dir, tree, new LogFilesOfDirectory(options.dir));
   }
+  refuseRestoring(options.dir);
   // This comes first, because a copy may have filled the disk.
   const wasKilled = await removeCompactions(options.dir);
   const taken = await prepareDirectory(options.dir, platform.os);

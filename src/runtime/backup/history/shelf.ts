@@ -19,8 +19,8 @@ import { syncDirectory } from '../../../platform/storage/fsync.ts';
 import { removePath, renamePath } from '../../../platform/storage/held-files.ts';
 import type { Logger } from '../../node/logger.ts';
 import type { BackupsConfig } from '../../options/backups.ts';
-import { type BackupPiece, readBackup } from '../format.ts';
-import { headerIn } from '../restore.ts';
+import { type BackupPiece, readBackup, SCHEDULED_NAME } from '../format.ts';
+import { headerIn } from '../reading.ts';
 import type { KeptBackup } from './contract.ts';
 import type { BackupDisk } from './disk.ts';
 import { retained } from './retention.ts';
@@ -38,7 +38,6 @@ export interface Shelved {
 
 export type Chain = readonly Shelved[];
 
-const NAME = /^hearsay-([0-9a-f]{8})-(\d{6,15})-\d{8}T\d{6}Z-([0-9a-f]{8})\.(?:full|incremental)\.backup$/;
 const SCRATCH = /^\.?hearsay-([0-9a-f]{8})-[0-9a-f]{16}\.(?:part|reading(?:\.restoring-[0-9a-f]{8})?)$/;
 
 /** Backups leave a tenth of the disk free, or this much if that is less. */
@@ -101,7 +100,7 @@ export class Shelf {
     const known = new Map(this.#files.map((file) => [file.path, file]));
     const files: Shelved[] = [];
     for (const name of await this.#names()) {
-      const [, node, number, id = ''] = NAME.exec(name) ?? [];
+      const [, node, number, id = ''] = SCHEDULED_NAME.exec(name) ?? [];
       if (node !== this.#node().slice(0, 8)) continue;
       this.#lastNumber = Math.max(this.#lastNumber, Number(number));
       const file = await this.#describe(name, Number(number), id, known).catch(() => undefined);
