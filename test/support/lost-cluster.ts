@@ -77,6 +77,7 @@ export class LostCluster {
     this.members = stores.map((store, i) =>
       this.world.node(`member ${i}`, { store, makeRole: roleInNodeWith([rule]) }),
     );
+    this.member.replica.admin.standAlone(this.world.now());
     for (const [i, member] of this.members.entries())
       for (const other of this.members.slice(0, i)) this.world.connect(member, other);
     this.world.run(1_000);

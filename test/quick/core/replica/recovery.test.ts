@@ -1,9 +1,11 @@
 /** The members are restored from a backup, and devices return what they hold through the recovery window. */
 import { describe, expect, test } from 'vitest';
 import { windowIn } from '../../../../src/core/cluster/recovery-window.ts';
-import { encodeMessage } from '../../../../src/core/protocol/codec.ts';
+import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { unhex } from '../../../../src/core/protocol/terms.ts';
 import { devicesOf } from '../../../../src/core/replica/recovery/devices.ts';
+import { Random } from '../../../../src/testing/kit/random.ts';
+import { runs, SEED } from '../../../support/effort.ts';
 import { contentsOf, type Device, FORBIDDEN, LostCluster } from '../../../support/lost-cluster.ts';
 
 /** Since the backup, the server has written a key that no user may write. Ann holds it, and the members are restored. */
@@ -333,4 +335,66 @@ test('every member lists the devices that have returned, and those that are awai
     },
     { node: bob.node.replica.node, name: 'bob', user: 'bob', state: 'awaited', recordCount: 0, returnedAtMs: null },
   ]);
+});
+
+/** Plays one story, with a restore or with a restart. Ann holds all keys, and is online until the loss. */
+function play(seed: number, isRestart: boolean) {
+  const random = Random.of(seed);
+  const cluster = new LostCluster(1 + random.int(2));
+  const devices = [cluster.device('ann'), cluster.device('bob'), cluster.device('cat', { prefixes: ['a'] })];
+  const write = ({ data }: Pick<Device, 'data'>, mayBeForbidden: boolean): void => {
+    const [prefix, value] = [data === devices[2]?.data ? 'a' : random.pick(['a', 'b']), random.int(1_000)];
+    const register = data.register(`${prefix}r${random.int(2)}`);
+    random.pick([
+      () => register.set(value),
+      () => register.set(mayBeForbidden ? FORBIDDEN : value),
+      () => register.delete(),
+      () => data.counter(`${prefix}c`).add(value),
+      () => data.set(`${prefix}s`).add(value % 3),
+      () => data.set(`${prefix}s`).remove(value % 3),
+    ])();
+  };
+  const step = (isLost: boolean): void => {
+    const device = random.pick(devices);
+    const choice = random.int(10);
+    if (choice === 0) device.restart();
+    else if (choice === 1 && !isLost && device !== devices[0]) device.disconnect();
+    else if (choice === 2 && !isLost) device.member ??= 0;
+    else if (choice <= 4 && !isLost) write(random.pick(cluster.members), false);
+    else write(device, device.member === null);
+    cluster.run(random.pick([500, 500, 2_500]));
+  };
+  cluster.run(500);
+  for (let i = 0; i < 6; i++) step(false);
+  cluster.backUp();
+  for (let i = 0; i < 16; i++) step(false);
+  cluster.run();
+  cluster.restore(isRestart);
+  for (let i = 0; i < 6; i++) step(true);
+  cluster.openWindow();
+  // A link breaks at some message of the return.
+  const faults = Random.of(seed, 1);
+  cluster.world.tap = ({ link, bytes }) => {
+    const isBroken = !isRestart && decodeFrame(bytes).number > 2 && faults.chance(0.01);
+    if (!isBroken || !devices.some(({ node }) => node.links.has(link))) return bytes;
+    cluster.world.cut(link);
+    return null;
+  };
+  for (const left = [...devices]; left.length > 0; ) {
+    (left.splice(random.int(left.length), 1)[0] as Device).member = random.int(cluster.members.length);
+    cluster.run(random.pick([0, 4_000]));
+  }
+  cluster.world.tap = ({ bytes }) => bytes;
+  cluster.run(8_000);
+  const nodes = [...cluster.members, ...devices.map(({ node }) => node)];
+  return {
+    contents: nodes.map((node) => contentsOf(node)),
+    refused: devices.map(({ refused }) => [...new Set(refused)].sort()),
+    sync: nodes.map(({ replica }) => replica.status(cluster.world.now()).sync),
+  };
+}
+
+test('in random stories, a restore ends like a restart', () => {
+  for (let seed = 1_000 * SEED; seed < 1_000 * SEED + runs(10); seed++)
+    expect(play(seed, false), `seed ${seed}`).toEqual(play(seed, true));
 });
