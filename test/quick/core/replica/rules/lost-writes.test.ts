@@ -387,7 +387,7 @@ describe.each<[string, (data: WireNode['data']) => unknown]>([
 
 test.each([
   [100, { 'ann/a#': 91 }],
-  // The refusal reverts the member's addition too (F68, F72).
+  // The refusal reverts the member's addition too (F67).
   [5, {}],
 ])("a member's lost addition of %i and a forbidden subtraction are judged by their sum", (amount, contents) => {
   const team = new Team();
