@@ -44,8 +44,8 @@ export class Members {
   readonly #stage: Stage;
   /** The bytes of the backup. */
   #backup: Promise<Uint8Array[]> | undefined;
-  /** Restarted members purge nothing until the devices are back. Restored ones must see to that themselves. */
-  #isPurgeHeld = false;
+  /** On restarted members, no retention ends until the devices are back. Restored ones must see to that themselves. */
+  #isRetentionHeld = false;
 
   constructor(stage: Stage) {
     this.#stage = stage;
@@ -107,10 +107,7 @@ export class Members {
       authorize: app.spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
-    const loadPurge = async (): Promise<typeof Purge> => {
-      while (this.#isPurgeHeld) await process.sleep(500);
-      return Purge;
-    };
+    const loadPurge = async (): Promise<typeof Purge> => heldPurge(() => this.#isRetentionHeld);
     const store = await process.run(() => openIn({ ...line.environment, loadPurge }, options));
     store.on('error', (error) => scheduler.fail(thrownBy(`The store of ${name}`, error)));
     return (this.all[index] = { name, disk, line, store, copies: new Map() });
@@ -189,16 +186,20 @@ export class Members {
 
   /** Call after the loss of all members. */
   comeBack(way: Way): Promise<void> {
-    this.#isPurgeHeld = way === 'restart';
+    this.#isRetentionHeld = way === 'restart';
     return way === 'restart' ? this.restart() : this.#restore();
   }
 
-  /** Call when all devices are back. It ends the recovery, and lets a short retention pass. */
+  /** Call when all devices are back. It closes the window, and waits for the purge of each trash with a short retention. */
   async resume(): Promise<void> {
-    const { app, process } = this.#stage;
-    this.#isPurgeHeld = false;
-    const retentions = Object.values(app.versions[0].collections).map(({ trash }) => trash?.retentionMs ?? 0);
-    await process.sleep(Math.max(0, ...retentions.filter((each) => each <= RETENTION_MS_MAX)));
+    const { line, store, copies } = this.first;
+    this.#isRetentionHeld = false;
+    await line.process.run(() => store.recovery.close());
+    const isPurged = (data: Store | Space): boolean =>
+      Object.values(this.#stage.app.versions[0].collections)
+        .filter(({ trash }) => trash !== undefined && trash.retentionMs <= RETENTION_MS_MAX)
+        .every((definition) => collection(data, definition).trashed.get().length === 0);
+    await this.#stage.until(() => line.process.run(() => [...copies.values()].every(isPurged)), 3 * RETENTION_MS_MAX);
   }
 
   /** Starts the stopped members from their disks. */
@@ -214,6 +215,7 @@ export class Members {
   async #restore(): Promise<void> {
     const lost = this.all.splice(0).map(({ store }) => store.status().node);
     const { line, store } = await this.#start(0, await this.#restoredDisk(), true);
+    await line.process.run(() => store.recovery.open());
     for (const node of lost) await line.process.run(() => store.remove(node));
     await this.#completeCluster();
     await this.#stage.process.sleep(3_000);
@@ -246,3 +248,16 @@ export class Members {
     return disk;
   }
 }
+
+/** Returns the real purge, for which no retention ends while `isHeld` is true. */
+const heldPurge = (isHeld: () => boolean): typeof Purge =>
+  class extends Purge {
+    override async run(...[collections, withoutTrash]: Parameters<Purge['run']>): Promise<number | undefined> {
+      if (!isHeld()) return super.run(collections, withoutTrash);
+      const trash = { retentionMs: 2 ** 40 };
+      const held = collections.map((each) =>
+        each.description.trash ? { ...each, description: { ...each.description, trash } } : each,
+      );
+      return (await super.run(held, withoutTrash)) && Date.now() + 2_000;
+    }
+  };

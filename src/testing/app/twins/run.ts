@@ -17,8 +17,6 @@ import { isUnder, type Phase, type Return, spacesOf, type TwinStep } from './sto
 export interface Outcome {
   /** What the members and devices held during the outage. */
   readonly before: Facts;
-  /** The members' records once the devices are back, while some spaces are still closed on them. */
-  readonly returned: Facts;
   readonly end: Facts;
   /** The names in `end` of the refusals that the order of the returns may have decided. */
   readonly doubtful: ReadonlySet<string>;
@@ -97,10 +95,9 @@ export class Run {
     for (const leaf of this.#leaves) if (!leaf.line.isUp) await this.#return(leaf);
     for (const { line } of this.#leaves) line.speed = FAST;
     if (!this.#isAtRest) await this.#settle('returning');
-    const returned = this.#records(this.#members.first);
-    for (const leaf of this.#leaves) await leaf.openSpaces();
-    if (this.#stage.app.spaces.size > 0) await this.#settle('returning');
+    // A device must have returned its closed spaces by itself.
     await this.#members.resume();
+    for (const leaf of this.#leaves) await leaf.openSpaces();
     await this.#settle('returning');
     this.#checkConverged();
     const ending = await this.#ending();
@@ -108,7 +105,7 @@ export class Run {
     for (const leaf of this.#leaves) leaf.act('act', this.#stage.process.random.int(2 ** 32));
     await this.#settle('serving');
     this.#checkConverged();
-    return { returned, ...ending };
+    return ending;
   }
 
   async #begin(): Promise<void> {

@@ -52,8 +52,6 @@ export class Twins {
       return this.#stage.note(null, 'restores with other verdicts');
     const difference = differenceOf(restored.end, restarted.end, 'after a restart');
     if (difference !== undefined) throw violation(15, `In the end:${difference}`);
-    const missing = differenceOf(restored.returned, restarted.returned, 'after a restart');
-    if (missing !== undefined) throw violation(15, `Until users open their spaces again:${missing}`);
     this.#stage.note(null, 'restores compared');
   }
 }
