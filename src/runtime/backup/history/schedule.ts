@@ -15,7 +15,7 @@ import type { Logger } from '../../node/logger.ts';
 import { type BackupsConfig, LAST_BACKUP_MS } from '../../options/backups.ts';
 import type { BackupOptions } from '../backup.ts';
 import { type BackupHeader, encodeSince, readBackup } from '../format.ts';
-import { headerIn } from '../restore.ts';
+import { headerIn } from '../reading.ts';
 import type { BackupsOperator, BackupsStatus, KeptBackup, TakeBackupOptions } from './contract.ts';
 import { BackupDisk } from './disk.ts';
 import { chainFilesMaxOf, EXTRA_FACTOR, isComplete, isTooShort } from './retention.ts';
