@@ -18,7 +18,7 @@ test.skipIf(command === undefined)(
   'over the quota, a page opens, reads, keeps an edit across a reload, drops a space and signs out',
   // On a busy machine, Chromium keeps the room of about one dropped space in fifteen (F36). Only that is retried.
   // Without `freeRoom`, it keeps it every time.
-  { timeout: 60_000, retry: { count: 3, condition: /^F36:/ } },
+  { retry: { count: 3, condition: /^F36:/ } },
   async () => {
     const root = temporaryDir();
     writeFileSync(join(root, 'index.html'), '<!doctype html><script type=module src=/main.js></script>');
