@@ -4,7 +4,8 @@
  */
 import { listedFaults } from './known-faults.ts';
 
-const counts = new Map<string, number>();
+/** It is global because a bundle of mutants has its own copy of this module (bundled-mutants.ts). */
+const counts = ((globalThis as { excusedFaults?: Map<string, number> }).excusedFaults ??= new Map<string, number>());
 let listed: ReadonlySet<string | undefined> | undefined;
 
 /** Throws if the manual does not list `id`. So an excuse cannot outlive its fault. */
