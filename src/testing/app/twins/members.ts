@@ -8,12 +8,8 @@ import { openIn } from '../../../api/store/open-in.ts';
 import { replacePositions } from '../../../api/store/space/positions.ts';
 import type { Space } from '../../../api/store/space/space-api.ts';
 import type { Store } from '../../../api/store/store.ts';
+import { takeOver } from '../../../api/store/take-over.ts';
 import { collection } from '../../../app/collections/collection.ts';
-import { hex } from '../../../core/protocol/terms.ts';
-import { sha256 } from '../../../platform/system/hash.ts';
-import { readBackup } from '../../../runtime/backup/format.ts';
-import { Building } from '../../../runtime/backup/restore.ts';
-import { SpacesBuilding } from '../../../runtime/backup/spaces-restore.ts';
 import type { Authorize } from '../../../runtime/spaces/rights/authorize.ts';
 import { Random } from '../../kit/random.ts';
 import { collectionsOf } from '../copy.ts';
@@ -22,6 +18,7 @@ import { Disk } from '../disk.ts';
 import type { Line } from '../network.ts';
 import type { AppMember } from '../options.ts';
 import { EXPECTED_OF_SCRIPTS, pushSchema } from '../scripts.ts';
+import { restoredDisk } from './restored-disk.ts';
 import { addressOf, type Stage } from './stage.ts';
 import { spacesOf } from './story.ts';
 
@@ -62,15 +59,14 @@ export class Members {
 
   async found(): Promise<void> {
     const { app } = this.#stage;
-    await this.#start(0, new Disk());
-    await this.#completeCluster();
+    await this.#form(new Disk());
     const { line } = this.first;
     if (Object.keys(app.scripts).length > 0) await line.process.run(() => pushSchema(this.#apiOf(line), app));
   }
 
-  /** The other members join the first with empty disks. */
-  async #completeCluster(): Promise<void> {
-    const { line, store } = this.first;
+  /** Starts the first member on `disk`. The others join it with empty disks. */
+  async #form(disk: Disk): Promise<void> {
+    const { line, store } = await this.#start(0, disk);
     for (let index = 1; index < this.#stage.app.members; index++) await this.#start(index, new Disk());
     await this.#untilJoined();
     if (this.#hasSpaces) {
@@ -88,7 +84,7 @@ export class Members {
     return this.#stage.until(() => this.all.every(isJoined));
   }
 
-  async #start(index: number, disk: Disk, alone?: true): Promise<Member> {
+  async #start(index: number, disk: Disk): Promise<Member> {
     const { app, key, roles, scheduler } = this.#stage;
     const name = `member ${index + 1}`;
     const line = this.#stage.connect();
@@ -98,7 +94,6 @@ export class Members {
     const options = {
       name,
       key,
-      alone,
       storage: disk.open(process),
       listen: { port: Number(new URL(addressOf(index)).port) },
       addresses: [addressOf(index)],
@@ -211,41 +206,19 @@ export class Members {
     for (const member of started) await this.#openSpaces(member);
   }
 
-  /** Follows "Restore a lost cluster" in docs/lan/RECOVERY.md. */
+  /** Does what `restoreCluster` does, and then starts the new cluster at the old addresses. */
   async #restore(): Promise<void> {
-    const lost = this.all.splice(0).map(({ store }) => store.status().node);
-    const { line, store } = await this.#start(0, await this.#restoredDisk(), true);
-    await line.process.run(() => store.recovery.open());
-    for (const node of lost) await line.process.run(() => store.remove(node));
-    await this.#completeCluster();
-    await this.#stage.process.sleep(3_000);
-    for (const data of this.first.copies.values())
-      for (const node of lost) await line.process.run(() => data.reclaimStock(node));
-  }
-
-  async #restoredDisk(): Promise<Disk> {
-    const { process } = this.#stage;
-    const [disk, chunks] = [new Disk(), (await this.#backup) ?? []];
-    const storage = disk.open(process);
-    const building = new Building(storage, sha256);
-    let spaces: SpacesBuilding | undefined;
-    let isInSpaces = false;
-    for await (const piece of readBackup(
-      (async function* () {
-        yield* chunks;
-      })(),
-      'the backup',
-    )) {
-      if (piece.type !== 'last') ((isInSpaces && spaces) || building).take('the backup', piece);
-      if (piece.type === 'header' && building.spaces !== undefined) {
-        spaces = new SpacesBuilding(storage, sha256);
-        Array.from(spaces.begin(piece.header));
-      }
-      isInSpaces ||= piece.type === 'end';
-    }
-    building.finish(hex(process.random.bytes(16)));
-    await storage.close();
-    return disk;
+    const { key } = this.#stage;
+    const { process, environment } = this.#stage.connect();
+    const copies = this.#hasSpaces ? 'all' : undefined;
+    const disk = await restoredDisk((await this.#backup) ?? [], process);
+    await process.run(async () => {
+      const store = await openIn(environment, { key, alone: true, storage: disk.open(process) });
+      await takeOver(store, { copies, recovery: {} });
+      await store.close();
+    });
+    this.all.length = 0;
+    await this.#form(disk);
   }
 }
 

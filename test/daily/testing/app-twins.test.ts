@@ -1,0 +1,23 @@
+/** Law 15 of `testApp` on random stories, in every setting. */
+import { beforeEach, expect, test, vi } from 'vitest';
+import { bundleMutants } from '../../support/bundled-mutants.ts';
+import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
+import type * as twins from '../../support/twin-settings.ts';
+
+const timeout = 1_200_000;
+/** As one bundle, the apps run much faster than through the test runner's imports. */
+const { TWIN_SETTINGS } = (await bundleMutants<typeof twins, never>('test/support/twin-settings.ts', []))();
+
+// The previous version warns about each card whose state it does not know.
+beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
+
+test.each(Object.entries(TWIN_SETTINGS))('a restore ends like a restart: %s', { timeout }, async (_, play) => {
+  const { counts } = await play({ seed: SEED, runs: runs(1.5) });
+  expect(counts['records that the backup lacks']).toBeGreaterThan(0);
+  if (isDefaultSeed) expect(counts['restores compared']).toBeGreaterThan(0);
+});
+
+test('a story of a restore plays the same way twice', { timeout }, async () => {
+  const play = () => TWIN_SETTINGS['board in two tabs']({ seed: SEED, runs: 1, steps: 20 });
+  expect(await play()).toEqual(await play());
+});
