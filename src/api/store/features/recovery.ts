@@ -18,6 +18,8 @@ import type { Feature } from './feature.ts';
 const USERS_MAX = 1_000;
 /** The most devices of each state that a status lists. */
 const LISTED_MAX = 500;
+/** With more devices than that, reading them takes at most a twentieth of the member's time. */
+const PAUSE_FACTOR = 20;
 
 export interface RecoveryFeature extends Feature {
   readonly operator: RecoveryOperator;
@@ -27,11 +29,22 @@ type Progress = Pick<RecoveryStatus, 'devices' | 'returnedCount' | 'awaitedCount
 
 export function memberRecovery(space: LocalSpace, randomBytes: (count: number) => Uint8Array): RecoveryFeature {
   const { node, replica, config } = space;
-  /** Undefined after a change. Reading it takes time for each leaf that has ever written. */
-  let progress: Progress | undefined;
+  /** Reading it takes time for each leaf that has ever written. It is not read again before `keptUntilMs`. */
+  let last: { readonly id: string; readonly progress: Progress; readonly keptUntilMs: number } | undefined;
+  let isOutdated = false;
   replica.changeListeners.add((path) => {
-    if (progress !== undefined && concernsDevices(path)) progress = undefined;
+    isOutdated ||= last !== undefined && concernsDevices(path);
   });
+
+  const progressIn = (window: RecoveryWindow): Progress => {
+    const startMs = performance.now();
+    if (last?.id === window.id && (!isOutdated || startMs < last.keptUntilMs)) return last.progress;
+    const devices = devicesOf(replica.engine, window);
+    const pauseMs = devices.length > LISTED_MAX ? PAUSE_FACTOR * (performance.now() - startMs) : 0;
+    last = { id: window.id, progress: progressOf(devices), keptUntilMs: startMs + pauseMs };
+    isOutdated = false;
+    return last.progress;
+  };
 
   const write = async (window: RecoveryWindow): Promise<void> => {
     node.change((_, at) => replica.admin.writeSystem(setWindow(window), at));
@@ -66,7 +79,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
     const window = node.state === 'open' ? windowIn(replica.engine) : null;
     if (window === null) return {};
     const { openedAtMs, closesAtMs, users } = window;
-    progress ??= progressOf(devicesOf(replica.engine, window));
+    const progress = progressIn(window);
     return { recovery: { isOpen: isWindowOpen(window, Date.now()), openedAtMs, closesAtMs, users, ...progress } };
   };
   return { operator, status };

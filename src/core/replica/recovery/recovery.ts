@@ -234,7 +234,9 @@ export class Recovery {
     const { node, name } = info ?? {};
     const { user, id: token } = rights?.grant ?? {};
     this.#core.count('recovery: return joined');
-    this.#core.log('info', 'a device has returned its data', { node, name, user, token, records, removed });
+    // A change that no rule has seen is worth a warning. A named space logs nothing less.
+    const level = records + removed > 0 ? 'warn' : 'info';
+    this.#core.log(level, 'a device has returned its data', { node, name, user, token, records, removed });
   }
 
   /** Call after records from any peer were joined. */

@@ -69,8 +69,10 @@ test('a device returns the spaces that the app does not open, and the member log
   const [annOptions, bobOptions] = [leaf('ann', temporaryDir()), leaf('bob', temporaryDir())];
   for (const options of [annOptions, bobOptions]) {
     await using device = await openStore(options);
-    await device.counter('visits').add(1);
+    await using space = await device.space('team:1');
+    await space.counter('visits').add(1);
     await device.device.saved();
+    await device.synced();
   }
   await backUp();
   const names = ['team:1', 'team:2'];
@@ -85,8 +87,8 @@ test('a device returns the spaces that the app does not open, and the member log
   }
 
   const lines: object[] = [];
-  const info = (fields: object, message: string): unknown => lines.push({ ...fields, message });
-  const restored = await restore({ logger: { debug() {}, info, warn() {}, error() {} } });
+  const warn = (fields: object, message: string): unknown => lines.push({ ...fields, message });
+  const restored = await restore({ logger: { debug() {}, info() {}, warn, error() {} } });
   expect(restored.status().recovery).toMatchObject({ isOpen: true, returnedCount: 0, awaitedCount: 2 });
   await openStore(annOptions);
   await until(() => restored.status().recovery?.returnedCount === 1);
@@ -99,7 +101,9 @@ test('a device returns the spaces that the app does not open, and the member log
     expect(space.register('task/1').get()).toBe(name);
   }
   const returns = lines.filter((line) => Object.values(line).includes('a device has returned its data'));
-  expect(returns).toMatchObject(Array(3).fill({ name: 'ann', user: 'ann' }));
+  expect(returns).toEqual(
+    expect.arrayContaining(names.map((space) => expect.objectContaining({ space, user: 'ann', records: 1 }))),
+  );
 });
 
 test.skipIf(!hasRelease('0.4.0'))(
