@@ -10,6 +10,7 @@ import { defineMaintenance } from './definitions/maintenance.ts';
 import { defineCluster } from './definitions/cluster.ts';
 import { examples } from './definitions/common.ts';
 import { defineData } from './definitions/data.ts';
+import { defineRecovery } from './definitions/recovery.ts';
 import { defineFeed } from './definitions/feed.ts';
 import { defineFiles } from './definitions/files.ts';
 import { defineMirror } from './definitions/mirror.ts';
@@ -84,5 +85,6 @@ export function createProgram(version: string, isJson = false): Command {
   defineSpaces(program);
   program.commandsGroup('Maintenance:');
   defineMaintenance(program);
+  defineRecovery(program);
   return program;
 }

@@ -69,6 +69,7 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['agreement', () => diagnosed('agreement')],
     ['spaces', () => diagnosed('spaces')],
     ['backups', () => diagnosed('backups')],
+    ['recovery', () => diagnosed('recovery')],
     ['stock', () => diagnosed('stock')],
     ['sign-in', () => diagnosed('sign-in')],
     ['app', () => diagnosed('app')],

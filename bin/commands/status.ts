@@ -11,6 +11,7 @@ import { stockProblemsOf } from '../../src/api/diagnosis/stock.ts';
 import { agreementFacts, agreementProblemsOf } from '../formats/agreement-text.ts';
 import { FEED_HEAD, feedRows } from '../formats/feeds-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../formats/format.ts';
+import { DEVICE_HEAD, deviceRows, windowText } from '../formats/recovery-text.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output/output.ts';
 import { sourceOf, type NodeOptions } from '../access/source.ts';
 import { spacesFacts, spacesProblemLines } from '../formats/spaces-text.ts';
@@ -59,6 +60,11 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
       head: MEMBER_HEAD,
       lines: others.map((member) => memberRow(member, names)),
       rest: 'run "hearsay members" to list all',
+    },
+    {
+      head: DEVICE_HEAD,
+      lines: status.recovery?.isOpen ? deviceRows(status.recovery) : [],
+      rest: 'run "hearsay recovery status" to list all',
     },
     { head: FEED_HEAD, lines: feedRows(feeds, members), rest: 'run "hearsay feed list" to list all' },
     { head: LINK_HEAD, lines: further.map(linkRow), rest: '' },
@@ -110,6 +116,7 @@ function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
     ...agreementFacts(status),
     ...spacesFacts(status),
     ...(status.backups === undefined ? [] : [['backups', backupsText(status.backups)] as const]),
+    ...(status.recovery === undefined ? [] : [['recovery', windowText(status.recovery)] as const]),
     ...stockLines(status, 'warning').map((text) => ['stock', text] as const),
     ...(status.blockedBy.length === 0
       ? []

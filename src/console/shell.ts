@@ -1,6 +1,7 @@
 /** The frame around every page: the navigation, the node's name and warnings, and the caller's rights. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
+import { RecoveryNotice } from './devices/recovery.ts';
 import { html } from './html.ts';
 import { PAGES } from './pages.ts';
 import { usePoll } from './poll.ts';
@@ -53,6 +54,7 @@ export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode 
     </header>
     <main id="main" tabindex="-1" aria-label=${page.title} ref=${main}>
       ${page.name !== 'health' && html`<${Warnings} warnings=${status?.warnings ?? []} />`}
+      ${page.name !== 'devices' && html`<${RecoveryNotice} recovery=${status?.recovery} />`}
       <${Boundary} key=${page.name}><${page.component} params=${route.params} /><//>
     </main>`;
 }

@@ -16,6 +16,7 @@ import { fromJson, type Json, toJson } from '../http/json.ts';
 import type { AgreementReport, InitOptions, RecoverOptions } from '../../runtime/coordination/operator.ts';
 import type { FeedOptions, OpenFeed } from '../../runtime/feed/contract.ts';
 import { withOwnSignal } from '../../platform/system/abort.ts';
+import type { RecoveryOptions, RecoveryStatus } from '../types/recovery.ts';
 import type { Finding } from '../diagnosis/diagnosis.ts';
 import type {
   IssuedToken,
@@ -83,6 +84,13 @@ export interface RemoteAgreement {
   init(options?: InitOptions & CallOptions): Promise<AgreementReport>;
   recover(options: RecoverOptions & CallOptions): Promise<AgreementReport>;
   setVoters(ids: readonly string[], options?: CallOptions): Promise<AgreementReport>;
+}
+
+/** The operator's calls, as in `store.recovery`. They need mode admin, and resolve to the window, or null without one. */
+export interface RemoteRecovery {
+  status(options?: CallOptions): Promise<RecoveryStatus | null>;
+  open(options?: RecoveryOptions & CallOptions): Promise<RecoveryStatus | null>;
+  close(options?: CallOptions): Promise<RecoveryStatus | null>;
 }
 
 /** The node ends these calls after about 30 seconds. */
@@ -201,6 +209,20 @@ export class Client extends RemoteSpace {
     ...query
   }: ReportPage & CallOptions & { readonly search?: string | undefined } = {}): Promise<LeafPage> {
     return this.#ask('GET', '/v1/leaves', { query, signal });
+  }
+
+  /** The window in which devices return what a restored cluster lacks. See docs/lan/RECOVERY.md. */
+  get recovery(): RemoteRecovery {
+    const send = async (method: string, options: SendOptions): Promise<RecoveryStatus | null> =>
+      (await this.#ask<{ recovery: RecoveryStatus | null }>(method, '/v1/recovery', options)).recovery;
+    return {
+      status: ({ signal } = {}) => send('GET', { signal }),
+      open: (options = {}) => {
+        const { signal, ...body } = withOwnSignal(options);
+        return send('PUT', { body, signal });
+      },
+      close: ({ signal } = {}) => send('DELETE', { signal }),
+    };
   }
 
   /** Returns all current and former members. */

@@ -76,6 +76,7 @@ export type {
 export type { RemoteFeeds } from './feeds.ts';
 export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
 export type { Value } from '../../../crdts/encoding/value.ts';
+export type { RecoveryDevice, RecoveryOptions, RecoveryStatus } from '../types/recovery.ts';
 export type { Warning } from '../types/warnings.ts';
 export type { Finding } from '../diagnosis/diagnosis.ts';
 export type * from '../types/responses.ts';
@@ -85,6 +86,7 @@ export {
   type ClientOptions,
   type IssueOptions,
   type RemoteAgreement,
+  type RemoteRecovery,
   type TokenOptions,
 } from './client.ts';
 export type { SpacesSummary } from '../../core/spaces/summary.ts';

@@ -10,7 +10,8 @@
 import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { Status } from '../types/responses.ts';
 import { checkApp } from './app.ts';
-import { backupsText } from './backups.ts';
+import { backupsText, spanText } from './backups.ts';
+import { admittedText, RECOVERY_RISK, returnsText } from './recovery.ts';
 import { counted } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
 import { stockProblemsOf } from './stock.ts';
@@ -67,6 +68,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
       // Only a node with a key counts refused proofs.
       ...(status?.backups && status.peers.refusedProofs !== null ? [KEY_COPY] : []),
     ],
+    recovery: status === null ? [] : checkRecovery(status, quote),
     stock: status === null ? [] : stockProblemsOf(status, quote),
     'sign-in': providersOf(status).flatMap((each) => checkProvider(each, quote)),
     // The bad findings are among the warnings. With a certificate that ends, the pages outlive nothing.
@@ -128,6 +130,13 @@ function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Sta
 }
 
 // ---------------------------------------------------------------- the node
+
+function checkRecovery({ recovery }: Status, quote: Quote): Found[] {
+  if (recovery?.isOpen !== true) return [];
+  const left = spanText(Math.max(0, recovery.closesAtMs - Date.now()));
+  const text = `The recovery window is open for ${quote(admittedText(recovery.users))}, and closes in ${left}: ${returnsText(recovery)}.`;
+  return [warning(text, `${RECOVERY_RISK} When the devices are back, run: hearsay recovery close`)];
+}
 
 function checkNode(status: Status, quote: Quote): Found[] {
   const { name, node, role, listening } = status;

@@ -20,6 +20,7 @@ import { KEY_ROUTES } from './routes/keys.ts';
 import { LEAF_ROUTES } from './routes/leaves.ts';
 import { MOVE_ROUTE } from './routes/move.ts';
 import { NODE_ROUTES } from './routes/node.ts';
+import { RECOVERY_ROUTES } from './routes/recovery.ts';
 import { RIGHTS_ROUTE, SPACE_RIGHTS_ROUTE } from './routes/rights.ts';
 import { agreedInSpace, inSpace, SPACES_ROUTES } from './routes/spaces.ts';
 import { SPACE_USAGE_ROUTE, USAGE_ROUTES } from './routes/usage.ts';
@@ -80,6 +81,7 @@ export const ROUTES: readonly Route[] = [
   ...NODE_ROUTES,
   ...MAINTENANCE_ROUTES,
   ...NODE_BACKUP_ROUTES,
+  ...RECOVERY_ROUTES,
   ...HISTORY_ROUTES,
   ...SPACES_ROUTES,
   ...FEED_ROUTES,

@@ -25,6 +25,7 @@ import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import type { Logger as NodeLogger } from '../../runtime/node/logger.ts';
 import type { Copies, WatchItem, WatchOptions } from './data.ts';
 import type { StoreStatus } from './status.ts';
+import type { RecoveryOperator } from './recovery.ts';
 
 /** The result of a write. Resolves when the write is durable, with its dots and the members that acknowledged it. */
 export interface Writes extends PromiseLike<Written> {
@@ -110,6 +111,7 @@ export interface ApiInspector {
 export interface ApiStore extends ApiPlaces {
   readonly agreement?: AgreementOperator;
   readonly spaces?: object;
+  readonly recovery?: RecoveryOperator;
   inspect(): ApiInspector;
   /**
    * Streams a backup file of what was durable at one instant. `since` names an earlier backup, for an incremental one.

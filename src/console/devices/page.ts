@@ -7,6 +7,7 @@ import { usePoll } from '../poll.ts';
 import { useSession } from '../session.ts';
 import { Empty, ErrorNotice, Loading, PageHeader } from '../states.ts';
 import { Invite, NewToken } from './granting.ts';
+import { Recovery } from './recovery.ts';
 import { labelOf, Leaves, type Revocable, Tokens } from './tables.ts';
 
 const LEAD = 'Leaves that sync with this node, and the tokens that let them in.';
@@ -80,6 +81,7 @@ function Devices(): VNode {
         ? html`<p class="notice info" role="status">${outcome}</p>`
         : html`<${ErrorNotice} error=${outcome} />`
     }
+    ${status?.role === 'member' && html`<${Recovery} />`}
     ${status ? html`<${Leaves} version=${version} onRevoke=${revoke} />` : !error && html`<${Loading} />`}
     ${
       hasKey &&

@@ -36,7 +36,7 @@ const SECTIONS: Readonly<Record<string, string>> = {
   'Cluster and node': 'status members topology leave leaves usage doctor healthz readyz metrics openapi.json',
   'The cluster key': 'cluster-key token-exchange',
   'Tokens and users': 'tokens rights user-tokens sign-in invitations call',
-  Maintenance: 'verify export import backup backup-tickets backup-download backups backup-changes undelete',
+  Maintenance: 'verify export import backup backup-tickets backup-download backups backup-changes undelete recovery',
 };
 
 function sectionOf({ path }: Route): string {

@@ -20,6 +20,7 @@ import {
   TEXT,
 } from '../schema.ts';
 import { APP_SERVER } from './app-servers.ts';
+import { RECOVERY_STATUS } from './recovery.ts';
 import { PROVIDER_STATUS } from './sign-in.ts';
 import { SPACES_SUMMARY } from './spaces.ts';
 
@@ -161,6 +162,7 @@ const STATUS: Schema = object(
     'feeds?': list(FEED_STATUS),
     'appServers?': list(APP_SERVER),
     'backups?': BACKUPS_STATUS,
+    'recovery?': RECOVERY_STATUS,
     'stock?': object(
       { overdrawn: COUNT, unpaid: COUNT, stranded: COUNT, 'short?': COUNT, 'spaces?': list(TEXT) },
       {

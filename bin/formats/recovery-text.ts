@@ -1,0 +1,29 @@
+/** The recovery window in `hearsay status` and `hearsay recovery`. */
+import type { RecoveryStatus } from '../../src/api/client/index.ts';
+import { admittedText, awaitedFirst, returnsText } from '../../src/api/diagnosis/recovery.ts';
+import { oneLine } from '../output/output.ts';
+import { exactCountText } from './format.ts';
+import { timeText } from './records.ts';
+
+/** Local time, to the minute. */
+const minuteText = (ms: number): string => timeText(ms).slice(0, -':00.000'.length);
+
+export function windowText(recovery: RecoveryStatus): string {
+  const { isOpen, closesAtMs, users } = recovery;
+  const state = isOpen
+    ? `open until ${minuteText(closesAtMs)} for ${oneLine(admittedText(users))}`
+    : `closed since ${minuteText(closesAtMs)}`;
+  return `${state}; ${returnsText(recovery)}`;
+}
+
+export const DEVICE_HEAD = ['DEVICE', 'NODE', 'USER', 'RECOVERY', 'RECORDS', 'RETURNED AT'];
+
+export const deviceRows = (recovery: RecoveryStatus): string[][] =>
+  awaitedFirst(recovery).map(({ node, name, user, state, recordCount, returnedAtMs }) => [
+    oneLine(name),
+    node.slice(0, 8),
+    oneLine(user ?? ''),
+    state,
+    state === 'awaited' ? '' : exactCountText(recordCount),
+    returnedAtMs === null ? '' : minuteText(returnedAtMs),
+  ]);

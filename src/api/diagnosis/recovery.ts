@@ -1,0 +1,29 @@
+/** Describes the recovery window, for `status`, `doctor`, `recovery` and the console. */
+import type { RecoveryStatus } from '../types/recovery.ts';
+import { counted } from './text.ts';
+
+export const RECOVERY_RISK =
+  'Write rules do not judge what devices return, so a modified client can write anything that its token permits.';
+
+/** `2 devices have returned, 1 is awaited`. */
+export function returnsText({ returnedCount, awaitedCount }: RecoveryStatus): string {
+  const awaited = awaitedCount === 0 ? 'no known one is' : counted(awaitedCount, 'is', 'are');
+  return `${counted(returnedCount, 'device has', 'devices have')} returned, ${awaited} awaited`;
+}
+
+/** A longer list is cut. */
+const NAMED_MAX = 5;
+
+/** `every device`, or `the devices of "ann", "bob"`. */
+export function admittedText(users: readonly string[] | null): string {
+  if (users === null) return 'every device';
+  const rest = users.length > NAMED_MAX ? ` and ${counted(users.length - NAMED_MAX, 'more user')}` : '';
+  return `the devices of ${users
+    .slice(0, NAMED_MAX)
+    .map((user) => JSON.stringify(user))
+    .join(', ')}${rest}`;
+}
+
+/** The devices that the operator still waits for come first. */
+export const awaitedFirst = ({ devices }: RecoveryStatus): RecoveryStatus['devices'] =>
+  devices.toSorted((a, b) => Number(a.state === 'returned') - Number(b.state === 'returned'));

@@ -1,0 +1,80 @@
+/** The operator's routes for the recovery window. */
+import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { WINDOW_MS_MAX } from '../../../core/cluster/recovery-window.ts';
+import type { RecoveryOperator, RecoveryOptions } from '../../types/recovery.ts';
+import { type Answer, type Call, json, type Route } from '../route.ts';
+import { BOOLEAN, COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
+
+export const RECOVERY_STATUS = object(
+  {
+    isOpen: BOOLEAN,
+    openedAtMs: NUMBER,
+    closesAtMs: NUMBER,
+    users: orNull(list(TEXT)),
+    devices: list(
+      object({
+        node: ID,
+        name: TEXT,
+        user: orNull(TEXT),
+        state: oneOf('returned', 'returning', 'awaited'),
+        recordCount: COUNT,
+        returnedAtMs: orNull(NUMBER),
+      }),
+    ),
+    returnedCount: COUNT,
+    awaitedCount: COUNT,
+  },
+  { title: 'RecoveryStatus', description: '`RecoveryStatus` in the library. Only mode `admin` sees it.' },
+);
+
+const ANSWER = json(object({ recovery: orNull(RECOVERY_STATUS) }));
+
+export const RECOVERY_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/v1/recovery',
+    /** `recovery` is null if no window is open, and none has been in the last 30 days. */
+    summary: 'Get the recovery window, and the devices that have returned or are awaited',
+    needs: 'admin',
+    answer: ANSWER,
+    codes: ['StorageReadOnly'],
+    handle: (call) => answerAfter(call, () => {}),
+  },
+  {
+    method: 'PUT',
+    path: '/v1/recovery',
+    /**
+     * Devices then [return what a restored cluster lacks](docs/lan/RECOVERY.md), and write rules do not judge that. A
+     * modified client can meanwhile write anything that its token permits. If the window is open already, this replaces
+     * its end and its users.
+     */
+    summary: 'Open the recovery window',
+    needs: 'admin',
+    body: object({
+      'durationMs?': { ...integer(1, WINDOW_MS_MAX), description: 'How long it stays open. Default: 7 days.' },
+      'users?': { ...list(TEXT, { minItems: 1 }), description: 'Admit only their devices. Default: every device.' },
+    }),
+    answer: ANSWER,
+    codes: ['InvalidOption', 'StorageFull', 'StorageReadOnly'],
+    handle: (call) => answerAfter(call, (recovery) => recovery.open(call.body as RecoveryOptions)),
+  },
+  {
+    method: 'DELETE',
+    path: '/v1/recovery',
+    /** The other members close it when they learn of that. It can be repeated. */
+    summary: 'Close the recovery window',
+    needs: 'admin',
+    answer: ANSWER,
+    codes: ['StorageReadOnly'],
+    handle: (call) => answerAfter(call, (recovery) => recovery.close()),
+  },
+];
+
+async function answerAfter({ store }: Call, change: (recovery: RecoveryOperator) => unknown): Promise<Answer> {
+  // The store of a leaf throws `NotPermitted` here.
+  const { recovery } = store;
+  if (recovery === undefined)
+    throw new HearsayError('StorageReadOnly', 'Only a running member has a recovery window. Start it.');
+  await change(recovery);
+  return { json: { recovery: store.status().recovery ?? null } };
+}
