@@ -669,6 +669,9 @@ describe('the routes', () => {
     'POST /v1/collection/import': (c) =>
       c.request('POST', '/v1/collection/import', { body: { collection: 'a', rows: [] } }),
     'GET /v1/export': (c) => c.export('a'),
+    'GET /v1/recovery': (c) => c.recovery.status(),
+    'PUT /v1/recovery': (c) => c.recovery.open({ durationMs: 1_000, users: ['ann'] }),
+    'DELETE /v1/recovery': (c) => c.recovery.close(),
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };
 

@@ -74,6 +74,10 @@ test('each error code of a route has a status and an explanation', () => {
 /** Asked in this order, of the first of three members. */
 const REQUESTS: readonly (readonly [request: string, status: number, body?: object])[] = [
   ['GET /healthz', 200],
+  ['GET /v1/recovery', 200],
+  ['PUT /v1/recovery', 400, { users: [''] }],
+  ['PUT /v1/recovery', 200, { durationMs: 60_000, users: ['ann'] }],
+  ['DELETE /v1/recovery', 200],
   ['GET /readyz', 200],
   ['GET /v1/openapi.json', 200],
   ['GET /v1/status', 200],
