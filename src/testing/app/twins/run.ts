@@ -95,6 +95,7 @@ export class Run {
     for (const leaf of this.#leaves) if (!leaf.line.isUp) await this.#return(leaf);
     for (const { line } of this.#leaves) line.speed = FAST;
     if (!this.#isAtRest) await this.#settle('returning');
+    this.#checkNoneAwaited();
     // A device must have returned its closed spaces by itself.
     await this.#members.resume();
     for (const leaf of this.#leaves) await leaf.openSpaces();
@@ -253,6 +254,16 @@ export class Run {
 
   #records({ copies }: Member): Facts {
     return new Map([...copies].flatMap(([space, data]) => [...recordsOf(data, this.#writable(space), whereOf(space))]));
+  }
+
+  /** An operator closes the window when no device is awaited. */
+  #checkNoneAwaited(): void {
+    for (const { name, line, store } of this.#members.all) {
+      const { devices = [] } = line.process.run(() => store.status()).recovery ?? {};
+      const left = devices.find(({ state }) => state !== 'returned');
+      if (left !== undefined)
+        throw violation(15, `All devices are back, but ${name} lists that of ${left.user} as "${left.state}".`);
+    }
   }
 
   #checkConverged(): void {
