@@ -45,6 +45,8 @@ export async function takeOver(store: Store, options: TakeOver = {}): Promise<st
       }
     }
   }
+  // The backup may have a window that was open then. Its progress is not that of this restore.
+  await store.recovery.close();
   if (recovery !== undefined) await store.recovery.open(recovery);
   await store.flush();
   return replaced;

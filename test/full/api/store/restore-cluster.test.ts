@@ -176,7 +176,11 @@ describe('the restored member', () => {
   });
 });
 
-describe.each([undefined, 'shop'])('stocks in the space %s', (name) => {
+describe.each([
+  [undefined, {}],
+  ['shop', {}],
+  [undefined, undefined],
+])('stocks in the space %s, with the window %j', (name, recovery) => {
   const inSpace = async (store: Store): Promise<Space> => (name === undefined ? store : store.space(name));
   const sharesOf = async (space: Space): Promise<unknown> =>
     (await space.inspect().stock('cup'))?.shares.map(({ state, share, overdraft }) => [state, share, overdraft]).sort();
@@ -195,12 +199,12 @@ describe.each([undefined, 'shop'])('stocks in the space %s', (name) => {
     await till.synced();
     const from = [await backedUp(ann, usb)];
     await afterBackup(shop, till);
-    await until(() => till.stock('cup').get() === shop.stock('cup').get());
+    await eventually(() => expect(valuesOf(till)).toEqual(valuesOf(shop)));
     await till.synced();
     await device.close();
     await ann.close();
     const dir = newDir();
-    await restoreCluster({ dir, from, key });
+    await restoreCluster({ dir, from, key, recovery });
     const dan = await member({ dir });
     return { dan, shop: await inSpace(dan), returnTill: async () => inSpace(await startTill(dan)) };
   }
@@ -231,7 +235,7 @@ describe.each([undefined, 'shop'])('stocks in the space %s', (name) => {
       await ann.stock('jam').add(2),
     ]);
     await returnTill();
-    await until(() => shop.stock('cup').share === 15 && shop.stock('jam').share === 2);
+    await eventually(() => expect([shop.stock('cup').share, shop.stock('jam').share]).toEqual([15, 2]));
     expect(await sharesOf(shop)).toEqual([['self', 15, 0]]);
   });
 
@@ -245,6 +249,51 @@ describe.each([undefined, 'shop'])('stocks in the space %s', (name) => {
 });
 
 describe('old members', () => {
+  test('one that joined after the backup needs no removal, and its share can be reclaimed', async () => {
+    const [usb, tillDir, dir] = [temporaryDir(), temporaryDir(), newDir()];
+    const ann = await member({ backups: { dir: usb } });
+    const token = await ann.createToken({ name: 'till', mode: 'write' });
+    const tillAt = ({ address }: Store): Promise<Store> =>
+      openStore({ dir: tillDir, role: 'leaf', token, join: [address as string] });
+    await ann.stock('cup').add(10);
+    const from = [await backedUp(ann, usb)];
+    const bob = await member({}, [ann]);
+    await until(() => bob.stock('cup').share === 5);
+    await bob.stock('cup').take(1);
+    const [till, bobId] = [await tillAt(ann), idOf(bob)];
+    await until(() => till.stock('cup').get() === 9);
+    await till.synced();
+    for (const store of [till, bob, ann]) await store.close();
+
+    await restoreCluster({ dir, from, key, recovery: {} });
+    const dan = await member({ dir });
+    await (await tillAt(dan)).synced();
+    await eventually(() => expect([dan.stock('cup').get(), dan.stock('cup').share]).toEqual([9, 5]));
+    await dan.with({ w: 'all' }).register('x').set(1);
+    await dan.reclaimStock(bobId);
+    await dan.stock('cup').take(9);
+  });
+
+  test('another member takes over their late shares after the restored one has left', async () => {
+    const [usb, old, dir] = [temporaryDir(), temporaryDir(), newDir()];
+    const ann = await member({ dir: old, backups: { dir: usb } });
+    await ann.stock('cup').add(10);
+    const from = [await backedUp(ann, usb)];
+    await ann.stock('cup').add(4);
+    const token = await ann.createToken({ name: 'till', mode: 'write' });
+    const options = { dir: temporaryDir(), role: 'leaf', token } as const;
+    const till = await openStore({ ...options, join: [ann.address as string] });
+    await till.synced();
+    for (const store of [till, ann]) await store.close();
+    await restoreCluster({ dir, from, key, recovery: {} });
+    const dan = await member({ dir });
+    const eva = await member({}, [dan]);
+    await until(() => eva.stock('cup').share === 5);
+    await dan.leave();
+    await openStore({ ...options, join: [eva.address as string] });
+    await eventually(() => expect(eva.stock('cup').share).toBe(14));
+  });
+
   test.for([key, undefined])('the restore is refused while one answers, but not for a stranger', async (own) => {
     const usb = temporaryDir();
     const ann = await member({ key: own, name: 'ann', backups: { dir: usb } });
@@ -311,6 +360,22 @@ describe('old members', () => {
     expect([plan.leftOut.map(({ name }) => name), await hourIn(second)]).toEqual([['ann'], hour]);
     expect(hour).toBeLessThan(3);
   });
+});
+
+test('a window that was open in the backup is closed, unless the operator opens a new one', async () => {
+  const usb = temporaryDir();
+  const ann = await member({ backups: { dir: usb } });
+  await ann.recovery.open();
+  const from = [await backedUp(ann, usb)];
+  await ann.close();
+  const windowAfter = async (recovery?: { users: string[] }): Promise<unknown> => {
+    const dir = newDir();
+    await restoreCluster({ dir, from, key, recovery });
+    await using dan = await member({ dir });
+    return dan.status().recovery;
+  };
+  expect(await windowAfter()).toMatchObject({ isOpen: false });
+  expect(await windowAfter({ users: ['eva'] })).toMatchObject({ isOpen: true, users: ['eva'] });
 });
 
 describe('a failure changes nothing', () => {
