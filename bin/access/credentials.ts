@@ -124,7 +124,11 @@ function keyIn(file: string): ClusterKey | undefined {
   }
 }
 
-async function keyFromOptions({ keyFile, askKey, dir }: CredentialOptions, env: NodeJS.ProcessEnv) {
+/** Returns the key of `--key-file`, `--ask-key` or `HEARSAY_KEY`, if any. */
+export async function keyFromOptions(
+  { keyFile, askKey, dir }: Pick<CredentialOptions, 'keyFile' | 'askKey' | 'dir'>,
+  env: NodeJS.ProcessEnv,
+): Promise<ClusterKey | undefined> {
   if (askKey !== true) {
     const inVariable = env['HEARSAY_KEY'] !== undefined && keyFile === undefined ? loadKey({ env }) : undefined;
     delete env['HEARSAY_KEY'];

@@ -41,7 +41,7 @@ export async function restoreFiles(
   const { start } = ownCommand();
   note(
     `Start it with: ${start} --dir ${shellQuote(dir)} --join URL`,
-    'Add --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.',
+    'Add --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, restore with --lost-cluster instead, or add --alone.',
   );
   if (restored.spaces !== undefined) reportSpaces(restored.spaces);
   if (restored.spacesLeftOut !== undefined)

@@ -1,5 +1,5 @@
 /** Definitions of the maintenance commands. */
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type Command, Option } from 'commander';
 import { collect, parseCount } from '../input/arguments.ts';
 import type { BackupOptions } from '../commands/backup.ts';
 import type { TakeOptions, UndeleteOptions } from '../commands/backups.ts';
@@ -7,17 +7,10 @@ import type { CompactOptions } from '../commands/compact.ts';
 import type { DoctorOptions } from '../commands/doctor.ts';
 import type { ExportOptions } from '../commands/export.ts';
 import type { ImportOptions } from '../commands/import.ts';
-import type { RestoreOptions } from '../commands/restore.ts';
 import type { VerifyOptions } from '../commands/verify.ts';
 import type { NodeOptions } from '../access/source.ts';
 import { atOption, examples, readOnlyCommand, nodeCommand, withSpace } from './common.ts';
-
-/** `restore` checks the range. */
-function parsePart(text: string): [number, number] {
-  const [, i, n] = /^(\d+)\/(\d+)$/.exec(text) ?? [];
-  if (n !== undefined) return [Number(i), Number(n)];
-  throw new InvalidArgumentError('It must be two numbers, such as 2/3 for the second of three machines.');
-}
+import { defineRestore } from './restore.ts';
 
 export function defineMaintenance(program: Command): void {
   nodeCommand(program, 'doctor', 'Check this machine, the node and its members for problems, and suggest fixes.')
@@ -116,30 +109,7 @@ See docs/lan/BACKUP.md.`,
       (await import('../commands/backups.ts')).undelete(prefix, options),
     );
 
-  program
-    .command('restore')
-    .description('Create a data directory from a full backup and its incremental backups.')
-    .argument('<files...>', 'a full backup, then its incremental backups in order')
-    .requiredOption('--dir <directory>', 'the data directory to create')
-    .option('--keep-id', 'keep the id of the node that was backed up; the original must never run again')
-    .addOption(
-      new Option('--part <i/n>', 'restore only the i-th of n shares of the spaces, one per machine')
-        .argParser(parsePart)
-        .conflicts('keepId'),
-    )
-    .option('--json', 'print the result as one line of JSON')
-    .addHelpText(
-      'after',
-      examples(
-        'hearsay restore monday.backup --dir restored',
-        'hearsay restore monday.backup tuesday.backup --dir restored',
-        'hearsay restore all.backup --dir restored --part 1/3',
-        'hearsay start --dir restored --join http://nas.lan:7717',
-      ),
-    )
-    .action(async (files: string[], options: RestoreOptions) =>
-      (await import('../commands/restore.ts')).restoreFiles(files, options),
-    );
+  defineRestore(program);
 
   withSpace(readOnlyCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.'))
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')

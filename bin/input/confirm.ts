@@ -1,18 +1,35 @@
-/** Asks the user to confirm a destructive command by typing a word. */
+/** Asks the user to confirm a command. */
 import { createInterface } from 'node:readline';
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { shellSession } from '../shell/session.ts';
 
-/** `what` names the action, such as "Recovery". Throws unless the user types `word` on a terminal. */
+/** In the shell, standard input holds the next commands. */
+export const canAsk = (): boolean => process.stdin.isTTY === true && shellSession() === undefined;
+
+/** For a destructive command. `what` names the action, such as "Recovery". Throws unless the user types `word` on a terminal. */
 export async function confirm(what: string, word: string): Promise<void> {
-  // In the shell, standard input holds the next commands.
-  if (process.stdin.isTTY !== true || shellSession() !== undefined)
-    throw usageFailure(`${what} needs confirmation. Nothing was changed.`, 'To confirm, add --yes.');
+  if (!canAsk()) throw usageFailure(`${what} needs confirmation. Nothing was changed.`, 'To confirm, add --yes.');
+  if ((await answerTo(`Type "${word}" to continue: `)) !== word) throw cancelled();
+}
+
+/** Asks until the answer is yes or no. Call it only if `canAsk`. */
+export async function agrees(question: string): Promise<boolean> {
+  for (;;) {
+    const answer = await answerTo(`${question} (yes/no) `);
+    if (answer === undefined) throw cancelled();
+    if (/^(y|yes|n|no)$/i.test(answer)) return /^y/i.test(answer);
+  }
+}
+
+const cancelled = (): Failure => new Failure(EXIT.failed, 'Cancelled', 'Cancelled. Nothing was changed.');
+
+/** Resolves to undefined at Ctrl-C and Ctrl-D. */
+async function answerTo(question: string): Promise<string | undefined> {
   const lines = createInterface({ input: process.stdin, output: process.stderr });
-  const typed = await new Promise<string>((resolve) => {
-    lines.once('close', () => resolve(''));
-    lines.question(`Type "${word}" to continue: `, resolve);
+  const typed = await new Promise<string | undefined>((resolve) => {
+    lines.once('close', () => resolve(undefined));
+    lines.question(question, resolve);
   });
   lines.close();
-  if (typed.trim() !== word) throw new Failure(EXIT.failed, 'Cancelled', 'Cancelled. Nothing was changed.');
+  return typed?.trim();
 }

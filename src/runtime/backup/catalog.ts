@@ -248,7 +248,7 @@ function refuseOtherCluster(newest: Chain, other: Chain): void {
   const isSameId = newest.header.cluster !== null && newest.header.cluster === other.header.cluster;
   if (isSameId || knows(newest, other) || knows(other, newest)) return;
   const [file, otherFile] = [newest.files.at(-1), other.files.at(-1)];
-  const text = `${file} and ${otherFile} are backups of different clusters. Pass only the files of one, such as hearsay-${newest.header.node.slice(0, 8)}-*.`;
+  const text = `${file} (${newest.bytes} bytes with its chain) and ${otherFile} (${other.bytes} bytes) are backups of different clusters. Pass only the files of one.`;
   throw new HearsayError('BackupForeign', text, { file, otherFile });
 }
 
