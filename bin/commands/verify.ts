@@ -41,6 +41,7 @@ export async function verify({ json, repair = false, ...options }: VerifyOptions
     if (before !== undefined)
       await print(`${findingsText(before)}. Fetched the copies that other members have. After the repair:`);
     for (const line of findingLines(report)) await print(line);
+    for (const line of missingFileLines(report)) await print(line);
     await print(summary(report));
   }
   if (report.isGood) return;
@@ -73,6 +74,16 @@ function* findingLines({ findings, counts }: VerifyReport): Generator<string> {
   if (all > FINDINGS_SHOWN) yield `… and ${exactCountText(all - FINDINGS_SHOWN)} more`;
 }
 
+function* missingFileLines({ missingFiles }: VerifyReport): Generator<string> {
+  if (missingFiles === undefined) return;
+  const { count, files } = missingFiles;
+  for (const { space, key, size } of files.slice(0, FINDINGS_SHOWN))
+    yield `${space === undefined ? '' : `space ${jsonText(space)}: `}file ${jsonText(key)} (${bytesText(size)}): its contents are missing`;
+  if (count > FINDINGS_SHOWN) yield `… and ${exactCountText(count - FINDINGS_SHOWN)} more (see --json)`;
+  yield `Warning: the contents of ${counted(count, 'file')} are missing. A browser that still has them returns them when it opens the app. ` +
+    'Otherwise store each file again with "hearsay files put", or delete it with "hearsay files rm".';
+}
+
 function placeText({ key, fields = [], type, element, about, bytes, dot }: VerifyFinding): string {
   const event = dot === undefined ? '' : `, event ${dot}`;
   if (bytes !== undefined) return `bytes ${bytes}${event}`;
@@ -82,6 +93,6 @@ function placeText({ key, fields = [], type, element, about, bytes, dot }: Verif
   return `${type ?? ''} ${location}${element === undefined ? '' : ` ${valueCell(element as never)}`}${event}`;
 }
 
-const summary = ({ isGood, records, dots, ghosts, bytes, spaces, fingerprint }: VerifyReport): string =>
-  `${isGood ? 'No problems found' : 'Corruption found'}: ${exactCountText(records)} records (${bytesText(bytes)})${spaces === undefined ? '' : ` with ${counted(spaces, 'space')}`}, ${exactCountText(dots)} events, ` +
+const summary = ({ isGood, records, dots, ghosts, bytes, spaces, fingerprint, missingFiles }: VerifyReport): string =>
+  `${isGood ? (missingFiles ? 'No corruption found' : 'No problems found') : 'Corruption found'}: ${exactCountText(records)} records (${bytesText(bytes)})${spaces === undefined ? '' : ` with ${counted(spaces, 'space')}`}, ${exactCountText(dots)} events, ` +
   `${exactCountText(ghosts)} of them tombstones; fingerprint ${fingerprint}`;

@@ -37,7 +37,10 @@ value. The repair compares contents with a member, and uses the stored
 fingerprint to prove which copy is correct. That proof is impossible if several
 nodes are corrupt or the record was overwritten since. The repair then replaces
 nothing and gives the reason in notRepaired. In that case, run "hearsay diff
---deep" against a healthy member to find the record, and write it again.`,
+--deep" against a healthy member to find the record, and write it again.
+
+On a member, it also names each file whose contents are missing, as after a
+restore from a backup. That is a warning, and does not change the exit code.`,
     )
     .addHelpText('after', examples('hearsay verify', 'hearsay verify --repair', 'hearsay verify --dir ./.hearsay'))
     .action(async (options: VerifyOptions) => (await import('../commands/verify.ts')).verify(options));

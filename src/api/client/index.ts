@@ -20,6 +20,8 @@ export type {
   Findable,
   Found,
   FoundRecord,
+  MissingFile,
+  MissingFiles,
   NamedDot,
   Outcome,
   PendingDelete,

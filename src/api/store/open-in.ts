@@ -17,6 +17,7 @@ import { sha256 } from '../../platform/system/hash.ts';
 import { openSpans } from '../../platform/telemetry/spans.ts';
 import { dialOnDemand } from '../../platform/transport/dial-on-demand.ts';
 import type { dialWebSocket } from '../../platform/transport/ws.ts';
+import { findMissingFiles } from '../../runtime/files/missing.ts';
 import { hasView } from '../../runtime/agreement/view-keys.ts';
 import { loadVote } from '../../runtime/agreement/voting-file.ts';
 import { backupOf } from '../../runtime/backup/backup.ts';
@@ -193,7 +194,11 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
     indexes: indexesOf(rules),
     spans,
     inspector: (host) =>
-      new Inspector({ ...host, repairSpaces: async (...values) => member?.spaces.operator.repair(...values) ?? null }),
+      new Inspector({
+        ...host,
+        findMissingFiles,
+        repairSpaces: async (...values) => member?.spaces.operator.repair(...values) ?? null,
+      }),
     backup: ({ since, signal }) => {
       const earlier = since === undefined ? null : decodeSince(since);
       return (snapshot) => backupOf(snapshot, earlier, signal, undefined, keyring?.ids ?? []);

@@ -14,6 +14,7 @@ import type { Lists } from '../../../crdts/lists/list-counts.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { Entry } from '../../../crdts/records/record.ts';
 import { ShownRecords } from '../../core/replica/data/shown-records.ts';
+import { findMissingFiles } from '../../runtime/files/missing.ts';
 import { type BackupOptions, backupOf } from '../../runtime/backup/backup.ts';
 import type { AgreementOperator } from '../../runtime/coordination/operator.ts';
 import { savedReportOf } from '../../runtime/agreement/saved-report.ts';
@@ -143,6 +144,7 @@ export class ReadOnlyStore extends Handles<never> {
       },
       isDoubtful: () => false,
       synced: async () => {},
+      findMissingFiles,
     });
   }
 

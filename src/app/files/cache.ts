@@ -3,13 +3,17 @@
  * a size limit, and the least recently used go first. Both go when their key is deleted or replaced, or when the
  * token stops covering it.
  *
+ * The limit drops a listed file only after a member has said that it has the contents. After a restore from a backup, this
+ * may be their last copy (returner.ts).
+ *
  * A delete frees nothing until a member has judged it, because a refusal brings the file back. Contents that are *kept*
  * for an undo outlive their key by a day, within a size limit of their own.
  */
-import { descriptionsAmong, type FileDescription, KEEP_MS } from '../../core/protocol/files.ts';
+import { type FileDescription, KEEP_MS } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { blockCountOf } from './blocks.ts';
 import type { KeptBlocks } from './download.ts';
+import { type ListedFile, listedFile } from './missing.ts';
 import { blocksNamed, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
 
 /** A file that was used this recently is not dropped as outdated. Another tab may know of it before this one does. */
@@ -113,24 +117,42 @@ export class Cache {
     await this.#drop((all) => all.filter(isOutside));
   }
 
-  /** Drops outdated files, and then the least recently used until the rest fits the limit. */
-  trim(): Promise<void> {
-    return this.#drop((all, uploading) => {
-      const isChecked = !this.#store.status().leaf?.onlyHere;
-      let [bytes, keptBytes] = [0, 0];
-      return all
-        .sort((a, b) => b.usedMs - a.usedMs)
-        .filter(({ name, key, file, size, isPinned, usedMs, keptMs = 0 }) => {
-          if (uploading.has(name)) return false;
-          const isOutdated = descriptionsAmong(this.#store.register(key).conflicts()).every(
-            (each) => each.file !== file,
-          );
-          if (isOutdated && Math.abs(Date.now() - keptMs) < KEEP_MS && (keptBytes += size) <= KEPT_BYTES_MAX)
-            return false;
-          if (isOutdated && isChecked && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;
-          return !isPinned && (bytes += size) > this.bytesMax;
-        });
+  /** The cached files that the store lists. */
+  async listed(): Promise<ListedFile[]> {
+    const all = await this.#database.run('read', ({ cached }) => resultOf<Cached[]>(cached.getAll()));
+    return all.flatMap(({ key, file }) => listedFile(this.#store, key, file) ?? []);
+  }
+
+  /** Drops outdated files, and then the least recently used until the rest fits the limit. Throws like `missingAmong`. */
+  async trim(missingAmong: (files: readonly ListedFile[]) => Promise<readonly ListedFile[]>): Promise<void> {
+    const listedOf = ({ key, file }: Cached): ListedFile | undefined => listedFile(this.#store, key, file);
+    let excess: ListedFile[] = [];
+    await this.#drop((all, uploading) => {
+      const chosen = this.#excessAmong(all, uploading);
+      excess = chosen.flatMap((entry) => listedOf(entry) ?? []);
+      return chosen.filter((entry) => listedOf(entry) === undefined);
     });
+    if (excess.length === 0) return;
+    const missing = new Set(await missingAmong(excess));
+    const stored = new Set(
+      excess.flatMap((each) => (missing.has(each) ? [] : nameOf(each.key, each.description.file))),
+    );
+    await this.#drop((all, uploading) => this.#excessAmong(all, uploading).filter(({ name }) => stored.has(name)));
+  }
+
+  #excessAmong(all: Cached[], uploading: ReadonlySet<string>): Cached[] {
+    const isChecked = !this.#store.status().leaf?.onlyHere;
+    let [bytes, keptBytes] = [0, 0];
+    return all
+      .sort((a, b) => b.usedMs - a.usedMs)
+      .filter(({ name, key, file, size, isPinned, usedMs, keptMs = 0 }) => {
+        if (uploading.has(name)) return false;
+        const isOutdated = listedFile(this.#store, key, file) === undefined;
+        if (isOutdated && Math.abs(Date.now() - keptMs) < KEEP_MS && (keptBytes += size) <= KEPT_BYTES_MAX)
+          return false;
+        if (isOutdated && isChecked && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;
+        return !isPinned && (bytes += size) > this.bytesMax;
+      });
   }
 
   #drop(choose: (all: Cached[], uploading: ReadonlySet<string>) => readonly Cached[]): Promise<void> {

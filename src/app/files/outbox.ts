@@ -9,12 +9,15 @@
  * It is `committed` from the member's answer until the description has arrived.
  * A `deleted` entry remains because a member may have committed the file without this page knowing.
  * An undo adds a `waiting` entry for an earlier file, with whatever blocks the cache has of it (restorer.ts).
+ * Cached contents that members have lost get an entry while they are returned (returner.ts). It stays `storing`, so that
+ * the tabs of all releases leave it and its blocks alone.
  *
  * This file holds the transactions. uploader.ts decides when to upload.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { CANCELLED_IDS_MAX, type FileDescription, REPLACES_MAX } from '../../core/protocol/files.ts';
 import { hasAllBlocks, noteUse } from './cache.ts';
+import type { ListedFile } from './missing.ts';
 import { blocksNamed, HASH_LIST, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
 
 /** A tab that has not renewed its claim on an upload for this long is taken to be closed. */
@@ -40,6 +43,8 @@ export interface Upload {
   readonly seen?: readonly string[] | undefined;
   /** An undo brings this file back, so members may still have its contents. */
   readonly isRestored?: true;
+  /** Members have lost the contents of this listed file. */
+  readonly isReturning?: true;
   /** The tab that works on the entry, and when it last said so. A claim only avoids duplicate work. */
   readonly tab: string;
   readonly claimedMs: number;
@@ -123,8 +128,8 @@ export class Outbox {
   /** Frees what closed tabs were storing. */
   discardAbandoned(): Promise<void> {
     return this.#database.run('write', async (tables) => {
-      for (const { name, state, tab, claimedMs } of await allIn(tables))
-        if (state === 'storing' && tab !== this.#tab && Math.abs(Date.now() - claimedMs) > STORING_MS)
+      for (const { name, state, tab, claimedMs, isReturning } of await allIn(tables))
+        if (state === 'storing' && !isReturning && tab !== this.#tab && Math.abs(Date.now() - claimedMs) > STORING_MS)
           await remove(tables, name);
     });
   }
@@ -140,6 +145,31 @@ export class Outbox {
         tables.uploads.put({ ...upload, state: 'deleted', error: null } satisfies Upload);
       }
       return deleted.flatMap(idsOf);
+    });
+  }
+
+  // ---------------------------------------------------------------- returning
+
+  /** Adds an entry for each file whose blocks are all here, unless it will be uploaded anyway. Returns those files. */
+  beginReturns(files: readonly ListedFile[]): Promise<ListedFile[]> {
+    return this.#database.run('write', async (tables) => {
+      const begun: ListedFile[] = [];
+      for (const file of files) {
+        const entry = { ...this.#newEntry(file.key, file.description), isReturning: true } satisfies Upload;
+        const before = await entryIn(tables, entry.name);
+        if (before !== undefined && before.state !== 'committed' && !before.isReturning) continue;
+        if (!(await hasAllBlocks(tables, file.key, file.description))) continue;
+        if (before?.state === 'committed') await noteUse(tables, file.key, file.description, false);
+        tables.uploads.put(entry);
+        begun.push(file);
+      }
+      return begun;
+    });
+  }
+
+  endReturn(name: string): Promise<void> {
+    return this.#database.run('write', async (tables) => {
+      if ((await entryIn(tables, name))?.isReturning) await remove(tables, name);
     });
   }
 

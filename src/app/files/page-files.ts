@@ -6,6 +6,7 @@ import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_BYTES, type Contents, type Hasher } from './blocks.ts';
 import { Cache } from './cache.ts';
 import type { Members } from './members.ts';
+import { missingAmong } from './missing.ts';
 import { Outbox } from './outbox.ts';
 import { databaseNameOf, PageDatabase } from './page-database.ts';
 import { hashListOf, type Shown } from './upload.ts';
@@ -141,7 +142,9 @@ export class PageFiles {
       if (this.#parts.store.status().state !== 'open') return;
       // The last call reloads the outbox, and so finds an upload whose tab was closed before it could announce it. The
       // next pass retries any failure.
-      void Promise.allSettled([this.#outbox.discardAbandoned(), this.cache.trim(), this.#dropUnreadable()]);
+      const { members, closed } = this.#parts;
+      const trimmed = this.cache.trim((files) => missingAmong(members, files, { timeoutMs: 0, signal: closed }));
+      void Promise.allSettled([this.#outbox.discardAbandoned(), trimmed, this.#dropUnreadable()]);
     }, delayMs);
   }
 }

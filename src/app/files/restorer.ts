@@ -22,8 +22,7 @@ import {
   descriptionIn,
   descriptionsAmong,
   type FileDescription,
-  KEEP_OTHERS_BYTES_MAX,
-  KEEP_OTHERS_MAX,
+  groupOf,
   REPLACES_MAX,
 } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
@@ -160,14 +159,7 @@ export class Restorer implements FileKeeper {
 
   /** Returns the oldest files that fit one request. */
   #nextGroup(): PendingKeep[] {
-    const group: PendingKeep[] = [];
-    let bytes = 0;
-    for (const pendingKeep of this.#ungrouped.values()) {
-      bytes += new TextEncoder().encode(JSON.stringify(idOf(pendingKeep.key, pendingKeep.description))).length + 1;
-      if (group.length > KEEP_OTHERS_MAX || bytes > KEEP_OTHERS_BYTES_MAX) break;
-      group.push(pendingKeep);
-    }
-    return group;
+    return groupOf(this.#ungrouped.values(), ({ key, description }) => idOf(key, description));
   }
 
   async #keepGroup(group: readonly PendingKeep[]): Promise<void> {

@@ -13,6 +13,7 @@ import {
   REQUESTS_MAX,
 } from '../../core/protocol/files.ts';
 import type { Level } from '../../core/protocol/terms.ts';
+import type { AskMember } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { BLOCK_CHUNKS, blockCountOf, blockOf, chunksOf, type Contents, type Hasher, sizeOf } from './blocks.ts';
 import type { Members, Wait } from './members.ts';
@@ -74,25 +75,36 @@ export async function upload(
 }
 
 function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: number) => void): Promise<void> {
-  const { key, description, replaces, isLoser, hashes, blockAt } = outgoing;
+  const { key, description, replaces, isLoser, hashes } = outgoing;
   const id = idOf(key, description);
   return members.attempt(key, wait, async (ask) => {
     const { count = 0 } = await ask({ ...id, type: 'begin', description, replaces }, hashes);
-    const writes: Promise<number>[] = [];
-    const awaitOldest = async (): Promise<void> => sent(await (writes.shift() as Promise<number>));
-    let chunks: Uint8Array[] = [];
-    for (let index = count; index < chunkCountOf(description.size); index++) {
-      if (index === count || index % BLOCK_CHUNKS === 0)
-        chunks = chunksOf(await blockAt(Math.floor(index / BLOCK_CHUNKS)));
-      const bytes = Math.min((index + 1) * CHUNK_BYTES, description.size);
-      const write = ask({ ...id, type: 'write', index }, chunks[index % BLOCK_CHUNKS]).then(() => bytes);
-      // Only the first failure is awaited.
-      write.catch(() => {});
-      if (writes.push(write) === REQUESTS_MAX) await awaitOldest();
-    }
-    while (writes.length > 0) await awaitOldest();
+    await sendChunks(ask, outgoing, count, sent);
     await ask({ ...id, type: 'commit', description, replaces, isLoser });
   });
+}
+
+/** Sends the chunks from number `count` on. */
+export async function sendChunks(
+  ask: AskMember,
+  { key, description, blockAt }: Pick<Outgoing, 'key' | 'description' | 'blockAt'>,
+  count: number,
+  sent: (bytes: number) => void,
+): Promise<void> {
+  const id = idOf(key, description);
+  const writes: Promise<number>[] = [];
+  const awaitOldest = async (): Promise<void> => sent(await (writes.shift() as Promise<number>));
+  let chunks: Uint8Array[] = [];
+  for (let index = count; index < chunkCountOf(description.size); index++) {
+    if (index === count || index % BLOCK_CHUNKS === 0)
+      chunks = chunksOf(await blockAt(Math.floor(index / BLOCK_CHUNKS)));
+    const bytes = Math.min((index + 1) * CHUNK_BYTES, description.size);
+    const write = ask({ ...id, type: 'write', index }, chunks[index % BLOCK_CHUNKS]).then(() => bytes);
+    // Only the first failure is awaited.
+    write.catch(() => {});
+    if (writes.push(write) === REQUESTS_MAX) await awaitOldest();
+  }
+  while (writes.length > 0) await awaitOldest();
 }
 
 /** After an upload, resolves when `w` members have the file. Throws `QuorumNotReached`, `QuorumImpossible`. */

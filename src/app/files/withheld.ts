@@ -7,6 +7,7 @@ const LASTING_CODES: readonly unknown[] = ['NotPermitted', 'WriteRefused', 'Spac
 /** A part of `Upload` (outbox.ts). */
 export interface UploadState {
   readonly state: string;
+  readonly isReturning?: true;
   readonly error: { readonly code: string } | null;
 }
 
@@ -14,9 +15,11 @@ export interface UploadState {
 export const isWithheld = ({ state, error }: UploadState, isLost: boolean): boolean =>
   state === 'waiting' && (isLost || LASTING_CODES.includes(error?.code));
 
-/** The delete of an upload has no contents to hand back, so it does not count in a lost space. */
+/** The delete of an upload, or a return, has nothing to hand back, so it does not count in a lost space. */
 export function countUploads(uploads: readonly UploadState[], isLost: boolean): { unsent: number; withheld: number } {
-  const open = uploads.filter(({ state }) => state === 'waiting' || (state === 'deleted' && !isLost));
+  const open = uploads.filter(
+    ({ state, isReturning }) => state === 'waiting' || ((state === 'deleted' || isReturning) && !isLost),
+  );
   const withheld = open.filter((upload) => isWithheld(upload, isLost)).length;
   return { unsent: open.length - withheld, withheld };
 }

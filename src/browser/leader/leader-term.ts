@@ -20,6 +20,7 @@ import { failureStatusOf, type LocalSpace } from '../../api/store/space/local-sp
 import type { StoreHost } from '../../api/store/space/store-host.ts';
 import type { ConnectionOptions } from '../tabs/connection-options.ts';
 import type { Following } from '../follower/following.ts';
+import { watchMembers } from './file-returns.ts';
 import { Leading, type LedStore, memoryIn } from './leading.ts';
 import { mayHaveOlderTabs } from '../tabs/older-tabs.ts';
 import { OwnWrites } from './own-writes.ts';
@@ -220,6 +221,10 @@ export async function openTerm(parts: TermParts): Promise<Term> {
       throw error;
     }
     switchOver();
+    if (opened.home === undefined) return;
+    watchMembers(name, opened.space, async (pass) =>
+      storage.get(USES_SPACES_KEY) ? (await parts.loadSpaces()).returnFiles(home, pass) : true,
+    );
   };
   return { home, store, host, node, own, leading, hasLatestOptions: () => openedWith === options.json, takeOver };
 }

@@ -6,6 +6,8 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { DeviceHome } from '../../api/store/device/connected-space.ts';
 import type { Loaded } from '../../api/store/device/shelf.ts';
 import { NOTHING, totalOf } from '../../api/store/device/tally.ts';
+import type { FilesFeature } from '../../api/store/features/feature.ts';
+import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Tally } from '../../api/types/device.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { answered } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
@@ -80,6 +82,10 @@ export class LedCopy implements Loaded {
 
   get returns(): Loaded['returns'] {
     return this.#copy.connected?.returns;
+  }
+
+  get fileSite(): { readonly api: SpaceApi; readonly files: FilesFeature | undefined } {
+    return { api: this.#copy.api, files: this.#copy.tabs.host.context.features.files };
   }
 
   get isReady(): boolean {

@@ -19,6 +19,7 @@ import { storeClosed } from '../../platform/storage/refusals.ts';
 import { checkWait } from '../../platform/system/checks.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { Config } from '../../runtime/options/options.ts';
+import type { ReturnPass } from '../leader/file-returns.ts';
 import { guardViews } from '../storage/erase.ts';
 import { type FeaturesOf, type SpacesHome, type SpacesOfTab, USES_SPACES_KEY } from './spaces-of-tab.ts';
 import type { TabCoordinator } from '../tabs/tab-coordinator.ts';
@@ -239,6 +240,12 @@ export class PageSpaces implements SpacesOfTab {
       if (options.signal?.aborted === true) throw error;
       return { error: serializeError(error) };
     }
+  }
+
+  async returnFiles(home: SpacesHome, pass: ReturnPass): Promise<boolean> {
+    const { leader, started } = this.#leaderOf(home);
+    await started;
+    return leader.returnFiles(pass);
   }
 
   returnShares(home: SpacesHome, isDryRun?: boolean): Promise<number> | undefined {

@@ -18,6 +18,7 @@ import { SharedNetwork } from '../../runtime/spaces/leaves/shared-network.ts';
 import { eraseSpace } from '../storage/erase.ts';
 import { nameInSpace } from './space-names.ts';
 import type { SpacesHome } from './spaces-of-tab.ts';
+import { type ReturnPass, type ReturnSite, returnFilesIn } from '../leader/file-returns.ts';
 import { bytesOf, readStored } from '../storage/stored.ts';
 import { LedCopy } from './led-copy.ts';
 import { OutsideWrites } from './outside-writes.ts';
@@ -171,6 +172,20 @@ export class SpacesLeader {
 
   async #recountLoaded(): Promise<void> {
     await Promise.all([this.#homeUploads.recount(), ...Array.from(this.device.loaded(), (led) => led.recount())]);
+  }
+
+  /** See `SpacesOfTab.returnFiles`. It loads the spaces that have files, one at a time. */
+  async returnFiles(pass: ReturnPass): Promise<boolean> {
+    let isDone = true;
+    for (const space of this.device.heldNames()) {
+      const open: ReturnSite = async () => {
+        const { loaded, release } = await this.device.retain(space);
+        return { ...loaded.fileSite, release };
+      };
+      pass.signal.throwIfAborted();
+      if (!(await returnFilesIn(nameInSpace(this.#parts.name, space), open, pass))) isDone = false;
+    }
+    return isDone;
   }
 
   // ---------------------------------------------------------------- the tabs' calls

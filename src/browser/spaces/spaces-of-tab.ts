@@ -8,6 +8,7 @@ import type { Device } from '../../api/types/device.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { Network } from '../../runtime/mesh/network.ts';
+import type { ReturnPass } from '../leader/file-returns.ts';
 import type { SpaceWork } from '../status/tab-work.ts';
 
 /** Present once the app has used `space` or `device`. Each later leader then loads the code by itself. */
@@ -42,6 +43,8 @@ export interface SpacesOfTab extends LoadedSpaces {
   returnShares(home: SpacesHome, isDryRun?: boolean): Promise<number> | undefined;
   /** See `DestroyedSpaces.fetchSharesBack`. */
   fetchSharesBack(home: SpacesHome): Promise<void> | undefined;
+  /** Returns the contents of files that the members have lost. Resolves with whether none is left. */
+  returnFiles(home: SpacesHome, pass: ReturnPass): Promise<boolean>;
   /** Adds this tab's writes that the leader has not counted yet. */
   statusWith(status: StoreStatus): StoreStatus;
   /** Resolves when this tab's writes to its spaces are durable, or their storage stalls. */

@@ -104,8 +104,8 @@ export async function bytesOf(name: string): Promise<number> {
     database.close();
   }
   for (const { size } of await fileEntries<{ size: number }>(name, 'cached')) bytes += size;
-  for (const { state, description } of await fileEntries<UploadEntry>(name, 'uploads'))
-    if (state !== 'deleted') bytes += description.size;
+  for (const { state, isReturning, description } of await fileEntries<UploadEntry>(name, 'uploads'))
+    if (state !== 'deleted' && !isReturning) bytes += description.size;
   return bytes;
 }
 

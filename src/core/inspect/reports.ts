@@ -421,8 +421,25 @@ export interface VerifyFinding extends Partial<RecordPlace> {
   readonly bytes?: string;
 }
 
+/** A file whose key lists it, but whose contents the member lacks. */
+export interface MissingFile {
+  /** Absent for the default space. */
+  readonly space?: string;
+  readonly key: string;
+  /** These three are from its description. */
+  readonly file: string;
+  readonly name: string;
+  readonly size: number;
+}
+
+export interface MissingFiles {
+  readonly count: number;
+  /** The first 1,000. */
+  readonly files: readonly MissingFile[];
+}
+
 export interface VerifyReport {
-  /** True if no problem was found. */
+  /** True if no corruption was found. `missingFiles` do not count. */
   readonly isGood: boolean;
   readonly records: number;
   /** The number of stored dots, including tombstones. `ghosts` counts only the tombstones. */
@@ -441,6 +458,8 @@ export interface VerifyReport {
   readonly counts: Readonly<Record<string, number>>;
   /** Why the problems were not repaired, if that needs explaining. */
   readonly notRepaired?: string;
+  /** Present if a member without corruption lists files whose contents it lacks, as after a restore from a backup. */
+  readonly missingFiles?: MissingFiles;
 }
 
 export type VerifyEvent =

@@ -8,6 +8,7 @@
  *     upload:    begin(hash list) ─▶ write(chunk) … ─▶ commit(description) ─▶ replicate(w), for a quorum
  *     download:  hashes ─▶ read …
  *     undo:      keep, after a delete or replacement ─▶ restore(description)
+ *     return:    missing ─▶ return(hash list) ─▶ write(chunk) … ─▶ return(hash list), for contents that members have lost
  *
  * A connection is for the default space, unless the leaf first names another one and waits for the answer.
  *
@@ -33,7 +34,7 @@ export const REQUESTS_MAX = 8;
 /** How long the contents of a deleted or replaced file are kept for an undo. */
 export const KEEP_MS = 24 * 3_600_000;
 
-/** The most `others` in a `keep` request, and their size as JSON. With the longest key, the request fits one frame. */
+/** The most `others` in a request, and their size as JSON. With the longest key, the request fits one frame. */
 export const KEEP_OTHERS_MAX = 255;
 export const KEEP_OTHERS_BYTES_MAX = 48_000;
 
@@ -91,6 +92,9 @@ export type FileRequest = ContentsId &
     | { readonly type: 'hashes' | 'current' }
     /** `others` are further files to keep. Earlier versions ignore them. */
     | { readonly type: 'keep'; readonly others?: readonly ContentsId[] }
+    | { readonly type: 'missing'; readonly others?: readonly ContentsId[] }
+    /** Begins the upload of contents that a key describes already, or ends it if all chunks are stored. */
+    | { readonly type: 'return' }
     | { readonly type: 'write' | 'read'; readonly index: number }
     | { readonly type: 'commit' | 'restore'; readonly description: FileDescription }
     /** Waits until `w` members have the description and all contents. */
@@ -105,11 +109,15 @@ export type FileRequest = ContentsId &
   );
 
 export interface FileAnswer {
-  /** For `begin`: the number of chunks that the member already has. */
+  /** For `begin` and `return`: the number of chunks that the member already has. */
   readonly count?: number;
+  /** For `return`: the member has the whole contents, and needs no more chunks. */
+  readonly isStored?: boolean;
+  /** For `missing`: whether the member lacks the contents or the description, for the request's own file and each other. */
+  readonly missing?: readonly boolean[];
   /** For `current`: whether the key describes this file, as its winner. */
   readonly isCurrent?: boolean;
-  /** For `current`: whether the key describes it at all. Earlier versions omit it. */
+  /** For `current` and `return`: whether the key describes it at all. Earlier versions omit it. */
   readonly isListed?: boolean;
   /** For `keep` and `restore`: the member does not have the contents. */
   readonly isGone?: boolean;
@@ -162,6 +170,18 @@ export const descriptionsAmong = (values: readonly unknown[]): FileDescription[]
     .flatMap((value) => descriptionIn(value) ?? [])
     .filter(({ file }, index, all) => all.findIndex((other) => other.file === file) === index);
 
+/** Returns the first of `files` that fit one request with `others`. */
+export function groupOf<File>(files: Iterable<File>, idOf: (file: File) => ContentsId): File[] {
+  const group: File[] = [];
+  let bytes = 0;
+  for (const file of files) {
+    bytes += new TextEncoder().encode(JSON.stringify(idOf(file))).length + 1;
+    if (group.length > KEEP_OTHERS_MAX || bytes > KEEP_OTHERS_BYTES_MAX) break;
+    group.push(file);
+  }
+  return group;
+}
+
 export type FileHeader = Readonly<Record<string, unknown>>;
 
 /** Returns the request in a header, or undefined if it is invalid or of an unknown type. */
@@ -185,7 +205,9 @@ function hasValidFields(request: FileRequest): boolean {
       return request.description === undefined || isDescribed(request, request.description);
     case 'hashes':
     case 'current':
+    case 'return':
       return true;
+    case 'missing':
     case 'keep': {
       const { others = [] } = request;
       return Array.isArray(others) && others.length <= KEEP_OTHERS_MAX && others.every(isContentsId);

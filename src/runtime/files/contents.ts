@@ -4,10 +4,14 @@
  *
  * The member writes the description, after the last chunk. So no replica sees a file that is not completely stored,
  * and a member never has to wonder whether a description is still on its way from an offline leaf.
+ *
+ * After a restore from a backup, devices resend descriptions whose contents the members lack. A device may then *return*
+ * the contents. That writes no description, so no rule judges it, and the described hash admits only the original bytes.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../../crdts/causality/clock.ts';
+import { formatActor } from '../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
@@ -130,6 +134,14 @@ export class FileContents {
           throw error;
         }
       }
+      case 'missing': {
+        this.#checkCaughtUp();
+        // Contents without a description may be freed before that is resent.
+        const isMissing = (id: ContentsId): boolean => !this.#listed(id) || this.#committedBlobs(id).length === 0;
+        return { missing: [request, ...(request.others ?? [])].map(isMissing) };
+      }
+      case 'return':
+        return this.#return(request, bytes, asker);
       case 'replicate': {
         const { key, description, w, timeoutMs } = request;
         const { acknowledged } = await this.replicated(key, description, { copies: w, timeoutMs });
@@ -152,12 +164,13 @@ export class FileContents {
     }
   }
 
-  /** Returns the number of chunks that are stored already. */
+  /** Returns the number of chunks that are stored already. With `isReturn`, the key has the description already. */
   async #begin(
     id: Upload,
     hashes: Uint8Array,
     description: FileDescription | undefined,
     asker: Asker,
+    isReturn = false,
   ): Promise<number> {
     const { key, file, hash } = id;
     const count = hashes.length / HASH_BYTES;
@@ -175,7 +188,8 @@ export class FileContents {
     if (known?.state === 'committed') return this.#storedCount(blob, count);
     // An import gives its file a later time at the commit, so it is not known yet what stays.
     const isUndecided = description && asker === undefined && this.#isOutdated(key, description);
-    if (description && !isUndecided && !this.#isReplaced(id, description)) this.#checkedEdit(id, description, asker);
+    if (description && !isReturn && !isUndecided && !this.#isReplaced(id, description))
+      this.#checkedEdit(id, description, asker);
     const header: Header = known ?? {
       key,
       file,
@@ -187,7 +201,7 @@ export class FileContents {
       if (asker) this.#allowance.admit(blob, key, header.size ?? count * CHUNK_BYTES, asker, this.#home.space);
     } catch (error) {
       await this.#makeRoom(error, asker, id);
-      return this.#begin(id, hashes, description, asker);
+      return this.#begin(id, hashes, description, asker, isReturn);
     }
     if (known !== undefined) return this.#storedCount(blob, count);
     try {
@@ -197,6 +211,47 @@ export class FileContents {
       throw error;
     }
     return 0;
+  }
+
+  /** Begins or resumes the return of lost contents. Commits the blob if it has all chunks. */
+  async #return({ key, file, hash }: ContentsId, hashes: Uint8Array, asker: Asker): Promise<FileAnswer> {
+    const id = { key, file, hash };
+    this.#checkCaughtUp();
+    const before = this.#listed(id);
+    if (before === undefined) return { isListed: false };
+    if (this.#committedBlobs(id).length === 0) {
+      const count = await this.#begin(id, hashes, before.description, asker, true);
+      if (count < chunkCountOf(before.description.size)) return { isListed: true, count };
+    }
+    // The file may have been deleted meanwhile, or returned by another device.
+    const listed = this.#listed(id);
+    if (listed === undefined) return { isListed: false };
+    if (this.#committedBlobs(id).length > 0) await this.#node.flush();
+    else {
+      const { description, entry } = listed;
+      const blob = this.#ownBlob(id);
+      const header = this.#uploadAt(blob);
+      this.#checkSize(blob, header, description);
+      const { size, storedMs } = description;
+      const describedBy = { actor: formatActor(entry.actor), n: entry.n };
+      await this.#store([setRegister(blob, { ...header, size, storedMs, describedBy, state: 'committed' }, 0)]);
+      this.#allowance.committed(blob);
+    }
+    return { isListed: true, isStored: true };
+  }
+
+  /** The value under the key that describes these contents. */
+  #listed({ key, file, hash }: ContentsId): { entry: Entry; description: FileDescription } | undefined {
+    for (const entry of this.#engine.read(descriptionPath(key)).entries) {
+      const [description] = versionsIn([entry]);
+      if (description?.file === file && description.hash === hash) return { entry, description };
+    }
+    return undefined;
+  }
+
+  /** A new member lacks contents that others have, and must not ask devices for them. */
+  #checkCaughtUp(): void {
+    if (this.#node.subject().identity.self.status === 'joining') throw unavailable('The member is still catching up.');
   }
 
   /** Gives up the user's oldest contents that only an undo needs. Throws the allowance's `error` if there are none. */
@@ -324,8 +379,9 @@ export class FileContents {
   #describe(id: Upload, describe: Edit, { size, storedMs }: FileDescription, asker: Asker): Promise<void> {
     const blob = this.#ownBlob(id);
     const { replaces } = id;
+    const { describedBy: _, ...header } = this.#uploadAt(blob);
     const committed: Header = {
-      ...this.#uploadAt(blob),
+      ...header,
       size,
       storedMs,
       ...(replaces && { replaces }),

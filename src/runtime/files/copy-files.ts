@@ -12,6 +12,7 @@ import { randomBytes } from 'node:crypto';
 import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import { endOfPrefix, type Path } from '../../../crdts/encoding/path.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
+import type { RecoveryWindow } from '../../core/cluster/recovery-window.ts';
 import type { Pace } from '../../core/protocol/terms.ts';
 import type { FileWork } from '../../core/spaces/file-work.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
@@ -42,6 +43,7 @@ export interface FileSite {
 export interface FileSetting {
   readonly spaces: MemberSpaces;
   readonly limits: FileLimits;
+  readonly recoveryWindow: FileHome['recoveryWindow'];
   readonly poll: FilePoll;
   readonly pace: Partial<Pace>;
   readonly logger: Logger;
@@ -125,6 +127,10 @@ export class CopyFiles implements FileHome {
   }
 
   // ---------------------------------------------------------------- FileHome
+
+  recoveryWindow(): RecoveryWindow | null {
+    return this.#setting.recoveryWindow();
+  }
 
   owner(): string {
     if (this.#tag !== undefined) return this.node.id + this.#tag;

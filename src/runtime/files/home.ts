@@ -1,5 +1,6 @@
 /** What the contents of files and their sweeper need to know about the space that they are in. */
 import type { Path } from '../../../crdts/encoding/path.ts';
+import { type RecoveryWindow, windowIn } from '../../core/cluster/recovery-window.ts';
 import type { Node } from '../node/node.ts';
 import { FileAllowance } from './allowance.ts';
 import { GracePeriods } from './grace-periods.ts';
@@ -21,6 +22,8 @@ export interface FileHome {
   /** Empty for the default space. */
   readonly space: string;
   readonly limits: FileLimits;
+  /** The cluster's latest window, open or not. */
+  readonly recoveryWindow: () => RecoveryWindow | null;
   /** The owner of the blobs that are written here (records.ts). */
   owner(): string;
   /** The other members that store the space and can be expected to acknowledge a write. */
@@ -43,6 +46,7 @@ export function defaultHome(node: Node, limits: FileLimits): FileHome {
     node,
     space: '',
     limits,
+    recoveryWindow: () => windowIn(node.subject().engine),
     owner: () => node.id,
     connected: () => {
       const nowMs = performance.now();

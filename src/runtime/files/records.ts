@@ -16,12 +16,14 @@
  *
  * Invariants: the header is written first and removed last. Chunks are written in order, so a blob that has its last
  * chunk is complete. A blob becomes `committed` in the batch that writes its description, by the very next event.
- * A restore writes both again in the same way.
+ * A restore writes both again in the same way. The exception is a blob that a device has returned: its description was
+ * there first, so its header names that event.
  */
 import { createHash } from 'node:crypto';
+import { type Dot, parseActor } from '../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
-import { type Entry, NO_BYTES } from '../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, ofKind } from '../../../crdts/records/record.ts';
 import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
 import { type ContentsId, descriptionIn } from '../../core/protocol/files.ts';
 import { FILE_CONTENTS, FILE_HEADERS } from '../../core/replica/data/expiry.ts';
@@ -40,6 +42,8 @@ export type Header = {
   readonly storedMs?: number;
   /** The files that this one has replaced. One of them whose upload ends later is no conflict. Absent if unknown. */
   readonly replaces?: readonly string[];
+  /** For returned contents: the event that wrote their description. The actor is in hexadecimal. */
+  readonly describedBy?: { readonly actor: string; readonly n: number };
   readonly state: 'uploading' | 'committed' | 'removing';
 };
 
@@ -66,6 +70,13 @@ export const descriptionPath = (key: string): Path => typed(keyPrefix(key), 'reg
 
 export const headerIn = (entries: readonly Entry[]): Header | undefined =>
   registerValue(entries, 0) as Header | undefined;
+
+/** The events that wrote the description of a committed blob. `entries` are those of its header. */
+export const describingDots = (entries: readonly Entry[]): Dot[] =>
+  ofKind(entries, 'live').map(({ actor, n, body }) => {
+    const { describedBy } = decodeValue(body) as Header;
+    return describedBy ? { actor: parseActor(describedBy.actor), n: describedBy.n } : { actor, n: n - 1 };
+  });
 
 /** The wall-clock time until which an undo history may need the blob, or 0. */
 export const keptUntilMs = (engine: Engine, blob: Path): number =>

@@ -183,9 +183,9 @@ export class FileSession implements FeatureSession {
     if (grant === undefined) return request;
     const refusal = this.#parts.refusalOf(grant);
     if (refusal !== undefined) throw refusal;
-    const isRead = request.type === 'hashes' || request.type === 'read' || request.type === 'current';
+    const isRead = ['hashes', 'read', 'current', 'missing'].includes(request.type);
     const prefixes = isRead ? grant.prefixes : writableOf(grant);
-    const ids = [request, ...(request.type === 'keep' ? (request.others ?? []) : [])];
+    const ids = [request, ...(request.type === 'keep' || request.type === 'missing' ? (request.others ?? []) : [])];
     if (ids.every(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))) return request;
     throw new HearsayError('NotPermitted', "The user's rights are read-only or do not cover the key.");
   }

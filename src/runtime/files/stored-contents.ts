@@ -8,7 +8,16 @@ import { ofKind } from '../../../crdts/records/record.ts';
 import { registerValue } from '../../../crdts/types/register.ts';
 import { chunkCountOf, descriptionIn, type FileDescription, HASH_BYTES } from '../../core/protocol/files.ts';
 import { nextTurn } from '../node/turns.ts';
-import { chunkPath, blobsOf, descriptionPath, HEADERS, hashListPath, hashOf, headerIn } from './records.ts';
+import {
+  chunkPath,
+  blobsOf,
+  describingDots,
+  descriptionPath,
+  HEADERS,
+  hashListPath,
+  hashOf,
+  headerIn,
+} from './records.ts';
 import { versionsIn } from './versions.ts';
 
 export type RecordReader = Pick<Host<unknown>, 'entries' | 'scan'>;
@@ -78,8 +87,7 @@ const STEP_CHUNKS = 16;
 export async function dotsOfBlob(engine: Engine, blob: Path): Promise<Clock | undefined> {
   const dots = new Clock();
   const { entries } = engine.read(blob);
-  // The description is the event before the header.
-  for (const { actor, n } of ofKind(entries, 'live')) dots.add(actor, n - 1, n);
+  for (const { actor, n } of [...describingDots(entries), ...ofKind(entries, 'live')]) dots.add(actor, n);
   const chunks = Array.from({ length: headerIn(entries)?.count ?? 0 }, (_, index) => chunkPath(blob, index));
   for (const [index, path] of [hashListPath(blob), ...chunks].entries()) {
     const [entry] = ofKind(engine.read(path).entries, 'live');

@@ -44,7 +44,7 @@ export class FileSweeper {
     this.#logger = logger;
     this.intervalMs = Math.min(SWEEP_INTERVALS * sweepMs, TIMER_MS_MAX);
     this.graceMs = expiryGraceMs;
-    this.use = new FileUse(home.node, expiryGraceMs);
+    this.use = new FileUse(home, expiryGraceMs);
   }
 
   /** Sweeps at intervals, until the node closes or the returned function is called. */

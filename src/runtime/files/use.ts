@@ -4,14 +4,16 @@
  * Wall clocks decide only when an unfinished upload is discarded, and how long contents are kept for an undo. At worst,
  * that upload starts again, or that undo fails.
  */
+import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
+import { isWindowOpen } from '../../core/cluster/recovery-window.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
-import type { Node } from '../node/node.ts';
-import { chunkPath, blobsOf, descriptionPath, type Header, headerIn, keptUntilMs } from './records.ts';
+import type { FileHome } from './home.ts';
+import { chunkPath, blobsOf, describingDots, descriptionPath, type Header, headerIn, keptUntilMs } from './records.ts';
 
 /** An upload without a new chunk for this many grace periods is abandoned: one hour by default. */
 const ABANDONED_GRACES = 60;
@@ -19,19 +21,19 @@ const ABANDONED_GRACES = 60;
 export type Use =
   /** There is no such blob, its key describes it, or it is not known what became of its description. */
   | { readonly type: 'absent' | 'described' | 'unknown' }
-  /** An upload or an undo needs it until this wall-clock time. */
+  /** An upload, an undo or a recovery window needs it until this wall-clock time. */
   | { readonly type: 'reserved'; readonly untilMs: number }
   /** `isSettled` is false if another member may have committed it since: its upload is from an earlier run. */
   | { readonly type: 'unused'; readonly state: Header['state']; readonly isSettled: boolean };
 
 export class FileUse {
-  readonly #node: Node;
+  readonly #home: FileHome;
   readonly #engine: Engine;
   readonly #graceMs: number;
 
-  constructor(node: Node, graceMs: number) {
-    this.#node = node;
-    this.#engine = node.subject().engine;
+  constructor(home: FileHome, graceMs: number) {
+    this.#home = home;
+    this.#engine = home.node.subject().engine;
     this.#graceMs = graceMs;
   }
 
@@ -48,8 +50,18 @@ export class FileUse {
     }
     if (this.#isDescribed(blob, header)) return { type: 'described' };
     if (!this.#isRemoved(entries)) return { type: 'unknown' };
-    const untilMs = keptUntilMs(this.#engine, blob);
+    const untilMs = Math.max(keptUntilMs(this.#engine, blob), this.#awaitedUntilMs(entries));
     return untilMs > Date.now() ? { type: 'reserved', untilMs } : { type: 'unused', state, isSettled: true };
+  }
+
+  /**
+   * A backup may have the contents of a deleted file that an undo has brought back since. So contents from before a
+   * recovery window stay while a device may still return their description.
+   */
+  #awaitedUntilMs(entries: readonly Entry[]): number {
+    const window = this.#home.recoveryWindow();
+    if (window === null || !isWindowOpen(window, Date.now())) return 0;
+    return entries.some(({ time }) => wallMsOf(time) <= window.openedAtMs) ? window.closesAtMs : 0;
   }
 
   #lastWriteMs(blob: Path, { count }: Header, entries: readonly Entry[]): number {
@@ -63,9 +75,8 @@ export class FileUse {
    */
   #isRemoved(entries: readonly Entry[]): boolean {
     const engine = this.#engine;
-    const isReplaced = ({ actor, n }: Entry): boolean =>
-      engine.clock.has(actor, n - 1) && engine.pathOf(actor, n - 1) === null;
-    return !this.#node.isDoubtful && ofKind(entries, 'live').every(isReplaced);
+    const isReplaced = ({ actor, n }: Dot): boolean => engine.clock.has(actor, n) && engine.pathOf(actor, n) === null;
+    return !this.#home.node.isDoubtful && describingDots(entries).every(isReplaced);
   }
 
   /** A losing value counts too. One with another hash or a smaller size does not, because quotas count its size. */

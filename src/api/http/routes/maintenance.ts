@@ -49,6 +49,10 @@ const REPORT = object(
     ),
     'spaces?': COUNT,
     'notRepaired?': { ...TEXT, description: 'Why a requested repair did not run.' },
+    'missingFiles?': object(
+      { count: COUNT, files: list(object({ 'space?': TEXT, key: TEXT, file: TEXT, name: TEXT, size: COUNT })) },
+      { description: 'Files that are listed without contents, up to 1,000. They do not affect `isGood`.' },
+    ),
   },
   { title: 'VerifyReport' },
 );

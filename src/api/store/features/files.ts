@@ -36,7 +36,7 @@ export function memberFiles({ node, config, emitter }: LocalSpace): MemberFiles 
     transfer: new FileTransfer(node, (...values) => contents.ask(...values), config),
     serverFor: (url) => (asksForFiles(url) ? server : undefined),
     inSpaces: (spaces) => {
-      named = new FilesInSpaces(node, { spaces, limits, pace, logger });
+      named = new FilesInSpaces(node, { spaces, limits, pace, logger, recoveryWindow: home.recoveryWindow });
       spaces.onTunnel('files', (tunnel, header) => server.acceptRelayed(tunnel, header));
       return (site) => {
         const files = named.loaded(site);

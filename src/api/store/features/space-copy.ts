@@ -3,6 +3,7 @@
  * member's spaces starts it, connects it through channels, and ends it.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { findMissingFiles } from '../../../runtime/files/missing.ts';
 import { backupOf } from '../../../runtime/backup/backup.ts';
 import { decodeSince } from '../../../runtime/backup/format.ts';
 import type { Proven } from '../../../core/cluster/grants.ts';
@@ -158,7 +159,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return {
       ...platform,
       isUnread: retention.in(name, () => driver.machine.slotOf(name)),
-      inspector: (host) => new Inspector(host),
+      inspector: (host) => new Inspector({ ...host, findMissingFiles }),
       backup: ({ since, signal }) => {
         const earlier = since === undefined ? null : decodeSince(since);
         // The copy's own snapshot lacks the directory and the member's identity.

@@ -10,6 +10,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import { endOfPrefix, type TypeName, typed } from '../../../../crdts/encoding/path.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
+import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type {
   BucketDigests,
   ClockAnswer,
@@ -24,6 +25,7 @@ import type {
   FindOptions,
   Found,
   ListOptions,
+  MissingFiles,
   Page,
   PageOptions,
   PendingDeletes,
@@ -52,6 +54,7 @@ import type { Snapshot } from '../../../platform/storage/contract.ts';
 import { topology, type Topology } from '../../../core/inspect/topology.ts';
 import { type Finding, reportOf, type Verified, verify } from '../../../core/inspect/verify.ts';
 import { fromBase64Url, toBase64Url } from '../../../platform/system/base64url.ts';
+import type { findMissingFiles } from '../../../runtime/files/missing.ts';
 import type { Quorum } from '../../../runtime/node/quorum.ts';
 import { inTurns, nextTurn } from '../../../runtime/node/turns.ts';
 import { PATH_BUCKETS } from '../../../core/repair/fingerprint.ts';
@@ -77,6 +80,8 @@ export interface InspectorHost {
   repair(): void;
   /** Members only: repairs the findings in spaces. Returns why some cannot be repaired, or null. */
   repairSpaces?(findings: readonly Finding[], signal: AbortSignal | undefined): Promise<string | null>;
+  /** Absent in a page. It is called only on a member. */
+  readonly findMissingFiles?: typeof findMissingFiles;
   /** True if some value is known to be corrupt and no member has supplied the correct one yet. */
   isDoubtful(): boolean;
   /** Resolves when this node and every connected member have each other's data. Throws `Timeout`. */
@@ -109,6 +114,8 @@ const SLICE_MS = 5;
 const PROGRESS_MS = 100;
 /** How long to wait for a repair. The report lists whatever is still missing after that. */
 const REPAIR_MS = 60_000;
+/** How long to wait for the contents of files that other members may be sending. */
+const CONTENTS_MS = 5_000;
 const DOUBT_POLL_MS = 50;
 const BELOW_RECORDS =
   'the data file itself is corrupt and cannot be repaired in place; start the node with an empty directory to fetch everything from members';
@@ -286,7 +293,7 @@ export class Inspector {
 
   /**
    * Checks all stored data for consistency. Yields progress events, then a report of any corruption and its
-   * consequences.
+   * consequences. On a member, the report also names the files whose contents are missing.
    *
    * With `repair`, a corrupt store fetches the lost data from members and yields a second report. Nothing else changes
    * on any node. Verification takes minutes for millions of records, and the store stays available meanwhile.
@@ -297,12 +304,47 @@ export class Inspector {
     // A value can be wrong even if the records and the fingerprint are consistent with each other.
     const isDoubtful = this.#host.isDoubtful();
     if (!repair || (report.isGood && !isDoubtful))
-      return yield { event: 'report', data: isDoubtful ? inDoubt(report) : report };
+      return yield { event: 'report', data: isDoubtful ? inDoubt(report) : yield* this.#withFiles(report, signal) };
     const notRepaired = 'file-unreadable' in report.counts ? BELOW_RECORDS : await this.#repairAll(found, signal);
     if (notRepaired !== null) return yield { event: 'report', data: { ...report, notRepaired } };
     yield { event: 'repaired', data: report };
     const after = reportOf(yield* this.#verifyOnce(signal));
-    yield { event: 'report', data: this.#host.isDoubtful() ? inDoubt(after) : after };
+    yield { event: 'report', data: this.#host.isDoubtful() ? inDoubt(after) : yield* this.#withFiles(after, signal) };
+  }
+
+  /** Adds the files whose contents neither this member nor a connected one has. */
+  async *#withFiles(report: VerifyReport, signal: AbortSignal | undefined): AsyncGenerator<VerifyEvent, VerifyReport> {
+    if (!report.isGood || this.#host.subject().identity.self.role !== 'member') return report;
+    let missingFiles = yield* this.#findMissingFiles(report, signal);
+    if (missingFiles?.count && this.#host.quorum !== undefined) {
+      // A description may arrive before its contents.
+      await this.#host.synced({ timeoutMs: CONTENTS_MS, signal }).catch(() => signal?.throwIfAborted());
+      missingFiles = yield* this.#findMissingFiles(report, signal);
+    }
+    return missingFiles?.count ? { ...report, missingFiles } : report;
+  }
+
+  async *#findMissingFiles(
+    { records }: VerifyReport,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<VerifyEvent, MissingFiles | undefined> {
+    const find = this.#host.findMissingFiles;
+    if (find === undefined) return undefined;
+    const snapshot = await this.#host.snapshot();
+    try {
+      const { hash, nowMs } = this.#host.subject();
+      const { StoredSpaces } = hasSpaces(snapshot) ? await import('../../../core/spaces/stored.ts') : {};
+      const spaces = StoredSpaces && new StoredSpaces(snapshot, hash);
+      function* copies(): Generator<readonly [string | undefined, OrderedStore]> {
+        yield [undefined, snapshot];
+        if (spaces === undefined) return;
+        for (const { name, copy, isDeleted } of spaces.rows.all()) if (!isDeleted) yield [name, spaces.copy(copy)];
+      }
+      const progress = { phase: 'indexes', records, entries: 0, findings: 0 } as const;
+      return yield* withProgress(find(copies(), nowMs, progress), signal);
+    } finally {
+      snapshot.close();
+    }
   }
 
   async *#verifyOnce(signal: AbortSignal | undefined): AsyncGenerator<VerifyEvent, Verified> {
@@ -376,10 +418,10 @@ export class Inspector {
 }
 
 /** Runs a verification in slices, and reports its progress at intervals. */
-async function* withProgress(
-  work: Generator<VerifyProgress, Verified>,
+async function* withProgress<Result>(
+  work: Generator<VerifyProgress, Result>,
   signal: AbortSignal | undefined,
-): AsyncGenerator<VerifyEvent, Verified> {
+): AsyncGenerator<VerifyEvent, Result> {
   let reportedMs = performance.now();
   for (let sliceMs = reportedMs; ; ) {
     signal?.throwIfAborted();

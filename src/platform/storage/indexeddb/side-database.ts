@@ -24,7 +24,7 @@ export async function removeUnlessStoreExists(created: IDBDatabase, store: strin
  * Resolves with false if the browser cannot tell. Unlike `indexedDB.databases()`, a request to open the database waits for
  * a deletion that is under way.
  */
-function isMissing(name: string): Promise<boolean> {
+export function isMissing(name: string): Promise<boolean> {
   return new Promise((resolve) => {
     const request = indexedDB.open(name);
     let wouldCreate = false;

@@ -1,13 +1,17 @@
 /** `hearsay/files` in Chromium, with the minified page bundle, an encrypted link and a browser that is killed. */
+import { createWriteStream } from 'node:fs';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
 import { type Files, filesOf } from '../../../../src/app/files/index.ts';
-import { generateKey, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { generateKey, type OpenOptions, restore, type Store } from '../../../../src/index.ts';
 import type { undoHistory } from '../../../../src/app/live/index.ts';
 import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../../support/browser.ts';
-import { contentsOf, digestOf, digestOfBlob, openProxied } from '../../../support/files.ts';
-import { afterEachTidy, later } from '../../../support/stores.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { contentsOf, digestOf, digestOfBlob, openMember, openProxied } from '../../../support/files.ts';
+import { afterEachTidy, later, temporaryDir } from '../../../support/stores.ts';
 
 afterEachTidy();
 
@@ -137,4 +141,31 @@ test.skipIf(command === undefined)('undo restores a file in any tab, and skips a
       digestOf(bytes),
     ]);
   }
+});
+
+test.skipIf(command === undefined)('a page returns a file that is newer than the backup of a lost member', async () => {
+  const site = await serveSite(undefined, await appScript());
+  later(site.close);
+  const listen = { host: '127.0.0.1', port: 0, cors: [site.origin] };
+  const key = generateKey();
+  const { member, proxy } = await openProxied({ key, listen });
+  const options = { join: [proxy.url], token: await member.createToken({ name: 'page', mode: 'write' }) };
+  const [backup, dir, bytes] = [join(temporaryDir(), 'backup'), temporaryDir(), contentsOf(200_000)];
+  await pipeline(member.backup(), createWriteStream(backup));
+  await filesOf(member).put('menu', bytes);
+  const browser = new Profile(command as string);
+  later(() => browser.end());
+  await browser.start();
+  const tab = await openTab(browser, site);
+  await tab.evaluate(async (given: OpenOptions) => {
+    const opened = await hearsay.open(given);
+    await opened.synced();
+    await hearsay.filesOf(opened).get('menu');
+  }, options);
+
+  await member.close();
+  await restore({ files: [backup], dir });
+  const restored = await openMember({ dir, key, listen, addresses: [proxy.url] });
+  proxy.targetPort = restored.port as number;
+  await eventually(async () => expect(await digestOfBlob(await filesOf(restored).get('menu'))).toBe(digestOf(bytes)));
 });

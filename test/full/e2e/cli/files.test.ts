@@ -39,6 +39,10 @@ test('files go up from a file or a pipe, and come down whole or not at all', asy
   await space.register('broken').set(space.register('photos/a').get() ?? null);
   const broken = await hearsay('files get broken --space team -o copy');
   expect([broken.code, broken.err]).toEqual([1, expect.stringContaining('does not have the contents')]);
+  expect(await hearsay('verify')).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/^space "team": file "broken" .*missing\nWarning: .*hearsay files put.*\nNo corruption/),
+  });
   expect(readdirSync(cwd).toSorted()).toEqual(['a.png', 'copy']);
   expect(digestOf(readFileSync(join(cwd, 'copy')))).toBe(digestOf(BYTES));
   const refused = await hearsay('files put a - --w 9', { input: BYTES });
