@@ -14,6 +14,7 @@ export type Facts = Map<string, string>;
 
 /** A failure shows this many differences. */
 const SHOWN_MAX = 6;
+const VALUE_CHARS_MAX = 40;
 
 /** The records under `prefixes`. Shares of stocks are left out, because a restore moves them. */
 export function recordsOf(data: Store | Space, prefixes: readonly string[], where: string): Facts {
@@ -58,11 +59,11 @@ export async function stocksOf(data: Store | Space, prefixes: readonly string[],
   return facts;
 }
 
-export function refusalOf(user: string, space: string | undefined, item: RefusedWrite): [name: string, text: string] {
-  const { id, key, fields, reason } = item;
-  // The id begins with the time of the refusal.
-  const event = id.slice(id.indexOf('-') + 1).replace(/-0+/, ':');
-  return [`the refusal ${event} of ${[key, ...fields].join('.')}${whereOf(space)} that ${user} sees`, printed(reason)];
+/** Names a refusal by its content. Its id has a time, and an actor that a device may take only after its return. */
+export function nameOfRefusal(user: string, space: string | undefined, item: RefusedWrite): string {
+  const { key, fields, value, reason } = item;
+  const write = `${[key, ...fields].join('.')} = ${printed(value).slice(0, VALUE_CHARS_MAX)}${whereOf(space)}`;
+  return `the refusal of ${write} that ${user} sees (${printed(reason)})`;
 }
 
 export const differing = (a: Facts, b: Facts): string[] =>

@@ -8,7 +8,7 @@ import { replaceGlobals } from '../globals.ts';
 import { violation } from '../laws.ts';
 import { engineOf } from '../ledger.ts';
 import { FAST, SLOW } from '../network.ts';
-import { differenceOf, differing, type Facts, recordsOf, refusalOf, shownIn, stocksOf } from './facts.ts';
+import { differenceOf, differing, type Facts, nameOfRefusal, recordsOf, shownIn, stocksOf } from './facts.ts';
 import { Leaf, whereOf } from './leaf.ts';
 import { type Member, Members, type Way } from './members.ts';
 import type { Stage } from './stage.ts';
@@ -292,9 +292,9 @@ export class Run {
       facts.push(...(await first.line.process.run(() => stocksOf(data, this.#writable(space), whereOf(space)))));
     for (const leaf of this.#leaves) {
       for (const { space, item } of leaf.listed.values()) {
-        const fact = refusalOf(leaf.user, space, item);
-        facts.push(fact);
-        if (this.#doubtful.has(leaf) && !leaf.confirmed.get(space)?.has(...dotOfId(item.id))) doubtful.add(fact[0]);
+        const name = nameOfRefusal(leaf.user, space, item);
+        facts.push([name, `listed ${facts.filter(([other]) => other === name).length + 1} times`]);
+        if (this.#doubtful.has(leaf) && !leaf.confirmed.get(space)?.has(...dotOfId(item.id))) doubtful.add(name);
       }
       for (const view of leaf.views) facts.push(...shownIn(view, this.#writable(view.space)));
       for (const { space, what, isKept } of leaf.expected) {
