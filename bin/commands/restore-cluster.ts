@@ -168,7 +168,7 @@ function nextSteps(plan: ClusterRestorePlan, dir: string, recovery: RecoveryOpti
   const addresses = plan.members.flatMap((member) => member.addresses).filter((address) => URL.canParse(address));
   const urls = addresses.map((address) => new URL(address));
   const host = plan.key !== 'none' && urls.some(({ hostname }) => !isLoopbackHost(hostname)) ? ' --host 0.0.0.0' : '';
-  const [{ port = '' } = {}] = urls;
+  const port = urls[0]?.port ?? '';
   const portFlag = port === '' || Number(port) === PORT_DEFAULT ? '' : ` --port ${port}`;
   return [
     `Start it with: ${start} --dir ${shellQuote(dir)}${host}${portFlag}`,
