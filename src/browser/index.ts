@@ -24,5 +24,7 @@ export const loadKey = impossible('loadKey', NO_KEY);
 export const nearby = impossible('nearby', 'Pages cannot scan the network.');
 export const openReadOnly = impossible('openReadOnly', NO_FILES);
 export const parseKey = impossible('parseKey', NO_KEY);
+export const planClusterRestore = impossible('planClusterRestore', NO_FILES);
 export const restore = impossible('restore', NO_FILES);
+export const restoreCluster = impossible('restoreCluster', NO_FILES);
 export const saveKey = impossible('saveKey', NO_KEY);
