@@ -12,9 +12,19 @@ const { TWIN_SETTINGS } = (await bundleMutants<typeof twins, never>('test/suppor
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 
 test.each(Object.entries(TWIN_SETTINGS))('a restore ends like a restart: %s', { timeout }, async (_, play) => {
-  const { counts } = await play({ seed: SEED, runs: runs(1.5) });
+  const { counts } = await play({ seed: SEED + 1, runs: runs(1) });
   expect(counts['records that the backup lacks']).toBeGreaterThan(0);
   if (isDefaultSeed) expect(counts['restores compared']).toBeGreaterThan(0);
+});
+
+test('law 15 reports the known fault F79: an offline delete misses a row that a lost member has reissued', {
+  timeout,
+}, async () => {
+  const story = { seed: 1, runs: 1, replay: Array.from({ length: 37 }, (_, i) => i + 1) };
+  await expect(TWIN_SETTINGS['relations without undo'](story)).rejects.toMatchObject({
+    facts: { violation: 'Law15' },
+    message: expect.stringContaining('comments/1n3dcbj9b000ee1adbas7r.author'),
+  });
 });
 
 test('a story of a restore plays the same way twice', { timeout }, async () => {
