@@ -170,15 +170,16 @@ function nextSteps(plan: ClusterRestorePlan, dir: string, recovery: RecoveryOpti
   const host = plan.key !== 'none' && urls.some(({ hostname }) => !isLoopbackHost(hostname)) ? ' --host 0.0.0.0' : '';
   const port = urls[0]?.port ?? '';
   const portFlag = port === '' || Number(port) === PORT_DEFAULT ? '' : ` --port ${port}`;
+  const where = portFlag === '' ? '' : ` --url ${urls[0]?.protocol}//127.0.0.1:${port}`;
   return [
     `Start it with: ${start} --dir ${shellQuote(dir)}${host}${portFlag}`,
     "Add the old member's other options, such as --backups, --rules, --backend or --serve. Devices look for it at an old address.",
     recovery === undefined
-      ? `The recovery window is closed. To open it, run "${client} recovery open" before devices can reach the member.`
-      : `The recovery window is open. See which devices have returned: ${client} recovery status`,
-    ...(plan.members.length > 1 ? [`Then add machines with empty directories: ${client} invite`] : []),
+      ? `The recovery window is closed. To open it, run "${client} recovery open${where}" before devices can reach the member.`
+      : `The recovery window is open. See which devices have returned: ${client} recovery status${where}`,
+    ...(plan.members.length > 1 ? [`Then add machines with empty directories: ${client} invite${where}`] : []),
     ...(plan.hasAgreement && plan.members.length > 1
-      ? [`It is the only voter. Name more: ${client} agreement voters`]
+      ? [`It is the only voter. Name more: ${client} agreement voters${where}`]
       : []),
   ];
 }
