@@ -2,6 +2,7 @@
 import { beforeEach, expect, test, vi } from 'vitest';
 import { bundleMutants } from '../../support/bundled-mutants.ts';
 import { isDefaultSeed, runs, SEED } from '../../support/effort.ts';
+import { excuseAll } from '../../support/excuses.ts';
 import type * as twins from '../../support/twin-settings.ts';
 
 const timeout = 1_200_000;
@@ -12,7 +13,8 @@ const { TWIN_SETTINGS } = (await bundleMutants<typeof twins, never>('test/suppor
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 
 test.each(Object.entries(TWIN_SETTINGS))('a restore ends like a restart: %s', { timeout }, async (_, play) => {
-  const { counts } = await play({ seed: SEED + 1, runs: runs(1) });
+  // Seed 1 meets F79, which law 15 does not excuse. The next test has that story.
+  const { counts } = excuseAll(await play({ seed: SEED + 1, runs: runs(1) }));
   expect(counts['records that the backup lacks']).toBeGreaterThan(0);
   if (isDefaultSeed) expect(counts['restores compared']).toBeGreaterThan(0);
 });

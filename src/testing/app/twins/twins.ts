@@ -5,8 +5,9 @@
  * restored from an earlier backup. The two ends must be equal (facts.ts).
  *
  * Known limit: a device may return before the others have brought back what its unsent writes are judged on. If those writes
- * then get other verdicts, both ends are right, and they are not compared. Each run must still converge.
+ * then get other verdicts, that is excused as F138, and the ends are not compared. Each run must still converge.
  */
+import { excuseOf } from '../../kit/excuses.ts';
 import { SimulationFailure } from '../../kit/failure.ts';
 import { violation } from '../laws.ts';
 import type { App } from '../options.ts';
@@ -48,8 +49,7 @@ export class Twins {
       throw new SimulationFailure('Unrepeatable', text);
     }
     const isDoubtful = (name: string): boolean => restarted.doubtful.has(name) || restored.doubtful.has(name);
-    if (differing(restored.end, restarted.end).some(isDoubtful))
-      return this.#stage.note(null, 'restores with other verdicts');
+    if (differing(restored.end, restarted.end).some(isDoubtful)) return this.#stage.note(null, excuseOf('F138'));
     const difference = differenceOf(restored.end, restarted.end, 'after a restart');
     if (difference !== undefined) throw violation(15, `In the end:${difference}`);
     this.#stage.note(null, 'restores compared');
