@@ -57,10 +57,13 @@ export const sizeOf = async (file: string): Promise<number> => (await stat(file)
 
 /**
  * Keeps a copy of a file that an empty result is about to replace, and warns. Such a result may be right, but more often
- * comes from a mistyped name than from deleted data.
+ * comes from a mistyped name than from deleted data. The copy replaces no larger one, because the file may itself be the
+ * empty result of an earlier run.
  */
 export async function keepEarlier(file: string, reason: string, advice = 'Check for a mistyped name.'): Promise<void> {
-  const kept = `${file}.before-empty`;
+  const bytes = await sizeOf(file);
+  let kept = `${file}.before-empty`;
+  for (let number = 2; (await sizeOf(kept)) > bytes; number++) kept = `${file}.before-empty-${number}`;
   await replaceFile(kept, (part) => copyFile(file, part, constants.COPYFILE_FICLONE));
   note(`${reason}, so the earlier ${file} is kept as ${kept}.`, `${advice} --allow-empty keeps no such copy.`);
 }

@@ -1,5 +1,5 @@
 /** The commands for named spaces, against members in this process. Most run as shell scripts, to save process starts. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -170,10 +170,15 @@ test("the backup of an empty node keeps a copy of another node's, unless that is
     const before = readFileSync(join(cwd, 'b'), 'latin1');
     const warned = await script(emptySpaced, [line, line], cwd);
     expect([warned.code, warned.err.match(/is kept as/g)?.length], warned.err).toEqual([0, 1]);
+    // A node that loses its directory again has yet another id.
+    const again = await script(await openMember(), ['backup b'], cwd);
+    expect(again.code, again.err).toBe(0);
     expect(readFileSync(join(cwd, 'b.before-empty'), 'latin1')).toBe(before);
+    rmSync(join(cwd, 'b.before-empty'));
   }
   // No copy is kept of a new file, of the node's own backup, or if the node has data in a space.
   const more = ['backup new', 'backup b', `backup b --url ${urlOf(spaced)}`, 'backup b --allow-empty'];
+  await script(empty, ['backup b --allow-empty'], cwd);
   const quiet = await script(empty, more, cwd);
   expect([quiet.code, quiet.err.includes('is kept as')], quiet.err).toEqual([0, false]);
 });
