@@ -8,14 +8,21 @@
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, gapsIn } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import type { Identity } from '../../cluster/identity.ts';
 import type { Run } from '../../cluster/node-record.ts';
-import type { Core } from '../core.ts';
 import type { PeerClock } from '../peer-clock.ts';
 
 /** The value has an actor and its last event for each run, with 0 for the latest run. */
 const WRITTEN = 'h\0\0a';
 
 const NO_RUNS: readonly Run[] = [];
+
+/** The part of the replica's `Core` that the runs are read from. */
+interface Core {
+  readonly engine: Engine;
+  readonly identity: Identity;
+}
 
 export class OwnRuns {
   /**
