@@ -16,7 +16,7 @@ const rule: Rule = ({ key, newValue, token }) =>
   !(key === 'locked' && newValue === undefined) &&
   (!key.startsWith('@') || key.startsWith(`@${token?.user}/`));
 
-export function copyOf({ store }: WireNode): MemoryStore {
+export function copyOf({ store }: Pick<WireNode, 'store'>): MemoryStore {
   const copy = new MemoryStore();
   for (const [key, value] of store.range('', '\u0100')) copy.put(key, value);
   return copy;
@@ -98,15 +98,15 @@ export class LostCluster {
     }
   }
 
-  backUp(): void {
+  backUp(): MemoryStore[] {
     this.run();
-    this.#backups = this.members.map(copyOf);
+    return (this.#backups = this.members.map(copyOf));
   }
 
   /** Replaces the members' disks by the backups. With `isRestart`, they keep their disks. All devices are offline afterwards. */
-  restore(isRestart = false): void {
+  restore(isRestart = false, backups = this.#backups): void {
     for (const device of this.devices) device.disconnect();
-    const stores = isRestart ? this.members.map(copyOf) : this.#backups;
+    const stores = (isRestart ? this.members : backups.map((store) => ({ store }))).map(copyOf);
     for (const member of this.members) {
       for (const link of [...member.links.keys()]) this.world.cut(link);
       this.world.nodes.splice(this.world.nodes.indexOf(member), 1);

@@ -36,6 +36,7 @@ export class WireNode {
   /** Links to scripted peers, each with the callback that receives its messages. */
   readonly strangers = new Map<LinkId, (bytes: Uint8Array) => void>();
   readonly closed: string[] = [];
+  readonly warnings: string[] = [];
   readonly identified: Extract<Effect, { type: 'identified' }>[] = [];
   readonly traced: Extract<Effect, { type: 'traced' }>[] = [];
   /** Every change of a peer's liveness state, as `node state`. */
@@ -171,6 +172,7 @@ export class World {
     if (effect.type === 'identified') node.identified.push(effect);
     if (effect.type === 'traced') node.traced.push(effect);
     if (effect.type === 'liveness') node.livenessChanges.push(`${this.nameOf(effect.node)} ${effect.state}`);
+    if (effect.type === 'log' && effect.level === 'warn') node.warnings.push(effect.message);
     if (effect.type === 'outcome') node.outcomes.push(effect.outcome);
     if (effect.type !== 'send' && effect.type !== 'close') return;
     if (effect.type === 'send') node.strangers.get(effect.link)?.(effect.bytes);

@@ -171,6 +171,7 @@ function itemsOf(m: Message): unknown[] {
         m.awaitsAuthors === true,
         m.returned.pending,
         m.returned.seen,
+        m.returned.forgotten,
       ];
     case 'recovery':
       return [m.shard, m.window];
@@ -424,7 +425,7 @@ function read(type: Message['type'], items: Items): Message {
         acked: items.count(),
         actors: items.bytesOrNull(),
         ...(!items.isOver && items.flag() && { awaitsAuthors: true }),
-        ...(!items.isOver && { returned: { pending: items.bytes(), seen: items.bytes() } }),
+        ...(!items.isOver && { returned: { pending: items.bytes(), seen: items.bytes(), forgotten: items.bytes() } }),
       };
     case 'recovery':
       return { type, shard: items.count(), window: items.bytes(8) };

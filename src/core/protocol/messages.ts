@@ -199,9 +199,10 @@ export interface Begin {
   readonly awaitsAuthors?: true;
   /**
    * From a leaf in a recovery window: the round returns its confirmed state. It leaves out the `pending` events. `seen` lists
-   * the events that the leaf has seen and the member lacks (src/core/sync/seen-lists.ts).
+   * the events that the leaf has seen and the member lacks, and `forgotten` the dead ones of its earlier returns
+   * (src/core/sync/seen-lists.ts).
    */
-  readonly returned?: { readonly pending: Uint8Array; readonly seen: Uint8Array };
+  readonly returned?: { readonly pending: Uint8Array; readonly seen: Uint8Array; readonly forgotten: Uint8Array };
 }
 
 /**

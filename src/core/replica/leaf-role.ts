@@ -92,7 +92,7 @@ export class LeafRole implements RoleHooks {
     this.#writerId.caughtUp(link);
     this.refusals.check(link, true);
     // A short run may end before its first sweep.
-    this.sweep();
+    this.#uploads?.history.sweep();
   }
 
   joined(_link: Link, records: readonly SentRecord[]): void {
@@ -123,6 +123,7 @@ export class LeafRole implements RoleHooks {
 
   sweep(): void {
     this.#uploads?.history.sweep();
+    this.#uploads?.history.confirmed.sweep();
   }
 
   closing(): void {

@@ -85,7 +85,8 @@ function readWhole(link: Link, bytes: Uint8Array): Clock {
 function checkAhead(link: Link): void {
   // A return leaves no causal context, but each replaced event that the member has lost is a gap.
   const intervalsMax = link.window === null ? CAUSAL_CONTEXT_INTERVALS_MAX : LOCAL_INTERVALS_MAX;
-  if (link.peer.ahead.intervalCount > intervalsMax) throw clockTooLarge();
+  if (link.peer.ahead.intervalCount <= intervalsMax) return;
+  throw clockTooLarge(link.window === null ? ' If the cluster was restored, open the recovery window.' : '');
 }
 
 /** Throws `ClockTooLarge` if the events that a returning leaf lists as seen are more than its clocks can have. */
@@ -149,5 +150,5 @@ export function checkNewRange(clock: Clock, actor: Actor, from: number): void {
   if (!clock.has(actor, from - 1) && clock.boundsOf(actor).length / 2 >= LOCAL_INTERVALS_MAX) throw clockTooLarge();
 }
 
-const clockTooLarge = (): HearsayError =>
-  new HearsayError('ClockTooLarge', 'The leaf is too far ahead of this member. Try again later.');
+const clockTooLarge = (hint = ''): HearsayError =>
+  new HearsayError('ClockTooLarge', `The leaf is too far ahead of this member. Try again later.${hint}`);

@@ -28,9 +28,12 @@ export function encodeSeen(items: readonly SeenUnder[]): Uint8Array {
 }
 
 /** Throws `Malformed`. */
-export function decodeSeen(bytes: Uint8Array): SeenUnder[] {
+export const decodeSeen = (bytes: Uint8Array): SeenUnder[] => readSeen(new Reader(bytes));
+
+/** Reads to the end. Throws `Malformed`. */
+export function readSeen(reader: Reader): SeenUnder[] {
   const items: SeenUnder[] = [];
-  for (const reader = new Reader(bytes); !reader.done; ) {
+  while (!reader.done) {
     const length = reader.varint();
     refuseUnless(length <= PREFIXES_MAX && items.length < SEEN_ITEMS_MAX, 'a list of seen events');
     items.push({ prefixes: Array.from({ length }, () => reader.byteStringBlob()), dots: Clock.read(reader) });

@@ -64,8 +64,8 @@ const ALL_MINE: Assignment = { isMine: () => true, stallMs: 0 };
 export interface Returning {
   /** Whether the round may begin now. If not, an event will change that. */
   mayBegin(link: Link): boolean;
-  /** Call when the round begins. Returns the events that the leaf has seen and the member lacks. */
-  begin(link: Link): readonly SeenUnder[];
+  /** Call when the round begins. Returns the two lists of `Begin.returned`. */
+  begin(link: Link): { readonly seen: readonly SeenUnder[]; readonly forgotten: readonly SeenUnder[] };
   /** Call when the member has the whole round durably. The link is closed next. */
   completed(link: Link, recordCount: number): void;
 }
@@ -291,7 +291,8 @@ export class Sender {
     if (returns === null || confirmed?.isExact !== true) return;
     if (this.#round === null && now.monoMs >= this.#roundMs && returns.mayBegin(link)) {
       const { pending } = confirmed;
-      const returned = { pending: encodeClock(pending), seen: encodeSeen(returns.begin(link)) };
+      const { seen, forgotten } = returns.begin(link);
+      const returned = { pending: encodeClock(pending), seen: encodeSeen(seen), forgotten: encodeSeen(forgotten) };
       const target = link.peer.behind.minus(pending);
       this.#roundMs = Number.POSITIVE_INFINITY;
       this.#round = beginRound(core, { link, outbox: this.#outbox, returned }, target, CHANGED_PATHS_MAX, now);

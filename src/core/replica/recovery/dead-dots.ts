@@ -12,41 +12,50 @@
  *
  * ⚑ dead-noted: every member removes a value that a note names, in the commit in which the later of the two arrives.
  *
- * A note names only values that are older than itself. A modified client can therefore not remove future writes with it.
+ * A note names no value that is more than `AHEAD_MAX_MS` newer than itself, so a modified client cannot remove later writes.
  * Notes do not expire, because a device may be away for any time. Each leaves out what earlier notes say.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { AHEAD_MAX_MS, wallMsOf } from '../../../../crdts/causality/timestamp.ts';
+import { encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
+import { crc32 } from '../../../../crdts/encoding/crc32.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { hasCode } from '../../../../crdts/errors/error.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { ofKind, type SentRecord } from '../../../../crdts/records/record.ts';
 import { addValue, encodeValue } from '../../../../crdts/types/register.ts';
 import { holdsAll } from '../../cluster/prefixes.ts';
 import { itemsOf, RECOVERY } from '../../cluster/recovery-window.ts';
-import { decodeSeen, encodeSeen, type SeenUnder } from '../../sync/seen-lists.ts';
+import { decodeSeen, encodeSeen, SEEN_ITEMS_MAX, type SeenUnder } from '../../sync/seen-lists.ts';
 
-/** Followed by the device's node id. Each return adds a value. */
+/** Followed by a hash of the owner: a user, a token without a user, or a node without a token. Each return adds a value. */
 const NOTES: Path = `${RECOVERY}d`;
-/** Values per device. An honest one adds one for each restore. */
-const VALUES_MAX = 16;
+/** Every member keeps the notes in memory, at about eight times their stored size. */
+const OWNER_BYTES_MAX = 2 ** 20;
+const BYTES_MAX = 16 * 2 ** 20;
+/** What a value counts at least, which limits their number. */
+const VALUE_BYTES_MIN = 512;
 
 export interface DeadUnder extends SeenUnder {
   readonly atMs: number;
 }
 
-interface Notes {
-  readonly items: readonly DeadUnder[];
-  /** The dots of all items. */
-  readonly dots: Clock;
-}
-
 export class DeadDots {
   readonly #engine: Engine;
-  /** Undefined if a note has changed. */
-  #cached: Notes | undefined;
-  /** Whether the held values have been compared with the current notes. */
-  #isChecked = false;
+  /** The notes that have changed since they were read. Null until the first reading. */
+  #changed: Set<Path> | null = null;
+  /** The values that were read, by their dots. */
+  readonly #known = new Set<string>();
+  readonly #items: DeadUnder[] = [];
+  readonly #byPrefix = new Map<Path, DeadUnder[]>();
+  readonly #prefixLengths = new Set<number>();
+  /** The dots of all items. */
+  readonly #dots = new Clock();
+  /** The dots of the items that have not been compared with the held values yet. */
+  #unchecked = new Clock();
+  readonly #bytesByPath = new Map<Path, number>();
+  #bytes = 0;
 
   constructor(engine: Engine) {
     this.#engine = engine;
@@ -55,52 +64,81 @@ export class DeadDots {
   /** Call for every change to a system record. Returns whether it is a note. */
   changed(path: Path): boolean {
     if (!path.startsWith(NOTES)) return false;
-    this.#cached = undefined;
-    this.#isChecked = false;
+    this.#changed?.add(path);
     return true;
   }
 
-  get #notes(): Notes {
-    if (this.#cached !== undefined) return this.#cached;
-    const items: DeadUnder[] = [];
-    for (const [, row] of this.#engine.storedRows(NOTES, endOfPrefix(NOTES)))
-      for (const { body } of ofKind(row?.entries ?? [], 'live')) items.push(...itemsIn(body));
-    const dots = new Clock();
-    for (const item of items) dots.addAll(item.dots);
-    return (this.#cached = { items, dots });
+  /** Reads the new values. None is ever removed. */
+  #refresh(): void {
+    if (this.#changed?.size === 0) return;
+    const paths = this.#changed ?? Array.from(this.#engine.storedRows(NOTES, endOfPrefix(NOTES)), ([path]) => path);
+    this.#changed = new Set();
+    for (const path of paths)
+      for (const { actor, n, body } of ofKind(this.#engine.read(path).entries, 'live')) {
+        if (this.#known.has(actor + n)) continue;
+        this.#known.add(actor + n);
+        this.#bytes += costOf(body);
+        this.#bytesByPath.set(path, (this.#bytesByPath.get(path) ?? 0) + costOf(body));
+        for (const item of itemsIn(body)) this.#add(item);
+      }
+  }
+
+  #add(item: DeadUnder): void {
+    this.#items.push(item);
+    this.#dots.addAll(item.dots);
+    this.#unchecked.addAll(item.dots);
+    for (const prefix of item.prefixes) {
+      addToGroup(this.#byPrefix, prefix, item);
+      this.#prefixLengths.add(prefix.length);
+    }
+  }
+
+  /** Returns the items with a prefix of this path. */
+  #over(path: Path): DeadUnder[] {
+    const lengths = [...this.#prefixLengths].filter((length) => length <= path.length);
+    return lengths.flatMap((length) => this.#byPrefix.get(path.slice(0, length)) ?? []);
   }
 
   /** Returns what the notes say about these dots. */
   among(dots: Clock): DeadUnder[] {
-    if (!this.#notes.dots.overlaps(dots)) return [];
-    const items = this.#notes.items.map((item) => ({ ...item, dots: item.dots.intersect(dots) }));
+    this.#refresh();
+    if (!this.#dots.overlaps(dots)) return [];
+    const items = this.#items.map((item) => ({ ...item, dots: item.dots.intersect(dots) }));
     return items.filter((item) => !item.dots.isEmpty);
   }
 
-  /** Returns the note for a completed return, or null if it has nothing new. `seen` is limited to what the device may write. */
-  noteOf(node: string, seen: readonly SeenUnder[], nowMs: number): Edit | null {
-    const items = seen.flatMap(({ prefixes, dots: all }) => {
-      const dots = all.minus(this.#engine.clock);
-      for (const known of this.#notes.items) if (holdsAll(known.prefixes, prefixes)) dots.removeAll(known.dots);
-      return dots.isEmpty || prefixes.length === 0 ? [] : { prefixes, dots };
+  /**
+   * Returns the note of these dead events, or null if it has nothing new. Their prefixes must be limited to what the device may
+   * write. Returns 'full' if the owner's notes, or all notes, have reached their limit.
+   */
+  noteOf(owner: string, dead: readonly SeenUnder[], nowMs: number): Edit | 'full' | null {
+    this.#refresh();
+    const items = dead.flatMap(({ prefixes, dots: all }) => {
+      if (prefixes[0] === undefined) return [];
+      const dots = all.clone();
+      for (const known of this.#over(prefixes[0])) if (holdsAll(known.prefixes, prefixes)) dots.removeAll(known.dots);
+      return dots.isEmpty ? [] : { prefixes, dots };
     });
-    if (items.length === 0 || this.#engine.read(NOTES + node).entries.length >= VALUES_MAX) return null;
-    return addValue(NOTES + node, encodeValue([Math.floor(nowMs), encodeSeen(items)]), 0);
+    if (items.length === 0) return null;
+    const path = NOTES + crc32(encodeUtf8(owner)).toString(16);
+    const body = encodeValue([Math.floor(nowMs), encodeSeen(items.slice(-SEEN_ITEMS_MAX))]);
+    const room = Math.min(OWNER_BYTES_MAX - (this.#bytesByPath.get(path) ?? 0), BYTES_MAX - this.#bytes);
+    return costOf(body) > room ? 'full' : addValue(path, body, 0);
   }
 
-  /** ⚑ dead-noted: call after these records were joined. Returns whether it has removed a value. */
+  /** ⚑ dead-noted: call after these records were joined, or a note was written. Returns whether it has removed a value. */
   remove(joined: readonly SentRecord[]): boolean {
+    this.#refresh();
+    if (this.#dots.isEmpty) return false;
     const engine = this.#engine;
-    const { items, dots } = this.#notes;
-    if (dots.isEmpty) return false;
-    const suspects = this.#isChecked ? new Clock() : dots.intersect(engine.clock);
-    this.#isChecked = true;
+    const suspects = this.#unchecked.intersect(engine.clock);
+    this.#unchecked = new Clock();
     for (const { entries } of joined)
-      for (const { kind, actor, n } of entries) if (kind === 'live' && dots.has(actor, n)) suspects.add(actor, n);
+      for (const { kind, actor, n } of entries) if (kind === 'live' && this.#dots.has(actor, n)) suspects.add(actor, n);
     const dead = new Clock();
     for (const { actor, n, path } of engine.walk(suspects, Infinity)) {
-      const noting = items.filter((item) => item.dots.has(actor, n) && isUnder(item.prefixes, path));
-      const entry = noting.length > 0 && path[0] !== SYSTEM ? engine.storedEntry(path, { actor, n }) : null;
+      const noting = path[0] === SYSTEM ? [] : this.#over(path).filter((item) => item.dots.has(actor, n));
+      const entry = noting.length > 0 ? engine.storedEntry(path, { actor, n }) : null;
       if (entry?.kind === 'live' && noting.some(({ atMs }) => wallMsOf(entry.time) <= atMs + AHEAD_MAX_MS))
         dead.add(actor, n);
     }
@@ -109,7 +147,7 @@ export class DeadDots {
   }
 }
 
-const isUnder = (prefixes: readonly Path[], path: Path): boolean => prefixes.some((prefix) => path.startsWith(prefix));
+const costOf = (body: Uint8Array): number => Math.max(body.length, VALUE_BYTES_MIN);
 
 function itemsIn(body: Uint8Array): DeadUnder[] {
   const [atMs, seen] = itemsOf(body);

@@ -61,6 +61,8 @@ export class Recovery {
   readonly #withoutUploads = new Set<string>();
   /** The leaves whose return has exceeded their quota. */
   readonly #overQuota = new Set<string>();
+  /** The links whose return has been logged as begun. */
+  readonly #logged = new WeakSet<Link>();
   readonly #reportCounts = new WeakMap<Link, number>();
 
   constructor(parts: RecoveryParts) {
@@ -168,19 +170,23 @@ export class Recovery {
   begin(link: Link, { returned }: Begin, own: ReadonlySet<Actor>): RecoveryRound | null {
     if (returned === undefined) return this.#forwarding.has(link) ? this.#forwardingRound(link, own) : null;
     if (link.window === null) throw notPermitted('a return outside the recovery window');
-    checkSeenBytes(link, returned.seen);
-    const seen = decodeSeen(returned.seen);
+    for (const list of [returned.seen, returned.forgotten]) checkSeenBytes(link, list);
+    const [seen, forgotten] = [decodeSeen(returned.seen), decodeSeen(returned.forgotten)];
     const isNew = (record: SentRecord): boolean => this.#newIn(record).length > 0;
     let recordCount = 0;
     return {
       pending: readClock(link, returned.pending),
       // A record without a new event could only remove values. The lists of live dots do that when the round completes.
       select: (records) => {
-        const unjudged = this.#withinQuota(link, records.filter(isNew));
+        const unjudged = this.#admit(link, records.filter(isNew));
         recordCount += unjudged.length;
         return { unjudged, judged: [] };
       },
-      completed: (removedCount) => this.#returned(link, seen, recordCount, removedCount),
+      completed: (removedCount) => {
+        const { clock } = this.#core.engine;
+        this.#noteDead(link, [...forgotten, ...seen.map((item) => ({ ...item, dots: item.dots.minus(clock) }))]);
+        this.#log(link, recordCount, removedCount);
+      },
     };
   }
 
@@ -197,7 +203,7 @@ export class Recovery {
       select: (records) => {
         const judged = records.filter((record) => !isOfOthers(record));
         recordCount += records.length;
-        return { unjudged: this.#withinQuota(link, records.filter(isOfOthers)), judged };
+        return { unjudged: this.#admit(link, records.filter(isOfOthers)), judged };
       },
       completed: (removedCount) => {
         this.#log(link, recordCount, removedCount);
@@ -211,32 +217,42 @@ export class Recovery {
     return entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !clock.has(actor, n));
   }
 
+  /** Call with the records that no rule will see. They are logged at once, because the round may never complete. */
+  #admit(link: Link, records: SentRecord[]): SentRecord[] {
+    if (records.length === 0) return records;
+    this.#checkQuota(link);
+    if (!this.#logged.has(link)) this.#core.log('warn', 'a device is returning its data', deviceOf(link));
+    this.#logged.add(link);
+    return records;
+  }
+
   /**
    * Removals take effect last, so the data of the backup and of the device may both be here for a moment. Each fits the quota.
    * Beyond twice the quota, this throws `NotPermitted`, and the leaf's later links are not admitted.
    */
-  #withinQuota({ rights, info }: Link, records: SentRecord[]): SentRecord[] {
+  #checkQuota({ rights, info }: Link): void {
     const grant = rights?.grant;
-    if (grant?.quotaBytes === undefined || records.length === 0) return records;
-    if (!this.#parts.isLarger(grant, 2 * grant.quotaBytes)) return records;
+    if (grant?.quotaBytes === undefined || !this.#parts.isLarger(grant, 2 * grant.quotaBytes)) return;
     remember(this.#overQuota, info?.node ?? '');
     throw notPermitted('a return of more than twice its quota');
   }
 
-  #returned(link: Link, seen: readonly SeenUnder[], recordCount: number, removedCount: number): void {
-    const trusted = seen.map(({ prefixes, dots }) => ({ prefixes: link.rights?.writableUnder(prefixes) ?? [], dots }));
-    const note = this.#deadDots.noteOf(link.info?.node ?? '', trusted, this.#parts.now().wallMs);
-    if (note !== null) this.#parts.writing.applyWhole([note]);
-    this.#log(link, recordCount, removedCount);
+  #noteDead(link: Link, dead: readonly SeenUnder[]): void {
+    const trusted = dead.map(({ prefixes, dots }) => ({ prefixes: link.rights?.writableUnder(prefixes) ?? [], dots }));
+    const { user, token, node = '' } = deviceOf(link);
+    const note = this.#deadDots.noteOf(user ?? token ?? node, trusted, this.#parts.now().wallMs);
+    if (note === null) return;
+    if (note === 'full')
+      return this.#core.log('warn', 'too many notes of returns; deleted values may come back', deviceOf(link));
+    this.#parts.writing.applyWhole([note]);
+    this.joined([]);
   }
 
-  #log({ info, rights }: Link, records: number, removed: number): void {
-    const { node, name } = info ?? {};
-    const { user, id: token } = rights?.grant ?? {};
+  #log(link: Link, records: number, removed: number): void {
     this.#core.count('recovery: return joined');
     // A change that no rule has seen is worth a warning. A named space logs nothing less.
     const level = records + removed > 0 ? 'warn' : 'info';
-    this.#core.log(level, 'a device has returned its data', { node, name, user, token, records, removed });
+    this.#core.log(level, 'a device has returned its data', { ...deviceOf(link), records, removed });
   }
 
   /** Call after records from any peer were joined. */
@@ -302,6 +318,13 @@ export class Recovery {
     this.#parts.writing.applyWhole([noteReturn(window.id, { node, name, user, state, recordCount, returnedAtMs })]);
   }
 }
+
+const deviceOf = ({ info, rights }: Link): Record<'node' | 'name' | 'user' | 'token', string | undefined> => ({
+  node: info?.node,
+  name: info?.name,
+  user: rights?.grant?.user,
+  token: rights?.grant?.id,
+});
 
 function remember(nodes: Set<string>, node: string): void {
   if (nodes.size >= NODES_MAX) nodes.clear();

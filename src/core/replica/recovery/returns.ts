@@ -9,10 +9,11 @@
  *
  * ⚑ return-forgets: step 3. The leaf's clock has lost events that it does not hold, because they were replaced or lie outside
  * its prefixes. No member may ever get them. If they stayed, each later write would carry them as causal context for ever, and
- * each refusal would wait for them. Forgetting them revives nothing, because the member has noted them (dead-dots.ts).
+ * each refusal would wait for them. Under the prefixes that the leaf may write, the member has noted them as dead (dead-dots.ts),
+ * and the leaf keeps a list for later restores (forgotten.ts).
  */
 import { type Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { keysPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
@@ -25,8 +26,11 @@ import type { Link } from '../../sync/link.ts';
 import { SEEN_ITEMS_MAX, type SeenUnder } from '../../sync/seen-lists.ts';
 import type { Returning } from '../../sync/sender.ts';
 import type { History } from '../../sync/upload/history.ts';
+import { addForgotten, forgottenIn } from './forgotten.ts';
 
 const RETURNED: Key = 'h\0\0sr';
+/** Members that are cut off from each other can name different windows. The leaf must not return to them in turns. */
+const WINDOWS_MAX = 8;
 
 /** Released leaves redial at once after this code. */
 export const RECONNECT = 'PrefixesChanged';
@@ -37,6 +41,12 @@ interface Returned {
   readonly recordCount: number | null;
   /** The leaf's first pending event at that time. */
   readonly position: Dot | null;
+}
+
+/** What the member lacked when a return began. */
+interface Lost {
+  readonly dots: Clock;
+  readonly seen: readonly SeenUnder[];
 }
 
 /** What the named spaces of a device have returned. */
@@ -58,9 +68,11 @@ export class Returns implements Returning {
   readonly #parts: ReturnsParts;
   readonly #core: Core;
   #returned: Returned | null;
-  /** A return that a member has acknowledged, with the events that it lacked when the round began. */
-  #completed: { readonly window: string; readonly lost: Clock; readonly recordCount: number } | null = null;
-  readonly #lost = new WeakMap<Link, Clock>();
+  /** The windows before that one, as far as this run has seen them. */
+  #earlierWindows: readonly string[] = [];
+  /** A return that a member has acknowledged. */
+  #completed: { readonly window: string; readonly lost: Lost; readonly recordCount: number } | null = null;
+  readonly #lost = new WeakMap<Link, Lost>();
   readonly #caughtUp = new WeakSet<Link>();
   /** The links that became ready while the confirmed state was inexact. */
   readonly #awaitingExact = new WeakSet<Link>();
@@ -100,7 +112,7 @@ export class Returns implements Returning {
   /** Call when both clocks are known. */
   ready(link: Link): void {
     const window = link.window?.id;
-    if (window === undefined || window === this.lastWindow) return;
+    if (window === undefined || window === this.lastWindow || this.#earlierWindows.includes(window)) return;
     const { confirmed } = this.#parts.history;
     if (confirmed.pending.contains(this.#core.engine.clock) && !this.#core.engine.isWidened) this.#note(window, null);
     else if (!confirmed.isExact) this.#awaitingExact.add(link);
@@ -126,7 +138,7 @@ export class Returns implements Returning {
     return hasWholeClock && this.#completed === null;
   }
 
-  begin(link: Link): readonly SeenUnder[] {
+  begin(link: Link): ReturnType<Returning['begin']> {
     const { engine, identity } = this.#core;
     const { pending } = this.#parts.history.confirmed;
     const grant = this.#parts.grant();
@@ -139,13 +151,14 @@ export class Returns implements Returning {
     }));
     const all = lostOf(engine.causalContext);
     all.addAll(lost);
-    this.#lost.set(link, all);
-    return [...earlier, { prefixes: sendable, dots: lost }].slice(-SEEN_ITEMS_MAX);
+    const seen = [...earlier, { prefixes: sendable, dots: lost }].slice(-SEEN_ITEMS_MAX);
+    this.#lost.set(link, { dots: all, seen });
+    return { seen, forgotten: forgottenIn(engine.store) };
   }
 
   completed(link: Link, recordCount: number): void {
-    const lost = this.#lost.get(link) ?? new Clock();
-    if (link.window !== null) this.#completed ??= { window: link.window.id, lost, recordCount };
+    const lost = this.#lost.get(link);
+    if (link.window !== null && lost !== undefined) this.#completed ??= { window: link.window.id, lost, recordCount };
   }
 
   /** Call after each event. It is cheap while no window is open. */
@@ -179,9 +192,9 @@ export class Returns implements Returning {
   // ---------------------------------------------------------------- forgetting
 
   /** ⚑ return-forgets: runs once a member has the whole return. */
-  #finish(window: string, candidates: Clock, recordCount: number): void {
+  #finish(window: string, { dots, seen }: Lost, recordCount: number): void {
     const { engine, identity, memberLinks } = this.#core;
-    let lost = candidates;
+    let lost = dots;
     for (const link of memberLinks) if (link.isReady) lost = lackedBy(link, lost, engine.clock);
     for (const actor of identity.ownActors) removeActor(lost, actor);
     lost.removeAll(this.#parts.history.confirmed.replacedDots);
@@ -193,6 +206,10 @@ export class Returns implements Returning {
       if (path[0] === SYSTEM && identity.nodeOf(actor) !== identity.node) ofMembers.add(path);
       else lost.remove(actor, n);
     }
+    addForgotten(
+      engine.store,
+      seen.map((item) => ({ ...item, dots: item.dots.intersect(lost) })),
+    );
     if (!lost.isEmpty) engine.forget(lost, ofMembers);
     this.#note(window, recordCount);
     this.#core.count('recovery: returned');
@@ -202,6 +219,7 @@ export class Returns implements Returning {
   #note(window: string, recordCount: number | null): void {
     const { confirmed, runs } = this.#parts.history;
     const { position } = confirmed;
+    if (this.#returned) this.#earlierWindows = [...this.#earlierWindows, this.#returned.window].slice(-WINDOWS_MAX);
     this.#returned = { window, recordCount, position };
     runs.givenUpBefore = position;
     const writer = new Writer();

@@ -68,6 +68,9 @@ export class ConfirmedState {
   /** The same entries, roughly in the order in which they were replaced. */
   readonly #inOrder = new Set<Kept>();
   #bytes = 0;
+  /** The keys of dropped entries. `save` erases them, because a commit of their own would cost each online write a second one. */
+  readonly #dropped = new Set<Key>();
+  #wasSavedSinceSweep = false;
 
   /** `sent` is a position before which all events are confirmed. It serves a store that has no state of this kind. */
   constructor(store: OrderedStore, runs: OwnRuns, bytesMax: number, sent: Dot | null) {
@@ -121,7 +124,8 @@ export class ConfirmedState {
     writeStoredRecord(writer, { entries: [entry], causalContext: null });
     if (this.#bytes + writer.length > this.#bytesMax) return this.giveUp();
     const value = withChecksum(writer.finish());
-    this.#store.put(KEPT + keyOfDot(entry.actor, entry.n), value);
+    this.#dropped.delete(keyOf(entry));
+    this.#store.put(keyOf(entry), value);
     // The entry's own payload may be a view of a buffer that is used again.
     this.#note(readKept(value) as Kept);
   }
@@ -140,6 +144,7 @@ export class ConfirmedState {
 
   #erase(): void {
     for (const key of Array.from(this.#store.range(KEPT, endOfKeys(KEPT)), ([each]) => each)) this.#store.delete(key);
+    this.#dropped.clear();
     this.#byPath.clear();
     this.#inOrder.clear();
     this.#bytes = 0;
@@ -186,7 +191,7 @@ export class ConfirmedState {
 
   #drop(gone: readonly Kept[]): void {
     for (const kept of gone) {
-      this.#store.delete(KEPT + keyOfDot(kept.entry.actor, kept.entry.n));
+      this.#dropped.add(keyOf(kept.entry));
       this.#inOrder.delete(kept);
       this.#bytes -= kept.bytes;
     }
@@ -201,8 +206,17 @@ export class ConfirmedState {
     return { position: this.#position, end: this.#runs.end, isExact: this.#isExact };
   }
 
+  /** Call about once a second. An idle leaf saves by itself, or a crash would make its last saved writes pending again. */
+  sweep(): void {
+    if (!this.#wasSavedSinceSweep) this.save();
+    this.#wasSavedSinceSweep = false;
+  }
+
   /** Call before every commit. */
   save(): void {
+    this.#wasSavedSinceSweep = true;
+    for (const key of this.#dropped) this.#store.delete(key);
+    this.#dropped.clear();
     const [state, saved] = [this.#state, this.#saved];
     if (isSameDot(state.position, saved.position) && isSameDot(state.end, saved.end) && state.isExact === saved.isExact)
       return;
@@ -238,6 +252,8 @@ export class ConfirmedState {
     return this.isPending(by) && !this.isPending(entry);
   }
 }
+
+const keyOf = ({ actor, n }: Dot): Key => KEPT + keyOfDot(actor, n);
 
 const isSameDot = (a: Dot | null, b: Dot | null): boolean => a?.n === b?.n && a?.actor === b?.actor;
 

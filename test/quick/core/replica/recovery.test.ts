@@ -1,8 +1,12 @@
 /** The members are restored from a backup, and devices return what they hold through the recovery window. */
-import { describe, expect, test } from 'vitest';
-import { windowIn } from '../../../../src/core/cluster/recovery-window.ts';
+import { describe, expect, test, vi } from 'vitest';
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Actor } from '../../../../crdts/causality/dot.ts';
+import { keysPrefix } from '../../../../crdts/encoding/path.ts';
+import { setWindow, windowIn } from '../../../../src/core/cluster/recovery-window.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { unhex } from '../../../../src/core/protocol/terms.ts';
+import { DeadDots } from '../../../../src/core/replica/recovery/dead-dots.ts';
 import { devicesOf } from '../../../../src/core/replica/recovery/devices.ts';
 import { Random } from '../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../support/effort.ts';
@@ -209,6 +213,119 @@ describe('[dead-noted] a device that was behind revives nothing', () => {
     cluster.bringBack(ann, bob, cat);
     for (const node of [cluster.member, bob]) expect(contentsOf(node)).toEqual({ 'a/1': 1, 'b/1': 1, 'c/1': 1 });
   });
+});
+
+describe('a second restore revives nothing', () => {
+  test('from the same backup, when the other device was behind', () => {
+    const cluster = new LostCluster();
+    const [ann, bob] = [cluster.device('ann'), cluster.device('bob')];
+    cluster.backUp();
+    cluster.member.data.register('row').set(1);
+    cluster.run();
+    bob.disconnect();
+    cluster.member.data.register('row').delete();
+    cluster.run(8_000);
+    for (const devices of [[ann], [ann, bob]]) {
+      cluster.restore();
+      cluster.openWindow();
+      cluster.bringBack(...devices);
+    }
+    expectAllEqual(cluster, {});
+  });
+
+  test('from a newer backup that was found later', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    const older = cluster.backUp();
+    for (const key of ['deleted', 'replaced']) cluster.member.data.register(key).set('old');
+    const newer = cluster.backUp();
+    cluster.member.data.register('deleted').delete();
+    cluster.member.data.register('replaced').set('new');
+    cluster.run(8_000);
+    for (const backups of [older, newer]) {
+      cluster.restore(false, backups);
+      cluster.openWindow();
+      cluster.bringBack(ann);
+      ann.restart();
+    }
+    cluster.run();
+    expectAllEqual(cluster, { replaced: 'new' });
+  });
+});
+
+describe('a device stores that a write is saved', () => {
+  test('with its next write, and not in a commit of its own', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    ann.data.register('key').set(0);
+    cluster.run();
+    const commits = vi.spyOn(ann.node.replica, 'closeBatch');
+    for (let i = 1; i <= 20; i++) {
+      ann.data.register('key').set(i);
+      cluster.run(250);
+    }
+    expect(commits).toHaveBeenCalledTimes(20);
+  });
+
+  test('once it is idle, so that a crash does not make the write pending again', () => {
+    const cluster = new LostCluster();
+    const ann = cluster.device('ann');
+    for (const value of [1, 2]) {
+      ann.data.register('key').set(value);
+      cluster.run(3_000);
+    }
+    ann.disconnect();
+    ann.restart();
+    expect(ann.node.replica.history?.confirmed.hasPending).toBe(false);
+  });
+});
+
+test('a return is logged even if it never completes', () => {
+  const { cluster, ann } = lostServerWrite();
+  cluster.openWindow();
+  cluster.world.tap = ({ from, message, bytes }) => (from === 'ann' && message?.type === 'complete' ? null : bytes);
+  cluster.bringBack(ann);
+  expect(contentsOf(cluster.member)).toEqual({ '@server/a': 1 });
+  expect(cluster.member.count('recovery: return joined')).toBe(0);
+  expect(cluster.member.warnings).toContain('a device is returning its data');
+});
+
+test('the notes of one user stop at their limit, and those of others go on', () => {
+  const { member, world } = new LostCluster();
+  const notes = new DeadDots(member.replica.engine);
+  const noteOf = (owner: string, i: number) => {
+    const dots = new Clock();
+    for (let n = 1; n < 200_000; n += 2) dots.add(String(i).padStart(8, 'x') as Actor, n);
+    return notes.noteOf(owner, [{ prefixes: [keysPrefix('')], dots }], 0);
+  };
+  let count = 0;
+  for (let note = noteOf('eve', 0); note !== 'full' && note !== null && count < 20; note = noteOf('eve', ++count)) {
+    member.replica.admin.writeSystem(note, world.now());
+    notes.changed(note.path);
+  }
+  expect(count).toBe(3);
+  expect(noteOf('ann', 99)).toHaveProperty('path');
+});
+
+test('a device returns once to each of two members that name different windows', () => {
+  const cluster = new LostCluster(2);
+  const { world, members } = cluster;
+  const ann = cluster.device('ann');
+  ann.data.register('key').set(1);
+  cluster.run();
+  ann.disconnect();
+  for (const link of [...cluster.member.links.keys()]) world.cut(link);
+  for (const [i, { replica }] of members.entries()) {
+    const now = world.now();
+    const window = { id: String(i).padStart(16, '0'), openedAtMs: now.wallMs, closesAtMs: now.wallMs + 1e8 };
+    replica.admin.writeSystem(setWindow({ ...window, isClosed: false, users: null }), now);
+  }
+  for (let i = 0; i < 20; i++) {
+    const linked = [...ann.node.links.values()];
+    for (const member of members) if (!linked.includes(member)) world.connect(ann.node, member, ann.grant);
+    world.run(250);
+  }
+  expect(ann.node.count('recovery: returned')).toBe(2);
 });
 
 describe('a device that cannot leave out its pending writes', () => {
