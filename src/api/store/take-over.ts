@@ -25,6 +25,11 @@ const REPLACED: Removal = { isForced: true, isReplaced: true };
 /** Leaves the store open. Resolves to the ids of the replaced members, when all changes are durable. */
 export async function takeOver(store: Store, options: TakeOver = {}): Promise<string[]> {
   const { copies, recovery, signal } = options;
+  // The backup may have a window that was open then. Its progress is not that of this restore.
+  await store.recovery.close();
+  // This comes first, because an open window keeps the member from freeing what a device may still need.
+  if (recovery !== undefined) await store.recovery.open(recovery);
+
   const { node, members } = store.status();
   const others = members.filter((member) => member.node !== node);
   const lost = others.filter(isCurrent).map((member) => member.node);
@@ -45,9 +50,6 @@ export async function takeOver(store: Store, options: TakeOver = {}): Promise<st
       }
     }
   }
-  // The backup may have a window that was open then. Its progress is not that of this restore.
-  await store.recovery.close();
-  if (recovery !== undefined) await store.recovery.open(recovery);
   await store.flush();
   return replaced;
 }
