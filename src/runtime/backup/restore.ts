@@ -153,6 +153,13 @@ async function newestChainIn({ files, keepId, signal }: RestoreOptions): Promise
   const chain = chains[0].files;
   if (keepId === true && chains.some(({ header }) => header.node !== chains[0].header.node))
     throw invalid('keepId', 'These are backups of several members. Pass only the files of the one whose id to keep.');
+  // Either a replaced machine was turned on again, or the other member was only a trial. The files cannot tell.
+  const { node } = chains[0].header;
+  const other = chains.find(({ members }) => members.some((each) => each.node === node && each.status === 'removed'));
+  if (other !== undefined && other !== chains[0]) {
+    const text = `${chain.at(-1)} is the newest backup, but ${other.files.at(-1)} lists its member as removed. Pass only the files of one of them.`;
+    throw invalid('files', text);
+  }
   if (damaged[0] === undefined) return chain;
   const range = chain.length === 1 ? chain[0] : `the files from ${chain[0]} to ${chain.at(-1)}`;
   const text = `${damaged[0].reason} To restore the newest good state, of ${new Date(chains[0].header.createdMs).toISOString()}, pass ${range}.`;
