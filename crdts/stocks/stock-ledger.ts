@@ -359,6 +359,14 @@ export class Ledger {
     return [...(this.#gifts.get(holder) ?? [])].sort();
   }
 
+  /** Returns the holders whose shares this holder has reclaimed. Only members do that. */
+  reclaimedBy(holder: string): string[] {
+    const lines = Array.from(this.#lines.values(), ({ line }) => line);
+    return lines.flatMap(({ writer, sign, other }) =>
+      writer === holder && sign === '<' && other !== holder ? other : [],
+    );
+  }
+
   // ---------------------------------------------------------------- sums of lines
   // These include closed generations. So they grow as the lines do, and a delete does not lower them.
 

@@ -282,7 +282,9 @@ export class ShareKeeper {
     this.#schedule(map);
     // Until the review, this member may hold what a replaced one had sold or given away.
     const isOfReplaced =
-      role === 'member' && line.writer !== this.holder && shares.successorOf(line.writer) !== undefined;
+      role === 'member' &&
+      line.writer !== this.holder &&
+      [line.writer, line.other].some((each) => shares.successorOf(each) !== undefined);
     if (isOfReplaced) this.reviews.hurry(this.#parts.now().monoMs);
     // A leaving member waits only for reviews of all stocks, so a late gift must schedule one of those.
     const isLateGift = role === 'member' && space === undefined && line.other === this.holder && !shares.isResident;

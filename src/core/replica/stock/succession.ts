@@ -9,6 +9,9 @@
  * A refund is a gift and no payment, because the old member has spent only what it had. A debt that no member can refund is a
  * real overdraft (audits.ts): the members have sold those items again before the lines returned.
  *
+ * A restore may be repeated from the same backup. The devices then return the lines of the member that the first one made. No
+ * backup knows that member, but it has reclaimed from a replaced one, so it counts as replaced too.
+ *
  * Only one member reclaims, so no claim is needed (reclaims.ts). That is the successor, or if it does not hold the data, the
  * holder with the lowest id.
  *
@@ -21,12 +24,17 @@ import { richestOf, type Shares } from './shares.ts';
 
 /** Writes this member's part of the settlement. It does not wait for missing causes, which may be lost for good. */
 export function settleReplaced(shares: Shares, map: Path): void {
-  const replaced = shares.ledgerOf(map).holders.filter((holder) => shares.successorOf(holder) !== undefined);
+  const before = shares.ledgerOf(map);
+  const replaced = before.holders.flatMap((holder) => {
+    const successor = successorIn(shares, before, holder);
+    return successor === undefined ? [] : { holder, successor };
+  });
   if (replaced.length === 0 || !shares.isResident || !shares.mayWrite(map)) return;
   const listed = [...shares.core.holders.listed()].sort();
-  for (const holder of replaced)
-    if (isHeir(shares, holder, listed)) shares.write(shares.ledgerOf(map).reclaim(shares.holder, holder), 'inherited');
-  for (const holder of replaced) {
+  for (const { holder, successor } of replaced)
+    if (isHeir(shares, successor, listed))
+      shares.write(shares.ledgerOf(map).reclaim(shares.holder, holder), 'inherited');
+  for (const { holder } of replaced) {
     const ledger = shares.ledgerOf(map);
     // A refund that is made twice is reclaimed again, so it need not wait for a richer member that is away.
     const present = listed.filter((member) => member === shares.holder || isPresent(shares, member));
@@ -36,12 +44,18 @@ export function settleReplaced(shares: Shares, map: Path): void {
 
 /** Whether the holder is a replaced member whose debt some member can still lower. */
 export function awaitsRefund(shares: Shares, ledger: Ledger, holder: string): boolean {
-  if (shares.successorOf(holder) === undefined || ledger.debtOf(holder) === 0n) return false;
+  if (ledger.debtOf(holder) === 0n || successorIn(shares, ledger, holder) === undefined) return false;
   return [...shares.core.holders.listed()].some((member) => ledger.shareOf(member) > 0n);
 }
 
-function isHeir(shares: Shares, replaced: string, listed: readonly string[]): boolean {
-  const successor = shares.successorOf(replaced) ?? '';
+function successorIn(shares: Shares, ledger: Ledger, holder: string): string | undefined {
+  if (shares.entryOf(holder) !== undefined) return shares.successorOf(holder);
+  if (ledger.writtenBy(holder) === 0n || shares.core.holders.listed().has(holder) || shares.isLinked(holder))
+    return undefined;
+  return ledger.reclaimedBy(holder).flatMap((each) => shares.successorOf(each) ?? [])[0];
+}
+
+function isHeir(shares: Shares, successor: string, listed: readonly string[]): boolean {
   if (listed.includes(successor)) return successor === shares.holder;
   // A member that is catching up may have an old share without the line that has reclaimed it.
   return listed[0] === shares.holder && !shares.core.holders.isBehind();

@@ -203,11 +203,38 @@ describe.each([
     await till.synced();
     await device.close();
     await ann.close();
-    const dir = newDir();
-    await restoreCluster({ dir, from, key, recovery });
-    const dan = await member({ dir });
-    return { dan, shop: await inSpace(dan), returnTill: async () => inSpace(await startTill(dan)) };
+    const restored = async () => {
+      const dir = newDir();
+      await restoreCluster({ dir, from, key, recovery });
+      const dan = await member({ dir });
+      const returnDevice = async (): Promise<[Store, Space]> => {
+        const back = await startTill(dan);
+        const space = await inSpace(back);
+        // A device reconnects after its return, and cannot be asked for its share meanwhile.
+        if (recovery !== undefined) await until(() => dan.status().recovery?.returnedCount === 1);
+        return [back, space];
+      };
+      return { dan, shop: await inSpace(dan), returnDevice, returnTill: async () => (await returnDevice())[1] };
+    };
+    return { ...(await restored()), restored };
   }
+
+  test.runIf(recovery)(
+    'after a second restore from the same backup, the member of the first holds nothing',
+    async () => {
+      const first = await lostShop(async (ann) => ann.stock('cup').take(2));
+      const [device, till] = await first.returnDevice();
+      await until(() => first.shop.stock('cup').share === 8);
+      await first.shop.stock('cup').take(1);
+      await until(() => till.stock('cup').get() === 7);
+      await till.synced();
+      for (const store of [device, first.dan]) await store.close();
+      const { dan, shop, returnTill } = await first.restored();
+      await returnTill();
+      await eventually(async () => expect(await sharesOf(shop)).toEqual([['self', 7, 0]]));
+      expect(dan.status().stock).toBeUndefined();
+    },
+  );
 
   test('what the old member had sold and given away is refunded, and is no overdraft', async () => {
     const { dan, shop, returnTill } = await lostShop(async (ann, till) => {
@@ -359,6 +386,19 @@ describe('old members', () => {
     const { plan } = await restoreCluster({ dir: second, from: [usb], key });
     expect([plan.leftOut.map(({ name }) => name), await hourIn(second)]).toEqual([['ann'], hour]);
     expect(hour).toBeLessThan(3);
+  });
+
+  test('a plain restore does not take the newer backup of a replaced one', async () => {
+    const [usb, old, first] = [temporaryDir(), temporaryDir(), newDir()];
+    const backUp = async (dir: string, hour: number): Promise<void> => {
+      await using store = await member({ dir, backups: { dir: usb } });
+      await store.register('hour').set(hour);
+    };
+    await backUp(old, 1);
+    await restoreCluster({ dir: first, from: [usb], key });
+    await backUp(first, 2);
+    await backUp(old, 3);
+    await expect(restore({ dir: newDir(), files: [usb] })).rejects.toThrow('lists its member as removed');
   });
 });
 
