@@ -10,6 +10,7 @@ import {
   type RecoveryOptions,
   restoreCluster,
 } from '../../src/index.ts';
+import { admittedText } from '../../src/api/diagnosis/recovery.ts';
 import { secondText } from '../access/backup-at.ts';
 import { keyFromOptions } from '../access/credentials.ts';
 import { bytesText, exactCountText, secondsText, shellQuote } from '../formats/format.ts';
@@ -175,8 +176,8 @@ function nextSteps(plan: ClusterRestorePlan, dir: string, recovery: RecoveryOpti
     `Start it with: ${start} --dir ${shellQuote(dir)}${host}${portFlag}`,
     "Add the old member's other options, such as --backups, --rules, --backend or --serve. Devices look for it at an old address.",
     recovery === undefined
-      ? `The recovery window is closed. To open it, run "${client} recovery open${where}" before devices can reach the member.`
-      : `The recovery window is open. See which devices have returned: ${client} recovery status${where}`,
+      ? `The recovery window is closed. To open it, start the member while the devices are off, and run: ${client} recovery open${where}`
+      : `The recovery window is open for ${oneLine(admittedText(recovery.users ?? null))}. See which devices have returned: ${client} recovery status${where}`,
     ...(plan.members.length > 1 ? [`Then add machines with empty directories: ${client} invite${where}`] : []),
     ...(plan.hasAgreement && plan.members.length > 1
       ? [`It is the only voter. Name more: ${client} agreement voters${where}`]

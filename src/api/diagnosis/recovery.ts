@@ -6,7 +6,9 @@ export const RECOVERY_RISK =
   'Write rules do not judge what devices return, so a modified client can write anything that its token permits.';
 
 /** `2 devices have returned, 1 is awaited`. */
-export function returnsText({ returnedCount, awaitedCount }: RecoveryStatus): string {
+export function returnsText({ returnedCount, awaitedCount, users }: RecoveryStatus): string {
+  if (users !== null && returnedCount + awaitedCount === 0)
+    return 'no device of its users is known, so check their names';
   const awaited = awaitedCount === 0 ? 'no known one is' : counted(awaitedCount, 'is', 'are');
   return `${counted(returnedCount, 'device has', 'devices have')} returned, ${awaited} awaited`;
 }

@@ -97,7 +97,9 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<Re
       signal,
     });
     report(options, { step: 'taking over', bytes: bytesTotal, bytesTotal });
-    const store = await open({ dir: storeDir, key, alone: true });
+    // With several old members, the new one is none of them.
+    const [only, second] = plan.members;
+    const store = await open({ dir: storeDir, key, alone: true, name: second === undefined ? only?.name : undefined });
     // The calls below fail with the same error.
     store.on('error', () => {});
     const { node } = store.status();

@@ -25,10 +25,11 @@ const REPLACED: Removal = { isForced: true, isReplaced: true };
 /** Leaves the store open. Resolves to the ids of the replaced members, when all changes are durable. */
 export async function takeOver(store: Store, options: TakeOver = {}): Promise<string[]> {
   const { copies, recovery, signal } = options;
-  // The backup may have a window that was open then. Its progress is not that of this restore.
+  // The backup may have a window. Its progress is not that of this restore, so a new one replaces it, open or closed.
   await store.recovery.close();
   // This comes first, because an open window keeps the member from freeing what a device may still need.
   if (recovery !== undefined) await store.recovery.open(recovery);
+  else if (store.status().recovery !== undefined) await store.recovery.open().then(() => store.recovery.close());
 
   const { node, members } = store.status();
   const others = members.filter((member) => member.node !== node);

@@ -9,6 +9,7 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { SYSTEM } from '../../../crdts/encoding/path.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
@@ -17,7 +18,7 @@ import type { MemberEntry } from '../../core/cluster/membership.ts';
 import { NODES, recordOf, REMOVALS } from '../../core/cluster/node-record.ts';
 import { NodeTable } from '../../core/cluster/node-table.ts';
 import { isKeyNote, type NotedKeys, notedKeys } from '../../core/cluster/token-keys.ts';
-import { type BackupHeader, readBackup, SCHEDULED_NAME } from './format.ts';
+import { type BackupHeader, type BackupPiece, readBackup, SCHEDULED_NAME } from './format.ts';
 import { chunksOf, headerIn, unreadable } from './reading.ts';
 
 export interface Chain {
@@ -29,6 +30,8 @@ export interface Chain {
   /** All members that it knows, also former ones. */
   readonly members: readonly MemberEntry[];
   readonly keys: NotedKeys;
+  /** False if it has no keys of users, no spaces and no agreement, and knows no other member. */
+  readonly hasData: boolean;
 }
 
 /** A backup that cannot be used, and may have newer data than the chosen ones. */
@@ -92,7 +95,12 @@ export async function catalogOf(sources: readonly string[], options: CatalogOpti
       errors.set(found.path, found.error);
     }
   }
-  const [newest, ...others] = chains.toSorted((a, b) => b.header.createdMs - a.header.createdMs);
+  // A node that was started in an empty directory by mistake has taken backups too.
+  const isMistake = (chain: Chain): boolean =>
+    !chain.hasData && chains.some((other) => other.hasData && !knows(other, chain));
+  const [newest, ...others] = chains
+    .filter((chain) => !isMistake(chain))
+    .sort((a, b) => b.header.createdMs - a.header.createdMs);
   if (newest === undefined) throw [...errors.values()][0] ?? noBackups(sources);
   for (const other of others) refuseOtherCluster(newest, other);
   const damaged = Array.from(errors, ([file, { message }]) => ({
@@ -172,6 +180,7 @@ class Verifier {
   readonly #byId = new Map<string, Listed[]>();
   /** The records of members and keys in each file that was read. */
   readonly #read = new Map<Listed, SentRecord[] | HearsayError>();
+  readonly #withData = new Set<string>();
   #bytes = 0;
 
   constructor(files: readonly Listed[], options: CatalogOptions) {
@@ -194,12 +203,14 @@ class Verifier {
     for (const file of files)
       for (const { path, entries } of this.#read.get(file) as SentRecord[])
         engine.restore(path, { entries, causalContext: null });
+    const members = new NodeTable(engine).members().map(({ entry }) => entry);
     return {
       files: files.map(({ path }) => path),
       bytes: files.reduce((sum, { bytes }) => sum + bytes, 0),
       header: await headerIn((files.at(-1) as Listed).path),
-      members: new NodeTable(engine).members().map(({ entry }) => entry),
+      members,
       keys: notedKeys(engine),
+      hasData: members.length > 1 || files.some(({ path }) => this.#withData.has(path)),
     };
   }
 
@@ -227,6 +238,7 @@ class Verifier {
       for await (const piece of readBackup(chunks, path)) {
         signal?.throwIfAborted();
         isInSpaces ||= piece.type === 'end';
+        if (hasData(piece)) this.#withData.add(path);
         if (piece.type === 'records' && !isInSpaces) kept.push(...piece.records.filter(isOfMembersOrKeys));
       }
       return kept;
@@ -237,6 +249,13 @@ class Verifier {
   }
 }
 
+const hasData = (piece: BackupPiece): boolean =>
+  piece.type === 'space' ||
+  (piece.type === 'header' && piece.header.agreement !== undefined) ||
+  (piece.type === 'records' && piece.records.some(({ path }) => path[0] !== SYSTEM));
+
+const knows = (a: Chain, b: Chain): boolean => a.members.some(({ node }) => node === b.header.node);
+
 const isOfMembersOrKeys = (record: SentRecord): boolean =>
   record.path.startsWith(NODES)
     ? recordOf('', record)?.entry.role === 'member'
@@ -244,11 +263,11 @@ const isOfMembersOrKeys = (record: SentRecord): boolean =>
 
 /** A store has no cluster id until it first meets a peer. */
 function refuseOtherCluster(newest: Chain, other: Chain): void {
-  const knows = (a: Chain, b: Chain): boolean => a.members.some(({ node }) => node === b.header.node);
   const isSameId = newest.header.cluster !== null && newest.header.cluster === other.header.cluster;
   if (isSameId || knows(newest, other) || knows(other, newest)) return;
   const [file, otherFile] = [newest.files.at(-1), other.files.at(-1)];
-  const text = `${file} (${newest.bytes} bytes with its chain) and ${otherFile} (${other.bytes} bytes) are backups of different clusters. Pass only the files of one.`;
+  const [pattern, otherPattern] = [newest, other].map(({ header }) => `hearsay-${header.node.slice(0, 8)}-*`);
+  const text = `${file} (${newest.bytes} bytes with its chain) and ${otherFile} (${other.bytes} bytes) are backups of different clusters. Pass only the files of one, such as ${pattern} or ${otherPattern}.`;
   throw new HearsayError('BackupForeign', text, { file, otherFile });
 }
 

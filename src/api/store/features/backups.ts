@@ -6,6 +6,7 @@ import { changesBetween } from '../../../runtime/backup/history/changes.ts';
 import type { Undeleted } from '../../../runtime/backup/history/contract.ts';
 import { scanForExpired } from '../../../runtime/backup/history/deletes.ts';
 import { recordsOf } from '../../../runtime/backup/history/missing.ts';
+import type { BackupHeader } from '../../../runtime/backup/format.ts';
 import { Schedule } from '../../../runtime/backup/history/schedule.ts';
 import { chooseBackup, KeyTally, Undelete } from '../../../runtime/backup/history/undelete.ts';
 import type { BackupsConfig } from '../../../runtime/options/backups.ts';
@@ -14,13 +15,22 @@ import type { LocalSpace } from '../space/local-space.ts';
 import { BackupCopies } from './backup-copies.ts';
 import type { Feature } from './feature.ts';
 
+export { lastHeadersIn } from '../../../runtime/backup/history/others.ts';
+
 export interface MemberBackups extends Feature {
   readonly operator: ApiBackups;
   /** Call once the store is open. */
   start(): Promise<void>;
 }
 
-export function memberBackups(local: LocalSpace, options: BackupsConfig): MemberBackups {
+/** `found` are the backups that were in the directory before the member could be reached, if it has rules. */
+export function memberBackups(
+  local: LocalSpace,
+  options: BackupsConfig,
+  found: readonly BackupHeader[],
+): MemberBackups {
+  for (const { node, clock } of found)
+    if (node !== local.node.id) local.replica.recovery?.emptyMember.backedUp.addAll(clock);
   const config = { ...options, dir: resolve(options.dir) };
   const schedule: Schedule = new Schedule({
     config,

@@ -30,6 +30,7 @@ import type { Links } from '../links/links.ts';
 import type { Writing } from '../writing.ts';
 import { DeadDots } from './dead-dots.ts';
 import { noteReturn, returnOf } from './devices.ts';
+import { EmptyMember } from './empty-member.ts';
 import { RECONNECT } from './returns.ts';
 
 /** Nodes that each of the two sets below remembers. Forgetting one costs it a reconnect. */
@@ -48,6 +49,7 @@ export interface RecoveryParts {
 }
 
 export class Recovery {
+  readonly emptyMember: EmptyMember;
   readonly #parts: RecoveryParts;
   readonly #core: Core;
   readonly #deadDots: DeadDots;
@@ -69,6 +71,7 @@ export class Recovery {
     this.#parts = parts;
     this.#core = parts.core;
     this.#deadDots = new DeadDots(parts.core.engine);
+    this.emptyMember = new EmptyMember(parts.core, parts.hangUp);
   }
 
   // ---------------------------------------------------------------- admitting links
@@ -121,6 +124,7 @@ export class Recovery {
 
   /** Call when both clocks are known. */
   ready(link: Link): void {
+    this.emptyMember.ready(link);
     if (link.window === null) return;
     if (this.#forwarding.has(link) && this.#ofOthers(link).isEmpty) this.#forwarded(link, 0);
     this.#tellOfDead(link);

@@ -275,6 +275,56 @@ describe.each([
   });
 });
 
+describe('a member that starts empty beside the backups of its cluster', () => {
+  const validate: OpenOptions['validate'] = ({ key: written }) => written !== 'price';
+
+  /** The till holds a price that only the server may write. Resolves when the empty member has started. */
+  async function emptyShop(options: OpenOptions) {
+    const [usb, dir] = [temporaryDir(), temporaryDir()];
+    const ann = await member({ name: 'ann', validate, backups: { dir: usb } });
+    const token = await ann.issueToken({ user: 'till', write: [''] });
+    const tillAt = ({ address }: Store): Promise<Store> =>
+      openStore({ dir, role: 'leaf', token, join: [address as string] });
+    await ann.register('price').set(3);
+    const till = await tillAt(ann);
+    await till.register('sale').set(1);
+    await till.synced();
+    for (const store of [till, ann]) await store.close();
+    return { usb, token, tillAt, empty: await member({ ...options, backups: { dir: usb } }) };
+  }
+
+  test('turns their devices away, and the restore then loses nothing', async () => {
+    const { usb, tillAt, empty } = await emptyShop({ validate });
+    const till = await tillAt(empty);
+    await eventually(() => expect(JSON.stringify(till.status())).toContain('restore --lost-cluster'));
+    expect(valuesOf(empty)).toEqual({});
+    for (const store of [till, empty]) await store.close();
+
+    const dir = newDir();
+    const { plan } = await restoreCluster({ dir, from: [usb], key, recovery: {} });
+    expect(plan.chains.map(({ name }) => name)).toEqual(['ann']);
+    const dan = await openStore({ dir, key, validate, listen: { port: 0 } });
+    const back = await tillAt(dan);
+    await until(() => dan.status().recovery?.returnedCount === 1);
+    await back.synced();
+    for (const store of [dan, back]) expect(valuesOf(store)).toEqual({ price: 3, sale: 1 });
+    expect(dan.status().name).toBe('ann');
+  });
+
+  test('serves new devices', async () => {
+    const { token, empty } = await emptyShop({ validate });
+    const tablet = await openStore({ storage: 'memory', role: 'leaf', token, join: [empty.address as string] });
+    await tablet.register('new').set(1);
+    await until(() => empty.register('new').get() === 1);
+  });
+
+  test('is refilled by them if it has no rules', async () => {
+    const { tillAt, empty } = await emptyShop({});
+    await tillAt(empty);
+    await eventually(() => expect(valuesOf(empty)).toEqual({ price: 3, sale: 1 }));
+  });
+});
+
 describe('old members', () => {
   test('one that joined after the backup needs no removal, and its share can be reclaimed', async () => {
     const [usb, tillDir, dir] = [temporaryDir(), temporaryDir(), newDir()];
