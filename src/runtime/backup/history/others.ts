@@ -7,7 +7,7 @@ import { headerIn } from '../reading.ts';
 /** Returns the header of each member's last file. Never rejects: what cannot be read is left out. */
 export async function lastHeadersIn(dir: string): Promise<BackupHeader[]> {
   const lastNames = new Map<string, string>();
-  for (const name of (await readdir(dir).catch(() => [])).sort()) {
+  for (const name of (await readdir(dir).catch((): string[] => [])).sort()) {
     const [, node] = SCHEDULED_NAME.exec(name) ?? [];
     if (node !== undefined) lastNames.set(node, name);
   }
