@@ -76,6 +76,8 @@ test.skipIf(command === undefined)(
     await frozen.command('Debugger.pause', {});
     expect(await follower.evaluate(() => app.stores[0]?.destroy().catch(({ facts }) => facts.tabs))).toBe(1);
     await frozen.command('Debugger.disable', {});
+    // The tab now reads the commits that it has missed. Frozen in that transaction, it would hold up the deletion.
+    await frozen.evaluate(() => app.stores[0]?.synced());
 
     await frozen.command('Page.setWebLifecycleState', { state: 'frozen' });
     await follower.evaluate(() => app.stores[0]?.destroy());
