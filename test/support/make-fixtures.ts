@@ -22,7 +22,7 @@ import type { Edit } from '../../crdts/engine/engine.ts';
 import { Replica as Changing } from '../../crdts/replica.ts';
 import { MemoryStore } from '../../crdts/ordered/memory.ts';
 import type { Handles } from '../../crdts/handles/handles.ts';
-import { elementPath, endOfPrefix, keyPrefix, typed } from '../../crdts/encoding/path.ts';
+import { keysPrefix, elementPath, endOfPrefix, keyPrefix, typed } from '../../crdts/encoding/path.ts';
 import { NO_BYTES, type SentRecord, writeRecords } from '../../crdts/records/record.ts';
 import { addToCounter, resetCounter } from '../../crdts/types/counter.ts';
 import { setRegister } from '../../crdts/types/register.ts';
@@ -45,6 +45,7 @@ import { Operations } from '../../src/core/quorum/operations.ts';
 import { encodeSession } from '../../src/core/quorum/session.ts';
 import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
 import { encodePosition } from '../../src/core/replica/data/feed.ts';
+import { encodeSeen } from '../../src/core/sync/seen-lists.ts';
 import { encodeClock } from '../../src/core/sync/wire-clock.ts';
 import { randomSchedule } from '../../src/testing/core/random-schedule.ts';
 import { formatSchedule } from '../../src/testing/core/schedule.ts';
@@ -180,6 +181,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
   const bytes = luck('messages');
   const told = encodeClock(clockFrom([ADA, 1, 4], [BEA, 300, 302], [BEA, 310, 310], [CY, 1, 1_000_000]));
   const dots = encodeClock(clockFrom([ADA, 2, 2], [CY, 7, 9]));
+  const seen = encodeSeen([{ prefixes: [keysPrefix('a/')], dots: clockFrom([BEA, 300, 302]) }]);
   const start = fromByteString(keyPrefix('user:1'));
   const end = fromByteString(endOfPrefix(keyPrefix('user:1')));
   const none = NO_BYTES;
@@ -252,6 +254,20 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['holds', { type: 'holds', shard, dots, node: bytes(16) }],
     ['postponed', { type: 'postponed', shard, dots, members: bytes(32) }],
     ['declined', { type: 'declined', shard, dots }],
+    ['recovery', { type: 'recovery', shard, window: bytes(8) }],
+    ['returned', { type: 'returned', shard, window: bytes(8), recordCount: 12, isDone: true }],
+    [
+      'begin of a return',
+      {
+        type: 'begin',
+        shard,
+        told,
+        slow: true,
+        acked: 3,
+        actors: bytes(8),
+        returned: { pending: dots, seen, forgotten: seen },
+      },
+    ],
     ['unsettled', { type: 'unsettled', shard, dots }],
     ['alive-range', { type: 'alive-range', shard, start, end, scope: told, held: dots, seen: none }],
     ['presence', { type: 'presence', path: bytes(9), author: bytes(8), number: 7, body: bytes(20) }],
