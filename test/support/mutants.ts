@@ -95,7 +95,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/sync/outbox.ts',
-        'const causalContext = this.#core.engine.causalContextOf(row, path);',
+        'const causalContext = this.#link.isReturning ? null : this.#core.engine.causalContextOf(row, path);',
         'const causalContext = null;',
       ),
     ],
@@ -667,8 +667,8 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/cluster/node-table.ts',
-        "removal?.entries.some(({ kind }) => kind === 'live') === true",
-        "removal?.entries.some(({ kind }) => kind === 'live') === true && record.entry.incarnation <= 1",
+        'return removal ? {',
+        'return removal && record.entry.incarnation <= 1 ? {',
       ),
     ],
     profile: 'membership',
