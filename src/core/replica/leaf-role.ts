@@ -128,6 +128,7 @@ export class LeafRole implements RoleHooks {
 
   closing(): void {
     this.#writerId.end();
+    this.#uploads?.history.confirmed.save();
   }
 
   // ---------------------------------------------------------------- a member's tasks

@@ -68,7 +68,7 @@ export class ConfirmedState {
   /** The same entries, roughly in the order in which they were replaced. */
   readonly #inOrder = new Set<Kept>();
   #bytes = 0;
-  /** The keys of dropped entries. `save` erases them, because a commit of their own would cost each online write a second one. */
+  /** The keys of dropped entries. `save` erases them, so that a run of online writes takes one commit each. */
   readonly #dropped = new Set<Key>();
   #wasSavedSinceSweep = false;
 

@@ -267,13 +267,14 @@ describe('a device stores that a write is saved', () => {
     expect(commits).toHaveBeenCalledTimes(20);
   });
 
-  test('once it is idle, so that a crash does not make the write pending again', () => {
+  test.each(['is idle', 'closes'])('when it %s, so that the write is not pending again', (when) => {
     const cluster = new LostCluster();
     const ann = cluster.device('ann');
     for (const value of [1, 2]) {
       ann.data.register('key').set(value);
-      cluster.run(3_000);
+      cluster.run(when === 'closes' ? 250 : 3_000);
     }
+    if (when === 'closes') ann.node.replica.close(cluster.world.now());
     ann.disconnect();
     ann.restart();
     expect(ann.node.replica.history?.confirmed.hasPending).toBe(false);
