@@ -30,7 +30,7 @@ export function memberBackups(
   found: readonly BackupHeader[],
 ): MemberBackups {
   for (const { node, clock } of found)
-    if (node !== local.node.id) local.replica.recovery?.emptyMember.backedUp.addAll(clock);
+    if (node !== local.node.id) local.replica.recovery?.emptyMember.backups.push(clock);
   const config = { ...options, dir: resolve(options.dir) };
   const schedule: Schedule = new Schedule({
     config,

@@ -251,7 +251,9 @@ describe.each([
       ]),
     );
     expect(dan.status().stock).toBeUndefined();
-    await shop.stock('cup').take(7);
+    await till.synced();
+    // The member reports a link before it is ready.
+    await eventually(() => shop.stock('cup').take(7));
     await expect(shop.stock('cup').take(1)).rejects.toMatchObject({ code: 'SoldOut' });
     await until(() => till.stock('cup').get() === 0);
   });
@@ -311,11 +313,14 @@ describe('a member that starts empty beside the backups of its cluster', () => {
     expect(dan.status().name).toBe('ann');
   });
 
-  test('serves new devices', async () => {
-    const { token, empty } = await emptyShop({ validate });
+  test('serves new devices, and still turns the others away', async () => {
+    const { token, tillAt, empty } = await emptyShop({ validate });
     const tablet = await openStore({ storage: 'memory', role: 'leaf', token, join: [empty.address as string] });
     await tablet.register('new').set(1);
     await until(() => empty.register('new').get() === 1);
+    const till = await tillAt(empty);
+    await eventually(() => expect(JSON.stringify(till.status())).toContain('restore --lost-cluster'));
+    expect(valuesOf(till)).toEqual({ price: 3, sale: 1 });
   });
 
   test('is refilled by them if it has no rules', async () => {
