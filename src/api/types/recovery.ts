@@ -1,5 +1,5 @@
 /** The recovery window, in which devices return what a restored cluster lacks. See docs/lan/RECOVERY.md. */
-import type { RecoveryDevice } from '../../core/replica/recovery/devices.ts';
+import type { RecoveryDevice } from '../../core/cluster/recovery-window.ts';
 
 export type { RecoveryDevice };
 

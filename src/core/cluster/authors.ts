@@ -96,11 +96,8 @@ export class Authors {
   arriving(records: readonly SentRecord[], { node, user }: Sender): void {
     const { clock } = this.#engine;
     const dots = new Clock();
-    // A device that writes only in named spaces sends nothing else to the default space (`userOfActor`).
-    const isFirst = (path: Path): boolean =>
-      records.length === 1 && path === pathOfNode(node) && !this.#identity.nodes().has(node);
     for (const { path, entries } of records)
-      for (const { kind, actor, n } of path[0] === SYSTEM && !isFirst(path) ? [] : entries)
+      for (const { kind, actor, n } of path[0] === SYSTEM ? [] : entries)
         if (kind !== 'omitted' && !clock.has(actor, n)) dots.add(actor, n);
     let listed: ReadonlySet<Actor> | undefined;
     for (const actor of dots.actors()) {

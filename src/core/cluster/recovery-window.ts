@@ -33,6 +33,20 @@ export interface RecoveryWindow {
   readonly users: readonly string[] | null;
 }
 
+export interface RecoveryDevice {
+  /** The node id. */
+  readonly node: string;
+  readonly name: string;
+  /** Null if its token has no user, or that is not known yet. */
+  readonly user: string | null;
+  /** A device is `returning` while some of its named spaces are left. */
+  readonly state: 'returned' | 'returning' | 'awaited';
+  /** The records that it has sent because a member lacked them. */
+  readonly recordCount: number;
+  /** Wall-clock time. Null while it is awaited. */
+  readonly returnedAtMs: number | null;
+}
+
 export const isWindowOpen = (window: RecoveryWindow, nowMs: number): boolean =>
   !window.isClosed && nowMs < window.closesAtMs;
 

@@ -13,7 +13,7 @@ import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Grant } from '../cluster/grants.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
-import type { RecoveryWindow } from '../cluster/recovery-window.ts';
+import type { RecoveryDevice, RecoveryWindow } from '../cluster/recovery-window.ts';
 import type { Level, SyncState } from '../protocol/terms.ts';
 import type { Links } from '../replica/links/links.ts';
 import type { Quorum, RequestKind, SpaceRules } from '../sync/holders.ts';
@@ -32,6 +32,8 @@ export interface SpaceHost {
   isRevoked(grant: Grant): boolean;
   /** Absent on a leaf. */
   recoveryWindow?(): RecoveryWindow | null;
+  /** Absent on a leaf. */
+  deviceReturned?(window: string, device: RecoveryDevice): void;
   /** The failure detector's opinion. */
   isTrusted(node: string): boolean;
 }
@@ -227,6 +229,10 @@ export class SpaceHolders implements SpaceRules {
 
   recoveryWindow(): RecoveryWindow | null {
     return this.#place.host.recoveryWindow?.() ?? null;
+  }
+
+  deviceReturned(window: string, device: RecoveryDevice): void {
+    this.#place.host.deviceReturned?.(window, device);
   }
 
   memberOf(node: string): MemberEntry | undefined {

@@ -2,11 +2,13 @@
  * Builds one store from the chains of several members. The newest chain becomes the store. Each other one is restored beside
  * it, merged (merge.ts) and removed, so the disk needs room for the result and for one member's data.
  */
+import { Engine } from '../../../crdts/engine/engine.ts';
 import { MemoryStore } from '../../../crdts/ordered/memory.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { Foundings } from '../../core/agreement/foundings.ts';
 import { View } from '../../core/agreement/view.ts';
 import { savedIdentity, saveIdentity } from '../../core/cluster/identity.ts';
+import { labelOf, noteWriterOfSpaces, type WritingDevice, writersIn } from '../../core/replica/recovery/devices.ts';
 import { LISTED_STOCKS } from '../../core/replica/stock/stock-index.ts';
 import { endOf } from '../../core/spaces/keys.ts';
 import { StoredSpaces } from '../../core/spaces/stored.ts';
@@ -70,8 +72,13 @@ export async function buildCluster(
     }
     const identity = savedIdentity(storage);
     if (identity !== null) saveIdentity(storage, { ...identity, cluster }, true);
+    const { devices, ...built } = spacesIn(storage);
+    for (const device of devices.values()) {
+      noteWriterOfSpaces(storage, device);
+      if (storage.pendingBytes >= COMMIT_BYTES) await storage.commit();
+    }
     await storage.commit();
-    return spacesIn(storage);
+    return built;
   } finally {
     await storage.close();
   }
@@ -107,15 +114,17 @@ function revisionIn(store: OrderedStore): number {
   return view === null ? -1 : new View({ head: view.head, rows: [] }, new Foundings()).revision;
 }
 
-function spacesIn(store: OrderedStore): BuiltCluster {
+function spacesIn(store: OrderedStore): BuiltCluster & { readonly devices: Map<string, WritingDevice> } {
   const spaces = new StoredSpaces(store, sha256);
   const spacesWithStocks: string[] = [];
+  const devices = new Map<string, WritingDevice>();
   let spaceCount = 0;
   for (const { name, copy, isDeleted } of spaces.rows.all()) {
     if (isDeleted) continue;
     spaceCount++;
     const [stock] = spaces.copy(copy).range(LISTED_STOCKS, endOf(LISTED_STOCKS), { limit: 1 });
     if (stock !== undefined) spacesWithStocks.push(name);
+    for (const device of writersIn(new Engine(spaces.copy(copy)), Infinity)) devices.set(labelOf(device), device);
   }
-  return { spaceCount, spacesWithStocks };
+  return { spaceCount, spacesWithStocks, devices };
 }

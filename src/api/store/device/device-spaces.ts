@@ -14,7 +14,6 @@ import { checkWait } from '../../../platform/system/checks.ts';
 import { type WaitOptions, Waiters } from '../../../platform/system/waiters.ts';
 import type { SignIn } from '../../../runtime/leaves/sign-in.ts';
 import { listedIn } from '../../../runtime/leaves/space-list.ts';
-import { now } from '../../../runtime/node/node.ts';
 import type { SharedNetwork } from '../../../runtime/spaces/leaves/shared-network.ts';
 import type { Device, DeviceSpace, DeviceStatus, DropOptions } from '../../types/device.ts';
 import { checkReturned, checkSent, type DestroyedSpaces, waitForUpload } from '../destroying.ts';
@@ -183,14 +182,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   #changed(): void {
     if (this.#isReviewDue) return;
     this.#isReviewDue = true;
-    queueMicrotask(() => this.#home.node.run(() => this.#register()));
-  }
-
-  /** A device that writes only in named spaces still gets a node record in the default space, so that a restore awaits it. */
-  #register(): void {
-    const { node, replica, storage } = this.#home;
-    if (replica.identity.isKnown || node.state !== 'open' || storage.kind === 'memory') return;
-    if ([...this.loaded()].some((space) => (space.tally()?.unsent ?? 0) > 0)) replica.admin.register(now());
+    queueMicrotask(() => this.#home.node.run(() => {}));
   }
 
   #moved(isWatched: boolean): boolean {

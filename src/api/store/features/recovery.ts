@@ -1,16 +1,25 @@
 /** Opens and closes a member's recovery window, and adds its progress to the status (src/core/replica/recovery/). */
 import {
   isWindowOpen,
+  type RecoveryDevice,
   type RecoveryWindow,
   setWindow,
+  WINDOW,
   WINDOW_MS_DEFAULT,
   WINDOW_MS_MAX,
   windowIn,
 } from '../../../core/cluster/recovery-window.ts';
 import { hex } from '../../../core/protocol/terms.ts';
-import { concernsDevices, devicesOf, type RecoveryDevice } from '../../../core/replica/recovery/devices.ts';
+import {
+  concernsDevices,
+  devicesOf,
+  nodeInSpaces,
+  noteReturn,
+  returnOf,
+} from '../../../core/replica/recovery/devices.ts';
 import { isUser } from '../../../platform/auth/issuer.ts';
 import { check, checkInteger, checkOptions } from '../../../platform/system/checks.ts';
+import { now } from '../../../runtime/node/node.ts';
 import type { RecoveryOperator, RecoveryOptions, RecoveryStatus } from '../../types/recovery.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Feature } from './feature.ts';
@@ -32,7 +41,10 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
   /** Reading it takes time for each leaf that has ever written. It is not read again before `keptUntilMs`. */
   let last: { readonly id: string; readonly progress: Progress; readonly keptUntilMs: number } | undefined;
   let isOutdated = false;
+  /** Undefined after a change. A scrape of the metrics must read no stored data. */
+  let shown: RecoveryWindow | null | undefined;
   replica.changeListeners.add((path) => {
+    if (path === WINDOW) shown = undefined;
     isOutdated ||= last !== undefined && concernsDevices(path);
   });
 
@@ -76,13 +88,24 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
 
   const status = (): { recovery?: RecoveryStatus } => {
     // A store that is closing may have released its storage.
-    const window = node.state === 'open' ? windowIn(replica.engine) : null;
+    if (node.state !== 'open') return {};
+    const window = shown === undefined ? (shown = windowIn(replica.engine)) : shown;
     if (window === null) return {};
     const { openedAtMs, closesAtMs, users } = window;
     const progress = progressIn(window);
     return { recovery: { isOpen: isWindowOpen(window, Date.now()), openedAtMs, closesAtMs, users, ...progress } };
   };
   return { operator, status };
+}
+
+/** Notes the return of a device that is awaited because it has written to named spaces. It may have no other link. */
+export function noteSpaceReturn({ node, replica }: LocalSpace, window: string, device: RecoveryDevice): void {
+  if (node.state !== 'open') return;
+  node.run(() => {
+    const listed = nodeInSpaces(replica.engine.store, device);
+    if (listed !== undefined && returnOf(replica.engine, window, listed) === null)
+      replica.admin.writeSystem(noteReturn(window, { ...device, node: listed }), now());
+  });
 }
 
 /** Throws `InvalidOption`. */

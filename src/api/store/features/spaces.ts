@@ -1,5 +1,6 @@
 /** The spaces feature of a member: `store.space` and `store.spaces`. src/runtime/spaces/ and space-copy.ts have the parts. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { noteSpaceReturn } from './recovery.ts';
 import { windowIn } from '../../../core/cluster/recovery-window.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
 import { DOUBT_QUERY, LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
@@ -122,6 +123,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       memberOf: (id) => (id === node.id ? identity.self : identity.nodes().get(id)?.entry),
       isRevoked: (grant) => isRevoked(engine, grant),
       recoveryWindow: () => windowIn(engine),
+      deviceReturned: (window, device) => queueMicrotask(() => noteSpaceReturn(space, window, device)),
       isTrusted: (peer) => !member.running.isSuspected(peer),
     },
   };

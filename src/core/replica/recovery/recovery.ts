@@ -306,8 +306,7 @@ export class Recovery {
   /** Handles the message `returned`. */
   reported(link: Link, { window, recordCount, isDone }: Returned): void {
     const count = this.#reportCounts.get(link) ?? 0;
-    // The default space reports for the whole device.
-    if (link.window?.id !== hex(window) || count === REPORTS_MAX || this.#core.space) return;
+    if (link.window?.id !== hex(window) || count === REPORTS_MAX) return;
     this.#reportCounts.set(link, count + 1);
     this.#noteDevice(link, recordCount, isDone);
   }
@@ -319,7 +318,10 @@ export class Recovery {
     const known = returnOf(this.#core.engine, window.id, node);
     if (known?.state === state && known.recordCount >= recordCount) return;
     const [user, returnedAtMs] = [rights?.grant?.user ?? null, Math.floor(this.#parts.now().wallMs)];
-    this.#parts.writing.applyWhole([noteReturn(window.id, { node, name, user, state, recordCount, returnedAtMs })]);
+    const device = { node, name, user, state, recordCount, returnedAtMs } as const;
+    // A named space needs the record only to know that the leaf has forwarded.
+    if (!this.#core.space || !info.returns) this.#parts.writing.applyWhole([noteReturn(window.id, device)]);
+    this.#core.space?.deviceReturned(window.id, device);
   }
 }
 

@@ -91,7 +91,7 @@ test('a device returns the spaces that the app does not open, and the member log
   const restored = await restore({ logger: { debug() {}, info() {}, warn, error() {} } });
   expect(restored.status().recovery).toMatchObject({ isOpen: true, returnedCount: 0, awaitedCount: 2 });
   await openStore(annOptions);
-  await until(() => restored.status().recovery?.returnedCount === 1);
+  await until(() => restored.status().recovery?.devices[0]?.recordCount === 2);
   expect(restored.status().recovery?.devices).toMatchObject([
     { name: 'ann', user: 'ann', state: 'returned', recordCount: 2 },
     { name: 'bob', user: 'bob', state: 'awaited' },
@@ -104,6 +104,23 @@ test('a device returns the spaces that the app does not open, and the member log
   expect(returns).toEqual(
     expect.arrayContaining(names.map((space) => expect.objectContaining({ space, user: 'ann', records: 1 }))),
   );
+});
+
+test('a leaf that is opened with one space is awaited, and then listed as returned', async () => {
+  const { member, leaf, backUp, restore } = await cluster();
+  await member.spaces.enable();
+  const options = { ...leaf('ann', temporaryDir()), space: 'team:1' };
+  {
+    await using device = await openStore(options);
+    await device.counter('visits').add(1);
+    await device.synced();
+  }
+  await backUp();
+  const restored = await restore();
+  expect(restored.status().recovery?.devices).toMatchObject([{ name: 'ann', user: 'ann', state: 'awaited' }]);
+  await openStore(options);
+  await until(() => restored.status().recovery?.returnedCount === 1);
+  expect(restored.status().recovery?.devices).toMatchObject([{ name: 'ann', user: 'ann', state: 'returned' }]);
 });
 
 test.skipIf(!hasRelease('0.4.0'))(
