@@ -8,7 +8,7 @@ import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import { Foundings } from '../../core/agreement/foundings.ts';
 import { View } from '../../core/agreement/view.ts';
 import { savedIdentity, saveIdentity } from '../../core/cluster/identity.ts';
-import { labelOf, noteWriterOfSpaces, type WritingDevice, writersIn } from '../../core/replica/recovery/devices.ts';
+import { WritersOfSpaces } from '../../core/replica/recovery/devices.ts';
 import { LISTED_STOCKS } from '../../core/replica/stock/stock-index.ts';
 import { endOf } from '../../core/spaces/keys.ts';
 import { StoredSpaces } from '../../core/spaces/stored.ts';
@@ -72,11 +72,7 @@ export async function buildCluster(
     }
     const identity = savedIdentity(storage);
     if (identity !== null) saveIdentity(storage, { ...identity, cluster }, true);
-    const { devices, ...built } = spacesIn(storage);
-    for (const device of devices.values()) {
-      noteWriterOfSpaces(storage, device);
-      if (storage.pendingBytes >= COMMIT_BYTES) await storage.commit();
-    }
+    const built = await surveySpaces(storage, signal);
     await storage.commit();
     return built;
   } finally {
@@ -114,17 +110,19 @@ function revisionIn(store: OrderedStore): number {
   return view === null ? -1 : new View({ head: view.head, rows: [] }, new Foundings()).revision;
 }
 
-function spacesIn(store: OrderedStore): BuiltCluster & { readonly devices: Map<string, WritingDevice> } {
+/** Also notes the devices that have written to the spaces, for the recovery window to await. */
+async function surveySpaces(store: OrderedStore, signal: AbortSignal | undefined): Promise<BuiltCluster> {
   const spaces = new StoredSpaces(store, sha256);
+  const rows = [...spaces.rows.all()].filter(({ isDeleted }) => !isDeleted);
   const spacesWithStocks: string[] = [];
-  const devices = new Map<string, WritingDevice>();
-  let spaceCount = 0;
-  for (const { name, copy, isDeleted } of spaces.rows.all()) {
-    if (isDeleted) continue;
-    spaceCount++;
+  const writers = new WritersOfSpaces();
+  for (const [i, { name, copy }] of rows.entries()) {
     const [stock] = spaces.copy(copy).range(LISTED_STOCKS, endOf(LISTED_STOCKS), { limit: 1 });
     if (stock !== undefined) spacesWithStocks.push(name);
-    for (const device of writersIn(new Engine(spaces.copy(copy)), Infinity)) devices.set(labelOf(device), device);
+    writers.add(new Engine(spaces.copy(copy)));
+    if (i % TURN_STEPS === 0) await nextTurn();
+    signal?.throwIfAborted();
   }
-  return { spaceCount, spacesWithStocks, devices };
+  writers.saveTo(store);
+  return { spaceCount: rows.length, spacesWithStocks };
 }

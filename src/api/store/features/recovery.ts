@@ -13,7 +13,7 @@ import { hex } from '../../../core/protocol/terms.ts';
 import {
   concernsDevices,
   devicesOf,
-  nodeInSpaces,
+  isWriterOfSpaces,
   noteReturn,
   returnOf,
 } from '../../../core/replica/recovery/devices.ts';
@@ -41,7 +41,7 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
   /** Reading it takes time for each leaf that has ever written. It is not read again before `keptUntilMs`. */
   let last: { readonly id: string; readonly progress: Progress; readonly keptUntilMs: number } | undefined;
   let isOutdated = false;
-  /** Undefined after a change. A scrape of the metrics must read no stored data. */
+  /** Undefined after a change. A repeated scrape of the metrics must read no stored data. */
   let shown: RecoveryWindow | null | undefined;
   replica.changeListeners.add((path) => {
     if (path === WINDOW) shown = undefined;
@@ -102,9 +102,9 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
 export function noteSpaceReturn({ node, replica }: LocalSpace, window: string, device: RecoveryDevice): void {
   if (node.state !== 'open') return;
   node.run(() => {
-    const listed = nodeInSpaces(replica.engine.store, device);
-    if (listed !== undefined && returnOf(replica.engine, window, listed) === null)
-      replica.admin.writeSystem(noteReturn(window, { ...device, node: listed }), now());
+    const { engine, admin } = replica;
+    if (isWriterOfSpaces(engine.store, device.node) && returnOf(engine, window, device.node) === null)
+      admin.writeSystem(noteReturn(window, device), now());
   });
 }
 

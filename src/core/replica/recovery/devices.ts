@@ -3,13 +3,12 @@
  * member can report the progress. The devices that are *awaited* come from the node records of leaves.
  *
  * A device that writes only in named spaces has no node record in the default space. So a restore finds those in the spaces,
- * and lists them in local keys of the restored member. A device has another node id in each space, so these go by its *label*,
- * which is its name and its user.
+ * and lists them in local keys of the restored member. A device has another node id in each space. To list it only once, devices
+ * are compared by their *label*, which is their name and their user.
  */
-import { encodeUtf8 } from '../../../../crdts/encoding/bytes.ts';
-import { crc32 } from '../../../../crdts/encoding/crc32.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
+import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
@@ -28,7 +27,7 @@ import {
 /** Followed by the device's node id. */
 const RETURNS: Path = `${RECOVERY}r`;
 
-/** Followed by a hash of the label. The value has the label, one of the device's node ids, and when its run there began. */
+/** Followed by the device's node id in one space. The value has its name, its user, and when its last run there began. */
 const OF_SPACES: Key = 'h\0\0W';
 
 export function noteReturn(
@@ -71,14 +70,18 @@ export function devicesOf(engine: Engine, window: RecoveryWindow): RecoveryDevic
     const device = deviceIn(row, window.id, path.slice(RETURNS.length));
     if (device !== null) returned.set(device.node, device);
   }
-  const ofSpaces = writersOfSpaces(engine.store);
+  const ofSpaces = writersOfSpaces(engine.store).sort(
+    (a, b) => Number(returned.has(b.node)) - Number(returned.has(a.node)),
+  );
   const writers = [...writersIn(engine, window.openedAtMs)];
-  // What the default space knows of a device replaces what its named spaces do.
+  // Each device that the default space knows stands for one of those with its label, a returned one first.
   const spaceNodes = new Set(ofSpaces.map(({ node }) => node));
-  const labels = new Set([...returned.values(), ...writers].filter(({ node }) => !spaceNodes.has(node)).map(labelOf));
+  const known = new Map<string, string[]>();
+  for (const device of [...returned.values(), ...writers.filter(({ node }) => !returned.has(node))])
+    if (!spaceNodes.has(device.node)) addToGroup(known, labelOf(device), device.node);
   for (const device of ofSpaces) {
-    if (labels.has(labelOf(device))) returned.delete(device.node);
-    else writers.push(device);
+    if (known.get(labelOf(device))?.pop() === undefined) writers.push(device);
+    else returned.delete(device.node);
   }
   const awaited = writers.filter(
     ({ node, user }) =>
@@ -95,13 +98,13 @@ export function devicesOf(engine: Engine, window: RecoveryWindow): RecoveryDevic
 }
 
 /** A leaf that has written to a space. */
-export interface WritingDevice extends Pick<RecoveryDevice, 'node' | 'name' | 'user'> {
+interface WritingDevice extends Pick<RecoveryDevice, 'node' | 'name' | 'user'> {
   /** When its last run began. */
   readonly sinceMs: number;
 }
 
 /** Lists the leaves that had written to this space by `untilMs`. */
-export function* writersIn(engine: Engine, untilMs: number): Generator<WritingDevice> {
+function* writersIn(engine: Engine, untilMs: number): Generator<WritingDevice> {
   for (const [path, row] of engine.storedRows(NODES, endOfPrefix(NODES))) {
     const node = path.slice(NODES.length);
     const record = recordOf(node, row);
@@ -111,25 +114,34 @@ export function* writersIn(engine: Engine, untilMs: number): Generator<WritingDe
   }
 }
 
-export const labelOf = ({ name, user }: Pick<RecoveryDevice, 'name' | 'user'>): string => JSON.stringify([name, user]);
+const labelOf = ({ name, user }: Pick<RecoveryDevice, 'name' | 'user'>): string => JSON.stringify([name, user]);
 
-const keyOfLabel = (device: Pick<RecoveryDevice, 'name' | 'user'>): Key =>
-  OF_SPACES + crc32(encodeUtf8(labelOf(device))).toString(16);
+/** Collects the devices of named spaces. Of those with one label, it keeps the ones from the space that has the most. */
+export class WritersOfSpaces {
+  readonly #byLabel = new Map<string, WritingDevice[]>();
 
-/** `store` is that of the default space. */
-export function noteWriterOfSpaces(store: OrderedStore, device: WritingDevice): void {
-  store.put(keyOfLabel(device), encodeValue([device.name, device.user, device.node, device.sinceMs]));
+  add(space: Engine): void {
+    const here = new Map<string, WritingDevice[]>();
+    for (const device of writersIn(space, Infinity)) addToGroup(here, labelOf(device), device);
+    for (const [label, devices] of here)
+      if (devices.length > (this.#byLabel.get(label)?.length ?? 0)) this.#byLabel.set(label, devices);
+  }
+
+  /** `store` is that of the default space. */
+  saveTo(store: OrderedStore): void {
+    for (const { node, name, user, sinceMs } of [...this.#byLabel.values()].flat())
+      store.put(OF_SPACES + node, encodeValue([name, user, sinceMs]));
+  }
 }
 
-/** Returns the node id under which the device with this label is listed, if a restore has found it in a named space. */
-export const nodeInSpaces = (store: OrderedStore, device: RecoveryDevice): string | undefined =>
-  writerIn(store.get(keyOfLabel(device))).find((each) => labelOf(each) === labelOf(device))?.node;
+export const isWriterOfSpaces = (store: OrderedStore, node: string): boolean =>
+  store.get(OF_SPACES + node) !== undefined;
 
-const writersOfSpaces = (store: OrderedStore): WritingDevice[] =>
-  Array.from(store.range(OF_SPACES, endOfKeys(OF_SPACES)), ([, value]) => writerIn(value)).flat();
-
-function writerIn(value: Uint8Array | undefined): WritingDevice[] {
-  const [name, user, node, sinceMs] = value === undefined ? [] : itemsOf(value);
-  if (typeof name !== 'string' || (user !== null && typeof user !== 'string')) return [];
-  return typeof node === 'string' && typeof sinceMs === 'number' ? [{ node, name, user, sinceMs }] : [];
+function writersOfSpaces(store: OrderedStore): WritingDevice[] {
+  return Array.from(store.range(OF_SPACES, endOfKeys(OF_SPACES)), ([key, value]): WritingDevice[] => {
+    const [name, user, sinceMs] = itemsOf(value);
+    if (typeof name !== 'string' || (user !== null && typeof user !== 'string') || typeof sinceMs !== 'number')
+      return [];
+    return [{ node: key.slice(OF_SPACES.length), name, user, sinceMs }];
+  }).flat();
 }

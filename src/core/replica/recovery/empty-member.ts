@@ -6,6 +6,7 @@
  *
  *   - it has rules, and no recovery window admits the leaf
  *   - its own backup directory has a backup of another node, of which it has no event
+ *   - that backup has more events than the member. Otherwise the backup is the mistake, and not the member
  *   - the leaf has events of that backup
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
@@ -15,7 +16,7 @@ import type { Link } from '../../sync/link.ts';
 /** Released leaves dial again after this code, with a backoff. */
 const CODE = 'ClockTooLarge';
 const REASON =
-  'This member has none of the data in its backup directory. If no other member is left to catch up with, stop it, and run "hearsay restore --lost-cluster".';
+  'This member has none of the data in its backup directory. If no other member is left to catch up with, stop it, and run "hearsay restore --lost-cluster". To start anew, move those backups away.';
 
 export class EmptyMember {
   /** The clocks of those backups. It stays empty on a member without rules. */
@@ -31,8 +32,9 @@ export class EmptyMember {
 
   /** Call when both clocks are known. */
   ready(link: Link): void {
+    const { clock } = this.#core.engine;
     const isLost = (backup: Clock): boolean =>
-      backup.overlaps(link.peer.ahead) && !backup.overlaps(this.#core.engine.clock);
+      backup.overlaps(link.peer.ahead) && !backup.overlaps(clock) && backup.dotCount > clock.dotCount;
     if (link.rights === null || link.window !== null || !this.backups.some(isLost)) return;
     if (!this.#hasLogged) this.#core.log('error', 'turning devices away', { reason: REASON });
     this.#hasLogged = true;

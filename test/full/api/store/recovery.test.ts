@@ -106,21 +106,24 @@ test('a device returns the spaces that the app does not open, and the member log
   );
 });
 
-test('a leaf that is opened with one space is awaited, and then listed as returned', async () => {
+test.each([{}, { space: 'team:1' }])('two devices with one name and user are both awaited: %j', async (more) => {
   const { member, leaf, backUp, restore } = await cluster();
   await member.spaces.enable();
-  const options = { ...leaf('ann', temporaryDir()), space: 'team:1' };
-  {
+  const devices = [temporaryDir(), temporaryDir()].map((dir) => ({ ...leaf('ann', dir), ...more }));
+  for (const options of devices) {
     await using device = await openStore(options);
-    await device.counter('visits').add(1);
-    await device.synced();
+    const space = 'space' in more ? device : await device.space('team:1');
+    await space.counter('visits').add(1);
+    await space.synced();
   }
   await backUp();
   const restored = await restore();
-  expect(restored.status().recovery?.devices).toMatchObject([{ name: 'ann', user: 'ann', state: 'awaited' }]);
-  await openStore(options);
-  await until(() => restored.status().recovery?.returnedCount === 1);
-  expect(restored.status().recovery?.devices).toMatchObject([{ name: 'ann', user: 'ann', state: 'returned' }]);
+  const states = (): unknown => restored.status().recovery?.devices.map(({ state }) => state);
+  expect(states()).toEqual(['awaited', 'awaited']);
+  for (const [i, options] of devices.entries()) {
+    await openStore(options);
+    await eventually(() => expect(states()).toEqual(['returned', i === 0 ? 'awaited' : 'returned']));
+  }
 });
 
 test.skipIf(!hasRelease('0.4.0'))(

@@ -287,7 +287,7 @@ describe('a member that starts empty beside the backups of its cluster', () => {
     const token = await ann.issueToken({ user: 'till', write: [''] });
     const tillAt = ({ address }: Store): Promise<Store> =>
       openStore({ dir, role: 'leaf', token, join: [address as string] });
-    await ann.register('price').set(3);
+    for (let price = 20; price >= 3; price--) await ann.register('price').set(price);
     const till = await tillAt(ann);
     await till.register('sale').set(1);
     await till.synced();
@@ -321,6 +321,19 @@ describe('a member that starts empty beside the backups of its cluster', () => {
     const till = await tillAt(empty);
     await eventually(() => expect(JSON.stringify(till.status())).toContain('restore --lost-cluster'));
     expect(valuesOf(till)).toEqual({ price: 3, sale: 1 });
+  });
+
+  test('and the restored member serves those new devices', async () => {
+    const { usb, token, empty } = await emptyShop({ validate });
+    const [dir, tabletDir] = [newDir(), temporaryDir()];
+    const tabletAt = ({ address }: Store): Promise<Store> =>
+      openStore({ dir: tabletDir, role: 'leaf', token, join: [address as string] });
+    const first = await tabletAt(empty);
+    await first.synced();
+    for (const store of [first, empty]) await store.close();
+    await restoreCluster({ dir, from: [usb], key });
+    const tablet = await tabletAt(await member({ dir, validate, backups: { dir: usb } }));
+    await until(() => tablet.register('price').get() === 3);
   });
 
   test('is refilled by them if it has no rules', async () => {
