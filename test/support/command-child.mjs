@@ -44,5 +44,5 @@ process.on('message', ({ args, env, cwd = home }) => {
     process.stderr.write(end);
   });
   process.channel.unref();
-  void import(`${pathToFileURL(program)}?${count++}`).then(() => (hasReturned = true));
+  void import(`${pathToFileURL(program).href}?${count++}`).then(() => (hasReturned = true));
 });
