@@ -17,6 +17,7 @@ import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Status } from '../../src/api/client/index.ts';
 import { diagnose, type Finding, type NodeFacts } from '../../src/api/diagnosis/diagnosis.ts';
+import { diskSpaceIn, isFull, shortageAt } from '../../src/platform/storage/disk-space.ts';
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../access/client.ts';
 import { keyFileOf } from '../access/credentials.ts';
@@ -186,13 +187,14 @@ function checkDirectory(dir: string): Found[] {
     writeFileSync(probe, 'hearsay doctor');
     found.push(good(`${dir} is writable.`));
   } catch (error) {
+    const { problem, remedy } = shortageAt(dir, error) ?? { problem: 'is full', remedy: 'Free some space on it' };
     found.push(
-      bad(
-        `${dir} is not writable (${(error as Error).message}).`,
-        ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')
-          ? 'Free some space on its disk.'
-          : 'Give write access to the user that runs the node, or choose another directory with --dir.',
-      ),
+      isFull(error)
+        ? bad(`${dir} is not writable, because its disk ${problem}.`, `${remedy}.`)
+        : bad(
+            `${dir} is not writable (${(error as Error).message}).`,
+            'Give write access to the user that runs the node, or choose another directory with --dir.',
+          ),
     );
   } finally {
     rmSync(probe, { force: true });
@@ -201,9 +203,7 @@ function checkDirectory(dir: string): Found[] {
 }
 
 function diskOf(dir: string): NodeFacts['disk'] {
-  if (!existsSync(dir)) return null;
-  const { bavail, bsize, blocks } = statfsSync(dir);
-  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+  return existsSync(dir) ? diskSpaceIn(statfsSync(dir)) : null;
 }
 
 function checkKeys(dir: string): Found[] {

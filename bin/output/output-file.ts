@@ -2,6 +2,7 @@
 import { constants, copyFile, open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { shortageAt } from '../../src/platform/storage/disk-space.ts';
 import { EXIT, Failure } from './failure.ts';
 import { note } from './output.ts';
 import { syncDirectory } from '../system/sync-directory.ts';
@@ -71,5 +72,7 @@ export async function keepEarlier(file: string, reason: string, advice = 'Check 
 function systemFailure(file: string, error: unknown): unknown {
   const { syscall, message } = error as NodeJS.ErrnoException;
   if (syscall === undefined) return error;
-  return new Failure(EXIT.failed, 'OutputFailed', `Cannot write ${file} (${message}).`, { cause: error });
+  const shortage = shortageAt(file, error);
+  const why = shortage === null ? ` (${message}).` : `, because its disk ${shortage.problem}. ${shortage.remedy}.`;
+  return new Failure(EXIT.failed, 'OutputFailed', `Cannot write ${file}${why}`, { cause: error });
 }

@@ -38,6 +38,8 @@ export type WarningKind = keyof typeof WARNING_CHECKS;
 export interface Disk {
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** Absent if the file system does not limit the number of files. */
+  readonly freeInodes?: number;
 }
 
 /** Only the running node has the optional facts. */
@@ -190,6 +192,8 @@ function listedTokens({ tokens = [], nowMs }: WarningFacts): Found[] {
 // ---------------------------------------------------------------- what fills up
 
 const FREE_BYTES_LEAST = 1_000_000_000;
+/** A store needs few files, so it is another program that uses them up. */
+const FREE_INODES_LEAST = 1_000;
 
 export const diskText = ({ freeBytes, totalBytes }: Disk): string =>
   `The disk has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}.`;
@@ -197,10 +201,15 @@ export const diskText = ({ freeBytes, totalBytes }: Disk): string =>
 function lowDisk({ disk, size }: WarningFacts): Found[] {
   if (disk === null) return [];
   const todo = 'Free some space. A store on a full disk rejects writes.';
-  if (disk.freeBytes < FREE_BYTES_LEAST) return [bad(diskText(disk), todo)];
+  const { freeBytes, freeInodes = Infinity } = disk;
+  if (freeBytes < FREE_BYTES_LEAST) return [bad(diskText(disk), todo)];
+  if (freeInodes < FREE_INODES_LEAST) {
+    const text = `The disk has free space, but only ${counted(freeInodes, 'free inode')}.`;
+    return [warning(text, 'Delete files from it (see "df -i"). Without inodes, backups and uploads fail.')];
+  }
   // A tenth of a large disk lasts for years, unless the store is large too.
   const wantedBytes = Math.max(Math.min(disk.totalBytes / 10, 5 * FREE_BYTES_LEAST), (size?.bytes ?? 0) / 5);
-  return disk.freeBytes < wantedBytes ? [warning(diskText(disk), todo)] : [];
+  return freeBytes < wantedBytes ? [warning(diskText(disk), todo)] : [];
 }
 
 function largeStore({ size }: WarningFacts): Found[] {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import { type Duplicate, REPORTS_READ_MAX, reportsIn } from '../../core/replica/retries/reports.ts';
 import { WORD_BYTES } from '../../platform/storage/integrity/lmdb-file.ts';
+import { diskSpaceIn } from '../../platform/storage/disk-space.ts';
 import { MAPPED_BYTES_MAX } from '../../platform/storage/storage-errors.ts';
 import type { Observed } from '../../platform/telemetry/metrics/observed.ts';
 import { findWarnings, WARNING_CHECKS, type WarningFacts } from '../diagnosis/warnings.ts';
@@ -98,10 +99,9 @@ export class NodeWarnings {
 function storageFactsOf(home: string | null): Pick<WarningFacts, 'disk' | 'size'> {
   if (home === null) return { disk: null };
   try {
-    const { bavail, bsize, blocks } = statfsSync(home);
     const bytesMax = WORD_BYTES === 4 ? MAPPED_BYTES_MAX : Number.POSITIVE_INFINITY;
     return {
-      disk: { freeBytes: bavail * bsize, totalBytes: blocks * bsize },
+      disk: diskSpaceIn(statfsSync(home)),
       size: { bytes: statSync(join(home, 'data.mdb')).size, bytesMax },
     };
   } catch {

@@ -13,8 +13,9 @@
  */
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import type { Room } from './contract.ts';
+import { type DiskSpace, diskSpaceOf, isFull, type Shortage, shortageOf } from './disk-space.ts';
 import { Stall } from './stall.ts';
-import { type DiskSpace, diskFull, diskSpaceOf, isFull, isVague } from './storage-errors.ts';
+import { diskFull, isVague } from './storage-errors.ts';
 
 /** The margin holds two of the largest batches. On a small disk it is this share instead. */
 const MARGIN_BYTES_MAX = 16 * 2 ** 20;
@@ -51,6 +52,8 @@ export class DiskRoom implements Room {
   #freeBytes = 0;
   #marginBytes = 0;
   #refusal: HearsayError | undefined;
+  /** Why the last disk write has failed, unless it lacked space. Null while none is being retried. */
+  #shortage: Shortage | null = null;
   #retries: 'unlimited' | 'one more' | 'none' = 'unlimited';
   /** The number of disk writes that are being retried, and the polls since there were none. */
   #stalledCount = 0;
@@ -92,6 +95,7 @@ export class DiskRoom implements Room {
   async retry(write: () => Promise<void> | undefined, cause: unknown): Promise<void> {
     if (!isLackOfRoom(cause) && !mayBeShortWrite(cause)) throw cause;
     let vagueCount = 0;
+    this.#shortage = shortageOf(cause, this.#measure());
     this.#countStalled(1);
     try {
       for (let polls = 1; ; polls = Math.min(2 * polls, PAUSE_POLLS_MAX)) {
@@ -120,7 +124,10 @@ export class DiskRoom implements Room {
 
   #countStalled(change: 1 | -1): void {
     this.#stalledCount += change;
-    if (this.#stalledCount === 0) this.#stalledPolls = 0;
+    if (this.#stalledCount === 0) {
+      this.#stalledPolls = 0;
+      this.#shortage = null;
+    }
     this.#update();
     this.stall.set(this.#stalledCount > 0 ? this.#refusal : undefined);
     this.#keepAliveIfAwaited();
@@ -135,7 +142,7 @@ export class DiskRoom implements Room {
     this.#marginBytes = Math.min(MARGIN_BYTES_MAX, Math.ceil(MARGIN_SHARE * totalBytes));
     const isRefusing = this.#stalledCount > 0 || freeBytes < this.#marginBytes;
     if (isRefusing === (this.#refusal !== undefined)) return;
-    this.#refusal = isRefusing ? diskFull(this.#dir, this.#marginBytes) : undefined;
+    this.#refusal = isRefusing ? diskFull(this.#dir, this.#marginBytes, this.#shortage) : undefined;
     clearInterval(this.#timer);
     this.#timer = isRefusing ? setInterval(() => this.#poll(), this.#pollMs).unref() : undefined;
     this.#notify();
@@ -162,7 +169,7 @@ export class DiskRoom implements Room {
 
   #rejectWaits(): void {
     const text =
-      `The disk of the store in ${this.#dir} is full. Writes that it had accepted are kept in memory, and are stored once there is room. ` +
+      `The disk of the store in ${this.#dir} ${this.#shortage?.problem ?? 'is full'}. Writes that it had accepted are kept in memory, and are stored once there is room. ` +
       'Do not repeat them. They are lost if the store closes first.';
     for (const reject of this.#waits)
       reject(new HearsayError('StorageFull', text, { dir: this.#dir, isRetrying: true }));

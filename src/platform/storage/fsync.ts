@@ -1,7 +1,8 @@
 /** Syncs a file or a directory by path. A failure is reported, unless the platform cannot sync directories. */
 import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
-import { isFull, storageFailed, storageFull } from './storage-errors.ts';
+import { isFull } from './disk-space.ts';
+import { storageFailed, storageFull } from './storage-errors.ts';
 
 /**
  * Error codes that mean a directory cannot be synced although the disk is healthy. Windows and some network and FUSE

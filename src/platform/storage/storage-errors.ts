@@ -1,30 +1,8 @@
 /** The errors that opening or writing an on-disk store can raise, and how system and LMDB errors map to them. */
-import { statfsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { diskSpaceOf, isFull, type Shortage, shortageAt } from './disk-space.ts';
 import { messageOf } from './refusals.ts';
-
-/**
- * 112 is Windows' code for a full disk, and -30792 is LMDB's MDB_MAP_FULL. lmdb-js reports numbers where Node reports
- * names.
- */
-const FULL_CODES: readonly unknown[] = [
-  'ENOSPC',
-  'EDQUOT',
-  constants.errno.ENOSPC,
-  constants.errno.EDQUOT,
-  ...(process.platform === 'win32' ? [112] : []),
-  -30_792,
-];
-
-/** For a failed copy, lmdb-js reports only the system's message and no code. */
-const FULL_TEXTS = /^(No space left on device|Disk quota exceeded|There is not enough space on the disk)/;
-
-/** Whether `error` means that the disk or LMDB's map is full. */
-export function isFull(error: unknown): boolean {
-  const { code } = (error ?? {}) as { code?: unknown };
-  return code === undefined ? FULL_TEXTS.test(messageOf(error)) : FULL_CODES.includes(code);
-}
 
 /** LMDB's code for a transaction in which an earlier operation has failed. */
 const BAD_TRANSACTION = -30_782;
@@ -53,21 +31,6 @@ export function commitFailure(dir: string, cause: unknown, bytes: number): Hears
  */
 const SHORT_WRITE_BYTES = 256 * 1024;
 
-export interface DiskSpace {
-  readonly freeBytes: number;
-  readonly totalBytes: number;
-}
-
-export function diskSpaceOf(dir: string): DiskSpace {
-  try {
-    const { bavail, blocks, bsize } = statfsSync(dir);
-    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
-  } catch {
-    // If the disk does not respond at all, lack of space is not the cause.
-    return { freeBytes: Infinity, totalBytes: Infinity };
-  }
-}
-
 /**
  * The most data that a 32-bit process may store. lmdb-js doubles its map as the file grows and keeps the old maps, so it
  * needs up to four times the file's size in address space. If it gets none, it crashes, at the latest at 1 GiB.
@@ -79,15 +42,21 @@ export function storageFull(dir: string, cause: unknown, facts: Readonly<Record<
     facts['mapSizeMax'] === MAPPED_BYTES_MAX
       ? `A 32-bit Node holds at most ${MAPPED_BYTES_MAX / 2 ** 20} MiB. Reopen the store and delete data, or restore a backup of it with a 64-bit Node.`
       : 'Free up disk space or raise the size limit, then reopen the store.';
-  const text = `The store in ${dir} is out of space. Earlier commits are kept. ${remedy}`;
+  const shortage = shortageAt(dir, cause);
+  const text =
+    shortage === null
+      ? `The store in ${dir} is out of space. Earlier commits are kept. ${remedy}`
+      : `The disk of the store in ${dir} ${shortage.problem}. Earlier commits are kept. ${shortage.remedy}, then reopen the store.`;
   return new HearsayError('StorageFull', text, { dir, ...facts }, cause);
 }
 
 /** The refusal of a store that stays open. */
-export function diskFull(dir: string, freeBytesMin: number): HearsayError {
-  const text =
-    `The disk of the store in ${dir} is full, so writes are refused. ` +
-    `Free at least ${Math.ceil(freeBytesMin / 2 ** 20)} MiB. The store then resumes by itself.`;
+export function diskFull(dir: string, freeBytesMin: number, shortage: Shortage | null): HearsayError {
+  const { problem, remedy } = shortage ?? {
+    problem: 'is full',
+    remedy: `Free at least ${Math.ceil(freeBytesMin / 2 ** 20)} MiB`,
+  };
+  const text = `The disk of the store in ${dir} ${problem}, so writes are refused. ${remedy}. The store then resumes by itself.`;
   return new HearsayError('StorageFull', text, { dir, freeBytesMin });
 }
 

@@ -27,7 +27,7 @@ import type { Answer, RowChange } from '../../core/protocol/agreement.ts';
 import type { Now } from '../../core/protocol/terms.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { messageOf, storeClosed } from '../../platform/storage/refusals.ts';
-import { isFull } from '../../platform/storage/storage-errors.ts';
+import { isFull } from '../../platform/storage/disk-space.ts';
 import { soon, type Timer } from '../../platform/system/timers.ts';
 import type { Logger } from '../node/logger.ts';
 import { type Node, now } from '../node/node.ts';
@@ -370,7 +370,9 @@ export class Driver {
   #failDisk(cause: unknown): void {
     this.#attempt(() => this.#takeViews());
     if (hasCode(cause, ['FormatTooNew'])) return this.#fail(cause);
-    const [code, advice] = isFull(cause) ? (['StorageFull', 'Free up disk space'] as const) : DISK_FAILED;
+    const [code, advice] = isFull(cause)
+      ? (['StorageFull', 'Check the free space, inodes and quota of its disk'] as const)
+      : DISK_FAILED;
     const text = `Agreement has stopped on this member, because its voting state cannot be stored (${messageOf(cause)}). ${advice}, then open the store again.`;
     this.#fail(new HearsayError(code, text, {}, cause));
   }

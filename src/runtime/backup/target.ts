@@ -18,7 +18,7 @@ import { removePath, renamePath } from '../../platform/storage/held-files.ts';
 import { removeRestores, restorePrefixOf } from '../../platform/storage/lmdb/abandoned-work.ts';
 import { DATA_FILE, LOCK_FILE, prepareDirectory, RESTORING_DIR } from '../../platform/storage/lmdb/directory.ts';
 import { messageOf } from '../../platform/storage/refusals.ts';
-import { isFull } from '../../platform/storage/storage-errors.ts';
+import { isFull, shortageText } from '../../platform/storage/disk-space.ts';
 
 /** What an operating system puts on an empty disk, and the lock of a restore. */
 const IGNORED =
@@ -140,7 +140,8 @@ function aboutHome(error: unknown, workDir: string, home: string): unknown {
   const { dir } = error.facts;
   const facts = { ...error.facts, dir: home };
   if (error.code === 'StorageFull' || isFull(error.cause)) {
-    const text = `There is not enough disk space to restore to ${home}. The partial store was removed. Free up space, or choose a directory on another disk.`;
+    const advice = shortageText(home, error.cause, 'Free up disk space, or choose a directory on another disk.');
+    const text = `There is no room to restore to ${home}. The partial store was removed. ${advice}`;
     return new HearsayError('StorageFull', text, facts, error.cause);
   }
   if (typeof dir !== 'string' || !dir.startsWith(workDir)) return error;

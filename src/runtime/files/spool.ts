@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { FairShare } from '../../core/cluster/fair-share.ts';
 import { CHUNK_BYTES, FILE_BYTES_MAX, fileTooLarge } from '../../core/protocol/files.ts';
+import { isFull, shortageAt } from '../../platform/storage/disk-space.ts';
 import { hashOf } from './records.ts';
 import type { Contents } from './stored-contents.ts';
 
@@ -51,7 +52,7 @@ export async function spool<Result>(
       size += part.length;
       if (size > FILE_BYTES_MAX) throw fileTooLarge();
       for (let at = 0; at < part.length; ) {
-        if (lastBytes === CHUNK_BYTES) await writeLast().catch(rethrowIfFull);
+        if (lastBytes === CHUNK_BYTES) await writeLast().catch((error: unknown) => rethrowIfFull(dir, error));
         const taken = part.subarray(at, at + CHUNK_BYTES - lastBytes);
         last.set(taken, lastBytes);
         lastBytes += taken.length;
@@ -84,9 +85,16 @@ async function openUnlinked(dir: string): Promise<FileHandle> {
   }
 }
 
-function rethrowIfFull(error: NodeJS.ErrnoException): never {
-  if (error.code !== 'ENOSPC' && error.code !== 'EDQUOT') throw error;
-  throw new HearsayError('StorageFull', 'The disk has no room for the upload. Nothing was stored.', {}, error);
+function rethrowIfFull(dir: string, error: unknown): never {
+  if (!isFull(error)) throw error;
+  // The uploader need not learn the path.
+  const problem = shortageAt(dir, error)?.problem ?? 'is full';
+  throw new HearsayError(
+    'StorageFull',
+    `The disk ${problem}, so it has no room for the upload. Nothing was stored.`,
+    {},
+    error,
+  );
 }
 
 const overloaded = (): HearsayError => new HearsayError('Overloaded', 'Too many uploads are in progress. Retry later.');

@@ -95,6 +95,8 @@ const publicEntries = [
 const DIAGNOSIS = 'src/api/diagnosis/';
 /** And this one, so that `hearsay export` and the console write the same CSV. */
 const TEXT = 'src/api/text/';
+/** And this file, so that commands and stores explain a full disk alike. */
+const DISK_SPACE = 'src/platform/storage/disk-space.ts';
 
 /** The layer of a file, by its path from the root of the repository, as its place in `LAYERS`; -1 when none claims it. */
 const layerOf = (path: string): number =>
@@ -152,7 +154,7 @@ function nodesOwn(path: string, source: string): string[] {
 
 function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
-  if (path.startsWith('bin/') && [DIAGNOSIS, TEXT].some((folder) => target.startsWith(folder))) return true;
+  if (path.startsWith('bin/') && [DIAGNOSIS, TEXT, DISK_SPACE].some((folder) => target.startsWith(folder))) return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
   const targetLayer = layerOf(target);
   return targetLayer >= 0 && targetLayer <= layer;
@@ -344,6 +346,10 @@ describe('the sources', () => {
 
   test.each([DIAGNOSIS, TEXT])('%s loads nothing of the library', (folder) => {
     expect(reachedFrom(sourceFiles(folder))).toEqual(sourceFiles(folder));
+  });
+
+  test(`${DISK_SPACE} loads nothing of the library`, () => {
+    expect(reachedFrom([DISK_SPACE])).toEqual([DISK_SPACE]);
   });
 
   test('published code imports only packages that package.json declares', () => {

@@ -4,6 +4,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { openFilesMax } from '../../../platform/system/open-files.ts';
 import { METRICS_CONTENT_TYPE } from '../../../platform/telemetry/prometheus.ts';
 import { statusOf } from '../agreement/report.ts';
+import { diskSpaceIn } from '../../../platform/storage/disk-space.ts';
 import { diagnose, type NodeFacts } from '../../diagnosis/diagnosis.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, list, object, oneOf, orNull, TEXT } from '../schema.ts';
@@ -88,7 +89,7 @@ async function doctor(call: Call): Promise<Answer> {
 /** Returns null if the store is in memory, or if its directory cannot be examined. */
 async function diskOf(dir: string | null): Promise<NodeFacts['disk']> {
   const disk = dir === null ? null : await statfs(dir).catch(() => null);
-  return disk && { freeBytes: disk.bavail * disk.bsize, totalBytes: disk.blocks * disk.bsize };
+  return disk && diskSpaceIn(disk);
 }
 
 async function serveMetrics({ context: { metrics } }: Call): Promise<Answer> {

@@ -30,7 +30,8 @@ import { type DirectoryLock, lockDirectory } from './lock.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { giveToOwner } from './owner.ts';
 import { isSound } from '../integrity/soundness.ts';
-import { isFull, corruptPageError, storageFailed } from '../storage-errors.ts';
+import { isFull, shortageText } from '../disk-space.ts';
+import { corruptPageError, storageFailed } from '../storage-errors.ts';
 import { syncDirectory, syncFile } from '../fsync.ts';
 import { isHeld, removePath, renamePath } from '../held-files.ts';
 
@@ -202,9 +203,8 @@ function stillOpen(dir: string, cause: unknown): HearsayError {
 }
 
 function noRoom(dir: string, cause: unknown): HearsayError {
-  const text =
-    `There is not enough disk space for a compacted copy of the store in ${dir}. Nothing was changed. ` +
-    'Free up as much space as its data takes, then compact again.';
+  const advice = shortageText(dir, cause, 'Free up as much space as its data takes, then compact again.');
+  const text = `There is no room for a compacted copy of the store in ${dir}. Nothing was changed. ${advice}`;
   return new HearsayError('StorageFull', text, { dir }, cause);
 }
 

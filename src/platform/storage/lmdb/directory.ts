@@ -8,7 +8,8 @@ import { dirname, join, resolve } from 'node:path';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { syncDirectory } from '../fsync.ts';
 import { messageOf } from '../refusals.ts';
-import { isFull, storageFull, unreadable } from '../storage-errors.ts';
+import { isFull } from '../disk-space.ts';
+import { storageFull, unreadable } from '../storage-errors.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 
 export const DATA_FILE = 'data.mdb';

@@ -30,6 +30,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { removePath } from '../held-files.ts';
+import { isFull } from '../disk-space.ts';
+import { storageFull } from '../storage-errors.ts';
 
 export interface DirectoryLock {
   /** True if the previous holder was killed or its machine stopped. */
@@ -47,7 +49,8 @@ const PASSING_NAME = /^writer-\d+-[0-9a-f]{16}\.lock\.new$/;
  */
 export async function lockDirectory(dir: string, platform: NodeJS.Platform = process.platform): Promise<DirectoryLock> {
   const home = realpathSync.native(dir);
-  return platform === 'win32' ? lockByPipe(home) : lockBySocket(home);
+  if (platform === 'win32') return lockByPipe(home);
+  return lockBySocket(home).catch((cause: unknown) => Promise.reject(isFull(cause) ? storageFull(dir, cause) : cause));
 }
 
 /** Whether a process is writing the store in `dir`, as far as this user can tell. */

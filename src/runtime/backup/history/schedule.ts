@@ -9,6 +9,7 @@
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
+import { shortageText } from '../../../platform/storage/disk-space.ts';
 import { messageOf, storeClosed } from '../../../platform/storage/refusals.ts';
 import { idle, type Timer } from '../../../platform/system/timers.ts';
 import type { Logger } from '../../node/logger.ts';
@@ -282,7 +283,8 @@ export class Schedule implements BackupsOperator {
   #errorOf(cause: unknown): HearsayError {
     if (cause instanceof HearsayError && hasCode(cause, ['BackupFailed', 'StorageFull', 'RecordDamaged'])) return cause;
     const { dir } = this.#parts.config;
-    const text = `Cannot keep backups in ${dir} (${messageOf(cause)}). Check the directory and its disk.`;
+    const advice = shortageText(dir, cause, 'Check the directory and its disk.');
+    const text = `Cannot keep backups in ${dir} (${messageOf(cause)}). ${advice}`;
     return new HearsayError('BackupFailed', text, { dir }, cause);
   }
 

@@ -36,6 +36,7 @@ const reported = (days: number, coversUrl = true): Facts => {
   return status({ appServers: [{ node: 'b', url: 'https://shop.local/', mdns: null, certificate }] });
 };
 const disk = (free: number, total: number): Facts => ({ disk: { freeBytes: free * GB, totalBytes: total * GB } });
+const inodes = (freeInodes: number): Facts => ({ disk: { freeBytes: 50 * GB, totalBytes: 99 * GB, freeInodes } });
 const away = (silenceS: number, voters: object[] = []): Facts =>
   status({ members: [{ ...bob, peer: { state: 'down', silenceS } }], agreement: { voters, bytes: 0 } });
 const VOTERS = [{ node: 'b', state: 'absent' }];
@@ -62,6 +63,7 @@ test.each<[string, Facts, Facts]>([
     { ...disk(50, 999), size: { bytes: 900 * GB, bytesMax: Infinity } },
   ],
   ['disk bad: The disk has 500 MB', disk(1, 4), disk(0.5, 4)],
+  ['disk warning: The disk has free space, but only 3 free inodes', inodes(5_000), inodes(3)],
   ['size warning: The store takes 300 B', size(200), size(300)],
   ['backups bad: A backup is overdue', backups(false), backups(true)],
   ['member warning: bob has been away for 2 hours', away(600), away(7_200)],
