@@ -2,7 +2,7 @@
 /**
  * `hearsay`: a replicated key-value store whose values are CRDTs. Start with `open`. In a browser, all other functions throw.
  */
-export type { LinkStatus, Pace, PeerReport, PeerState, Role } from './core/protocol/terms.ts';
+export type { LinkStatus, Pace, PeerReport, PeerState, Role, SeenAs } from './core/protocol/terms.ts';
 export type {
   ActorReport,
   BucketDigests,

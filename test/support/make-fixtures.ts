@@ -287,6 +287,10 @@ function someMessages(): { name: string; number: number; message: Message }[] {
       },
     ],
     ['gave', { type: 'gave', shard, request: 7, written: 12, taken: 5 }],
+    [
+      'horizon',
+      { type: 'horizon', shard, told: new Uint8Array(0), rows: Uint8Array.of(...new Uint8Array(16), 9, 7, 9, 2) },
+    ],
     ['staying', { type: 'staying', shard }],
     ['stopping', { type: 'stopping', shard }],
     ['reclaim', { type: 'reclaim', shard, request: 8, holder: 'ab'.repeat(16) }],

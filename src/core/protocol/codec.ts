@@ -47,6 +47,7 @@ const AGREES_IN_SPACES = 2 ** 18;
 const HAS_RESTORED_SPACES = 2 ** 19;
 const KEEPS_STOCKS = 2 ** 22;
 const RETURNS = 2 ** 23;
+const READS_HORIZON = 2 ** 24;
 const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
 const READS_COMPRESSED = 2048;
@@ -98,6 +99,7 @@ const CODES = {
   staying: 45,
   recovery: 46,
   returned: 47,
+  horizon: 50,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -135,6 +137,7 @@ function itemsOf(m: Message): unknown[] {
           (m.readsUploads ? READS_UPLOADS : 0) +
           (m.keepsStocks ? KEEPS_STOCKS : 0) +
           (m.returns ? RETURNS : 0) +
+          (m.readsHorizon ? READS_HORIZON : 0) +
           (m.judges ? JUDGES : 0) +
           (m.relays ? RELAYS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
@@ -198,6 +201,8 @@ function itemsOf(m: Message): unknown[] {
       return [m.shard, m.clockHash, m.fingerprint];
     case 'heard':
       return [m.shard, m.told, m.heard];
+    case 'horizon':
+      return [m.shard, m.told, m.rows];
     case 'buckets':
       return [m.shard, m.sums, m.isAnswer];
     case 'copies':
@@ -371,6 +376,7 @@ function readHello(items: Items): Hello {
     ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
     ...((flags & KEEPS_STOCKS) !== 0 && { keepsStocks: true }),
     ...((flags & RETURNS) !== 0 && { returns: true }),
+    ...((flags & READS_HORIZON) !== 0 && { readsHorizon: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
     ...((flags & RELAYS) !== 0 && { relays: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
@@ -459,6 +465,8 @@ function read(type: Message['type'], items: Items): Message {
       return { type, shard: items.count(), clockHash: items.bytes(8), fingerprint: items.bytesOrEmpty(16) };
     case 'heard':
       return { type, shard: items.count(), told: items.bytes(), heard: items.bytes() };
+    case 'horizon':
+      return { type, shard: items.count(), told: items.bytes(), rows: items.bytes() };
     case 'buckets':
       return { type, shard: items.count(), sums: items.bytes(256 * 16), isAnswer: items.flag() };
     case 'copies':

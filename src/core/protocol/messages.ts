@@ -41,6 +41,8 @@ export const NODE_ID_BYTES = 16;
 export const SUSPECTS_MAX = 1_000;
 /** Maximum number of members in a `linked` message. Writes of further members may reach the node twice. */
 export const LINKED_MAX = 256;
+/** Maximum number of members in a `horizon` message (35 kB). Further ones are heard only directly. */
+export const HORIZON_ROWS_MAX = 1_000;
 
 /**
  * Limits for a trace's context and for the dots of one write, which are a few intervals. They bound what is kept for
@@ -112,6 +114,8 @@ export interface Hello {
   readonly keepsStocks?: true;
   /** The sender is a leaf that returns its confirmed state when it gets `recovery`. */
   readonly returns?: true;
+  /** The sender is a member that understands `horizon`. */
+  readonly readsHorizon?: true;
 }
 
 /** A hello has six bits for the generation. Each merge of two clusters adds about one. */
@@ -523,6 +527,15 @@ export interface Staying {
   readonly shard: number;
 }
 
+/** Between members: up to when the sender has each member's data, as of its clock advertised with this message. */
+export interface HorizonRows {
+  readonly type: 'horizon';
+  readonly shard: number;
+  readonly told: Uint8Array;
+  /** See src/core/replica/members/horizon-rows.ts. */
+  readonly rows: Uint8Array;
+}
+
 export interface Beat {
   readonly type: 'beat';
   readonly wallMs: number;
@@ -597,6 +610,7 @@ export type Message =
   | Consent
   | Stopping
   | Staying
+  | HorizonRows
   | Beat
   | Part
   | PartAck

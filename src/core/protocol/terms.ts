@@ -46,6 +46,15 @@ export type LinkId = number;
 
 export type PeerState = 'alive' | 'suspect' | 'down';
 
+/**
+ * The last thing known of a member.
+ *
+ * - `running`: it is connected, or it was still on when the last member that saw it stopped.
+ * - `stopped`: it has closed cleanly.
+ * - `vanished`: a member lost its link without a clean stop, and then marked it down.
+ */
+export type SeenAs = 'running' | 'stopped' | 'vanished';
+
 export type RequestId = number;
 
 /** A range of paths, `start` <= path < `end`. */
@@ -196,6 +205,14 @@ export interface PeerReport {
   readonly eventsToReceive: number | null;
   /** 0 if the clocks are equal now, null if they never were in this run. Accurate to one heartbeat. */
   readonly secondsSinceEqual: number | null;
+  /**
+   * This node has everything that the member had at this wall clock time, directly or through other members. Null if unknown, as
+   * for a member of an earlier release. Like the next two fields, it outlasts a restart, and is absent on a leaf.
+   */
+  readonly heardMs?: number | null;
+  /** The last wall clock time at which any member is known to have seen it run, and its state then. Null if never. */
+  readonly seenMs?: number | null;
+  readonly seenAs?: SeenAs | null;
   /** Totals over all links in this run. */
   readonly bytesSent: number;
   readonly bytesReceived: number;

@@ -218,6 +218,7 @@ export class Components extends Inputs {
       touched: this.touched,
       lost: () => {
         this.indexSets.drop();
+        this.roleHooks.horizon?.lost();
         this.stocks.lost();
       },
       file: this.options.store,

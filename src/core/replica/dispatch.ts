@@ -125,6 +125,9 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'heard':
       checkIsMember(link);
       return parts.tombstones.marks.hearing?.onHeard(link, message.heard);
+    case 'horizon':
+      checkIsMember(link);
+      return parts.roleHooks.horizon?.received(link, message.rows);
     case 'stable':
       checkIsMember(link);
       parts.tombstones.onStable(link, message.dots);
@@ -177,6 +180,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'part-ack':
       return link.queue.partArrived(link.lastReceivedMs);
     case 'bye':
+      if (message.code === 'Closing') parts.roleHooks.horizon?.stopped(link);
       return parts.helloExchange.dismissed(link, message.code, message.reason);
     case 'part':
       throw new HearsayError('Malformed', 'Message parts cannot be nested.');

@@ -35,6 +35,7 @@ import { Comparison } from './checks/comparison.ts';
 import { ExpiryTurns } from './data/expiry-turns.ts';
 import { KeyExpiry } from './data/key-expiry.ts';
 import { Founding } from './links/founding.ts';
+import { Horizon } from './members/horizon.ts';
 import { LeafQuorums } from './leaves/leaf-quorums.ts';
 import { checkIsMember, Leaves } from './leaves/leaves.ts';
 import { Leaving, type LeavingParts } from './members/leaving.ts';
@@ -64,6 +65,7 @@ export class MemberRole implements RoleHooks {
   readonly rules: Rules;
   readonly founding: Founding;
   readonly duplicates: Duplicates;
+  readonly horizon: Horizon;
   readonly trashNotes: TrashNotes;
   readonly recovery: Recovery;
   readonly refusals = null;
@@ -86,6 +88,7 @@ export class MemberRole implements RoleHooks {
   readonly #vouching: Vouching;
   readonly #leafQuorums: LeafQuorums;
   readonly #accounts: Accounts = new Map();
+  #monitor: Monitor | undefined;
 
   constructor(parts: RoleParts, rules: readonly AnyRule[]) {
     const { core, links, now, writing } = parts;
@@ -97,6 +100,8 @@ export class MemberRole implements RoleHooks {
     this.rules = new Rules({ core, now, links, writing, corrupt, hash, shown, shownAt }, rules);
     const isLarger = (grant: Grant, bytes: number): boolean => this.rules.usage.of(grant, bytes) > bytes;
     this.recovery = new Recovery({ core, links, writing, now, hangUp: parts.hangUp, isLarger });
+    const isDown = (node: string): boolean => this.#monitor?.detector.statusOf(node, now().monoMs)?.state === 'down';
+    this.horizon = new Horizon({ core, now, isDown });
     this.founding = new Founding(parts.replica);
     this.duplicates = new Duplicates({
       core,
@@ -152,7 +157,7 @@ export class MemberRole implements RoleHooks {
   }
 
   newMonitor(parts: MonitorParts): Monitor {
-    return new Monitor(parts);
+    return (this.#monitor = new Monitor(parts));
   }
 
   newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer {
@@ -206,6 +211,7 @@ export class MemberRole implements RoleHooks {
   ready(link: Link, now: Now): void {
     this.#tableFetch.ready(link, now.monoMs);
     this.recovery.ready(link);
+    this.horizon.ready(link);
   }
 
   handle(peer: Peer, message: RoleMessage, now: Now): void {
@@ -258,10 +264,12 @@ export class MemberRole implements RoleHooks {
 
   caughtUp(link: Link): void {
     this.#secondHop.caughtUp(link);
+    this.horizon.settle();
   }
 
   closed(link: Link): void {
     this.founding.closed(link);
+    this.horizon.closed(link);
     this.#stable.closed(link);
     this.#tableFetch.closed(link);
     this.#comparison.closed(link);
@@ -308,10 +316,15 @@ export class MemberRole implements RoleHooks {
   }
 
   sweep(now: Now): void {
+    this.horizon.sweep(now);
     this.rules.sweep(now);
     this.duplicates.sweep(now);
     this.keyExpiry.sweep(now);
     this.#baseMaker.advance(now);
+  }
+
+  closing(): void {
+    this.horizon.closing();
   }
 
   // ---------------------------------------------------------------- a leaf's tasks
@@ -321,5 +334,4 @@ export class MemberRole implements RoleHooks {
   }
 
   setAway(): void {}
-  closing(): void {}
 }

@@ -36,6 +36,7 @@ import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from
 import { dispatch } from './dispatch.ts';
 import { Events } from './events.ts';
 import type { Expected } from './links/hello-exchange.ts';
+import type { Horizon } from './members/horizon.ts';
 import type { IndexSets } from './data/index-sets.ts';
 import { NodeOperations } from './members/node-operations.ts';
 import type { AuthorWait } from '../sync/author-wait.ts';
@@ -76,6 +77,8 @@ export class Replica implements ReplicaCore {
   readonly stocks: ShareKeeper;
   readonly duplicates: Duplicates | undefined;
   /** Undefined on a leaf. */
+  readonly horizon: Horizon | undefined;
+  /** Undefined on a leaf. */
   readonly trashNotes: TrashNotes | undefined;
   /** Undefined in the default space. */
   readonly space: SpaceHooks | undefined;
@@ -106,6 +109,7 @@ export class Replica implements ReplicaCore {
     this.returns = parts.roleHooks.returns;
     this.stocks = parts.stocks;
     this.duplicates = parts.roleHooks.duplicates;
+    this.horizon = parts.roleHooks.horizon;
     this.trashNotes = parts.roleHooks.trashNotes;
     this.wallClock = parts.roleHooks.wallClock;
     this.writerIds = parts.roleHooks.writerIds;
@@ -212,6 +216,8 @@ export class Replica implements ReplicaCore {
     this.#progress.advance(now);
     this.#isClosed = true;
     for (const link of [...links.all.values()]) hangUp(link, 'Closing', 'This node is shutting down.');
+    // Earlier, the last messages would wait for this write.
+    this.horizon?.save();
   }
 
   // ---------------------------------------------------------------- ReplicaOutput

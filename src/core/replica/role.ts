@@ -22,6 +22,7 @@ import type { History } from '../sync/upload/history.ts';
 import type { Contents } from './checks/contents.ts';
 import type { ExpiryTurns } from './data/expiry-turns.ts';
 import type { Founding, FoundingParts } from './links/founding.ts';
+import type { Horizon } from './members/horizon.ts';
 import type { Leaves } from './leaves/leaves.ts';
 import type { Leaving, LeavingParts } from './members/leaving.ts';
 import type { Links } from './links/links.ts';
@@ -91,6 +92,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly founding?: Founding;
   /** Undefined on a leaf. */
   readonly duplicates?: Duplicates;
+  /** Members only. */
+  readonly horizon?: Horizon;
   /** Members only. */
   readonly trashNotes?: TrashNotes;
   /** Members only. */

@@ -52,6 +52,7 @@ export interface PeerInfo {
   readonly keepsStocks: boolean;
   /** See `Hello.returns`. */
   readonly returns: boolean;
+  readonly readsHorizon: boolean;
 }
 
 /** Whether a peer gets a writer's events only from here, and until when that is assumed. */

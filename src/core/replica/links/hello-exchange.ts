@@ -149,6 +149,7 @@ export class HelloExchange {
         agreesInSpaces: true,
         readsSpaces: true,
         relays: true,
+        readsHorizon: true,
       }),
       ...(this.#parts.offersUploads(link) && { readsUploads: true }),
       ...(this.#parts.returns() && { returns: true }),
@@ -195,6 +196,7 @@ export class HelloExchange {
       keepsRefusals: hello.keepsRefusals === true,
       keepsStocks: hello.keepsStocks === true,
       returns: hello.returns === true,
+      readsHorizon: hello.readsHorizon === true,
     };
     const refused = this.#parts.leaves?.admit(link) ?? null;
     if (refused !== null) return this.hangUp(link, ...refused);

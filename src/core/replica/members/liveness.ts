@@ -32,7 +32,7 @@ const FULL_MESH_MAX = 50;
 const SILENT_HEARTBEATS = 2.5;
 
 export interface LivenessParts extends MonitorParts {
-  readonly roleHooks: Pick<RoleHooks, 'newMonitor'>;
+  readonly roleHooks: Pick<RoleHooks, 'horizon' | 'newMonitor'>;
   readonly options: DetectorOptions;
   readonly clockOf: (node: string) => PeerClock | undefined;
   /** Returns the number of events that this replica has yet to send to the peer with that clock. */
@@ -215,6 +215,7 @@ export class Liveness {
       eventsToSend: clock === undefined ? null : this.#parts.backlogOf(clock),
       eventsToReceive: clock === undefined ? null : dotCountOf(clock.ahead),
       secondsSinceEqual: sinceEqualMs === null ? null : sinceEqualMs / 1_000,
+      ...this.#parts.roleHooks.horizon?.reportOf(node),
       bytesSent: own.reduce((sum, link) => sum + link.bytesSent, known.bytesSent),
       bytesReceived: own.reduce((sum, link) => sum + link.bytesReceived, known.bytesReceived),
     };

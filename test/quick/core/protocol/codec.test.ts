@@ -123,6 +123,7 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
   }),
   gave: fc.record({ type: type('gave'), shard, request: count, written: count, taken: count }),
   reclaim: fc.record({ type: type('reclaim'), shard, request: count, holder: fc.string({ maxLength: 16 }) }),
+  horizon: fc.record({ type: type('horizon'), shard, told: bytes(), rows: bytes() }),
   staying: fc.record({ type: type('staying'), shard }),
   stopping: fc.record({ type: type('stopping'), shard }),
   consent: fc.record({

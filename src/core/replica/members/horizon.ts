@@ -1,0 +1,289 @@
+/**
+ * Tracks up to when this replica has the data of each other holder, also of those that it never meets. Members that are on at
+ * different times need that to purge, expire and collect tombstones, and to say how current they are.
+ *
+ * These are the summary and acknowledgement vectors of timestamped anti-entropy (Golding 1992, chapter 5). Members send each other
+ * their rows (horizon-rows.ts), with one for themselves:
+ *
+ *     Monday 18:00   B has all that A has                  B's row for A: Monday 18:00
+ *     Tuesday 09:00  C has all that B has; A is off        C's rows: B Tuesday 09:00, A Monday 18:00
+ *
+ * ⚑ horizon-claim: a peer's times count only once the local clock contains the clock that the peer had when it sent them. They are
+ * stored in the same batch as that data or a later one, so they hold after a crash or a rollback. A sighting says nothing about
+ * data, and counts at once.
+ *
+ * ⚑ horizon-clock: a time is never later than its member's wall clock was. The times of a peer whose wall clock is ahead are moved
+ * back by that much, and a row from the future is ignored. So one wrong wall clock can delay the horizon, but not advance it.
+ *
+ * Members of earlier releases send no rows. They are sighted, but never heard. See docs/internals/decisions/0041.
+ */
+import type { Clock } from '../../../../crdts/causality/clock.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import type { Key } from '../../../../crdts/ordered/store.ts';
+import type { PeerReport, SeenAs } from '../../protocol/terms.ts';
+import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
+import type { Core, Now } from '../../sync/core.ts';
+import type { Link } from '../../sync/link.ts';
+import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
+import { encodeRows, latestOf, readRows, type Row, type Rows, type Sighting, UNKNOWN } from './horizon-rows.ts';
+
+/** In the key space of a replica's own state (sync/key-spaces.ts). Backups leave it out, and earlier releases ignore it. */
+const HORIZON: Key = 'h\0\0Hv';
+
+/** The rows are stored once a time has advanced this far. An idle member commits that often, and a crash loses that much. */
+const SAVE_MS = 600_000;
+/** The rows are sent every `pace.checkMs` per this many of them, so a link's traffic does not grow with the cluster. */
+const ROWS_A_CHECK = 5;
+
+/** A peer's rows, which count once the local clock contains `lacking`. */
+interface Claim {
+  readonly lacking: Clock;
+  readonly rows: Rows;
+}
+
+export interface HorizonParts {
+  readonly core: Core;
+  readonly now: () => Now;
+  /** The failure detector's opinion. */
+  readonly isDown: (node: string) => boolean;
+}
+
+export class Horizon {
+  readonly #parts: HorizonParts;
+  readonly #core: Core;
+  /** One for each other holder. */
+  readonly #rows: Rows;
+  #saved: Rows;
+  /** When this replica noticed that a holder had gone. That one may have left its writes with any other. */
+  #floorMs: number;
+  /** At most two per peer: the oldest, so that one settles while the peer keeps writing, and the newest. */
+  readonly #claims = new Map<string, Claim[]>();
+  /** The members whose link has ended in this run without a clean stop, and when they were last heard on it. */
+  readonly #lost = new Map<string, number>();
+  #sendMs = 0;
+  #isClosing = false;
+
+  constructor(parts: HorizonParts) {
+    this.#parts = parts;
+    this.#core = parts.core;
+    const read = (reader: Reader): [number, Rows] => [reader.varint(), readRows(reader)];
+    [this.#floorMs, this.#rows] = readChecksummed(parts.core.engine.store.get(HORIZON), read) ?? [0, new Map()];
+    this.#saved = new Map(this.#rows);
+  }
+
+  // ---------------------------------------------------------------- what is known
+
+  /** This replica has everything that any other holder had at this wall clock time. It is 0 if there is no such time. */
+  get heardMs(): number {
+    return this.#least('heardMs');
+  }
+
+  /** Every other holder has had everything that any holder had at this time, and this replica has all that they had by then. */
+  get ackMs(): number {
+    return this.#least('ackMs');
+  }
+
+  #least(field: 'heardMs' | 'ackMs'): number {
+    if (!this.#followHolders()) return 0;
+    const leastMs = Math.min(this.#wallMs, ...Array.from(this.#rows.keys(), (node) => this.#rowOf(node)[field]));
+    return leastMs >= this.#floorMs ? leastMs : 0;
+  }
+
+  reportOf(node: string): Required<Pick<PeerReport, 'heardMs' | 'seenMs' | 'seenAs'>> {
+    const row = this.#rowOf(node);
+    const link = this.#linkTo(node);
+    const seenMs = Math.max(row.seenMs, link === undefined ? 0 : this.#lastHeardOn(link));
+    const seenAs = link === undefined ? row.seenAs : 'running';
+    return { heardMs: row.heardMs || null, seenMs: seenMs || null, seenAs: seenMs === 0 ? null : seenAs };
+  }
+
+  #rowOf(node: string): Row {
+    const row = this.#rows.get(node) ?? UNKNOWN;
+    return this.#isFuture(row) ? UNKNOWN : row;
+  }
+
+  #isFuture({ heardMs, ackMs, seenMs }: Row): boolean {
+    return Math.max(heardMs, ackMs, seenMs) > this.#wallMs + 2 * SKEW_MAX_MS;
+  }
+
+  get #wallMs(): number {
+    return Math.max(0, Math.floor(this.#parts.now().wallMs));
+  }
+
+  #linkTo(node: string): Link | undefined {
+    return [...this.#core.memberLinks].findLast(({ isReady, info }) => isReady && info?.node === node);
+  }
+
+  /** By the peer's wall clock, unless that is ahead. */
+  #lastHeardOn({ lastReceivedMs, wallAheadMs }: Link): number {
+    const { wallMs, monoMs } = this.#parts.now();
+    return Math.max(0, Math.floor(lastReceivedMs + Math.min(wallAheadMs, wallMs - monoMs + SKEW_MAX_MS)));
+  }
+
+  /** Keeps one row per other holder. Returns false if the holders are not known, or this node is not one of them. */
+  #followHolders(): boolean {
+    const { holders, identity, space } = this.#core;
+    const listed = holders.listed();
+    if (holders.copies() === null || !listed.has(identity.node)) return false;
+    this.#floorMs = Math.min(this.#floorMs, this.#wallMs);
+    const gone = [...this.#rows.keys()].filter((node) => !listed.has(node) || node === identity.node);
+    if (gone.length === 0 && this.#rows.size === listed.size - 1) return true;
+    if (gone.length > 0) this.#floorMs = this.#wallMs;
+    for (const node of gone) for (const map of [this.#rows, this.#claims, this.#lost]) map.delete(node);
+    // ⚑ same-list: what was said under another holder list does not count.
+    if (space !== undefined) this.#forgetTimes();
+    for (const node of listed) if (node !== identity.node && !this.#rows.has(node)) this.#rows.set(node, UNKNOWN);
+    return true;
+  }
+
+  // ---------------------------------------------------------------- sending
+
+  ready(link: Link): void {
+    if (link.info?.role !== 'member') return;
+    this.#send([link], 'running');
+    this.#witness(link.info.node, { seenMs: this.#lastHeardOn(link), seenAs: 'running' });
+  }
+
+  sweep({ monoMs }: Now): void {
+    const { memberLinks, pace, space } = this.#core;
+    this.#followHolders();
+    this.settle();
+    for (const [node, seenMs] of this.#lost) {
+      if (!this.#parts.isDown(node)) continue;
+      this.#lost.delete(node);
+      this.#sight(node, { seenMs, seenAs: 'vanished' });
+    }
+    // A space's channels close when they are idle, so there the rows are sent only when one opens.
+    if (space === undefined && monoMs >= this.#sendMs) {
+      this.#sendMs = monoMs + pace.checkMs * Math.ceil(this.#rows.size / ROWS_A_CHECK);
+      this.#send([...memberLinks], 'running');
+    }
+    if (this.#differsBy(SAVE_MS)) this.save();
+  }
+
+  /** Call before the links close, and `save` after that. */
+  closing(): void {
+    this.#isClosing = true;
+    if (this.#core.space === undefined) this.#send([...this.#core.memberLinks], 'stopped');
+  }
+
+  #send(links: readonly Link[], seenAs: SeenAs): void {
+    const { engine, identity } = this.#core;
+    const readers = links.filter(({ isReady, info }) => isReady && info?.readsHorizon === true);
+    if (readers.length === 0 || this.#core.isSilent()) return;
+    const own: Row = { heardMs: this.#wallMs, ackMs: this.heardMs, seenMs: this.#wallMs, seenAs };
+    const others = Array.from(this.#rows.keys(), (node) => [node, this.#rowOf(node)] as const);
+    const rows = encodeRows(new Map([[identity.node, own], ...others.filter(([, row]) => row.seenMs > 0)]));
+    for (const link of readers) {
+      const told = link.takeUnadvertised(this.#parts.now().monoMs);
+      link.send({ type: 'horizon', shard: engine.shard, told, rows }, this.#core.batch());
+    }
+  }
+
+  // ---------------------------------------------------------------- receiving
+
+  /** Handles a member's rows, after the dots that were advertised with them. Throws `Malformed`. */
+  received(link: Link, bytes: Uint8Array): void {
+    const peer = link.info?.node ?? '';
+    const sent = readRows(new Reader(bytes));
+    const own = sent.get(peer);
+    if (own === undefined || link.state !== 'ready') return;
+    const aheadMs = Math.max(0, own.seenMs - this.#wallMs - SKEW_MAX_MS);
+    const back = (ms: number): number => Math.max(0, ms - aheadMs);
+    const rows: Rows = new Map();
+    for (const [node, { heardMs, ackMs, seenMs, seenAs }] of sent) {
+      const row = { heardMs: back(heardMs), ackMs: back(ackMs), seenMs: back(seenMs), seenAs };
+      if (this.#isFuture(row)) continue;
+      rows.set(node, row);
+      if (node === peer) this.#witness(node, row);
+      else this.#sight(node, row);
+    }
+    this.#claims.set(peer, [...(this.#claims.get(peer) ?? []).slice(0, 1), { lacking: link.peer.ahead.clone(), rows }]);
+    this.settle();
+  }
+
+  /** Applies the claims whose data has arrived. */
+  settle(): void {
+    for (const [peer, claims] of this.#claims) {
+      const at = claims.findLastIndex(({ lacking }) => this.#core.engine.clock.contains(lacking));
+      for (const { rows } of claims.splice(0, at + 1)) this.#merge(rows);
+      if (claims.length === 0) this.#claims.delete(peer);
+    }
+  }
+
+  #merge(rows: Rows): void {
+    for (const [node, { heardMs, ackMs, ...sighting }] of rows) {
+      // The member's entry may have arrived only with the data.
+      this.#sight(node, sighting);
+      const row = this.#rowOf(node);
+      this.#set(node, { ...row, heardMs: Math.max(row.heardMs, heardMs), ackMs: Math.max(row.ackMs, ackMs) });
+    }
+  }
+
+  #set(node: string, row: Row): void {
+    const { holders, identity } = this.#core;
+    if (node !== identity.node && holders.listed().has(node)) this.#rows.set(node, row);
+  }
+
+  // ---------------------------------------------------------------- sightings
+
+  #sight(node: string, sighting: Sighting): void {
+    const row = this.#rowOf(node);
+    this.#set(node, { ...row, ...latestOf(row, sighting) });
+  }
+
+  /** What this node sees itself replaces what it knew, even if the member's wall clock was set back. */
+  #witness(node: string, { seenMs, seenAs }: Sighting): void {
+    const row = this.#rowOf(node);
+    this.#lost.delete(node);
+    const isBack = seenAs === 'running' && row.seenAs !== 'running';
+    this.#set(node, { ...row, seenMs: Math.max(seenMs, row.seenMs + Number(isBack)), seenAs });
+  }
+
+  /** The member has said `bye` because it closes. Its last rows, if they have arrived, have the exact time. */
+  stopped(link: Link): void {
+    const node = link.info?.node ?? '';
+    if (this.#core.space !== undefined || this.#rowOf(node).seenAs === 'stopped') return;
+    this.#witness(node, { seenMs: this.#lastHeardOn(link), seenAs: 'stopped' });
+  }
+
+  closed(link: Link): void {
+    const node = link.info?.node ?? '';
+    if (!this.#rows.has(node)) this.#claims.delete(node);
+    if (!link.isAsked || !this.#rows.has(node) || this.#rowOf(node).seenAs === 'stopped') return;
+    this.#sight(node, { seenMs: this.#lastHeardOn(link), seenAs: 'running' });
+    if (!this.#isClosing && this.#linkTo(node) === undefined) this.#lost.set(node, this.#rowOf(node).seenMs);
+  }
+
+  // ---------------------------------------------------------------- storing
+
+  /** Call when this replica has lost events. */
+  lost(): void {
+    this.#forgetTimes();
+    this.save();
+  }
+
+  #forgetTimes(): void {
+    this.#claims.clear();
+    for (const [node, row] of this.#rows) this.#rows.set(node, { ...row, heardMs: 0, ackMs: 0 });
+  }
+
+  #differsBy(ms: number): boolean {
+    if ([...this.#saved.keys()].some((node) => !this.#rows.has(node))) return true;
+    return [...this.#rows].some(([node, row]) => {
+      const saved = this.#saved.get(node) ?? UNKNOWN;
+      const fields = ['heardMs', 'ackMs', 'seenMs'] as const;
+      return row.seenAs !== saved.seenAs || fields.some((field) => Math.abs(row[field] - saved[field]) >= ms);
+    });
+  }
+
+  /** Writes the rows to the open batch, if they have changed. */
+  save(): void {
+    if (!this.#differsBy(1)) return;
+    const writer = new Writer();
+    writer.varint(this.#floorMs);
+    writer.bytes(encodeRows(this.#rows));
+    this.#core.engine.store.put(HORIZON, withChecksum(writer.finish()));
+    this.#saved = new Map(this.#rows);
+  }
+}

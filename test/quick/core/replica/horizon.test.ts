@@ -1,0 +1,95 @@
+/** What members that are on at different times know of each other. */
+import { describe, expect, test } from 'vitest';
+import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
+import type { PeerReport } from '../../../../src/core/protocol/terms.ts';
+import { HOUR_MS, Shifts } from '../../../support/shifts.ts';
+
+function reportOf(shifts: Shifts, observer: string, name: string): PeerReport {
+  const { members } = shifts.at(observer).replica.status(shifts.world.now());
+  return members.find((member) => member.name === name)!.peer!;
+}
+
+describe('the horizon', () => {
+  test('passes a clean stop on, with the data, across restarts', () => {
+    const shifts = new Shifts('abc');
+    shifts.next('ab');
+    shifts.at('a').data.register('x').set(1);
+    const { wallMs } = shifts.world.now();
+    shifts.next('bc');
+    expect(reportOf(shifts, 'c', 'a')).toMatchObject({ heardMs: wallMs, seenMs: wallMs, seenAs: 'stopped' });
+    expect(shifts.at('c').data.register('x').get()).toBe(1);
+    expect(shifts.at('c').replica.horizon!.heardMs).toBe(wallMs);
+    shifts.next('ab');
+    shifts.stop('b');
+    shifts.next('bc');
+    expect(reportOf(shifts, 'c', 'a').seenAs).toBe('running');
+  });
+
+  test('tells a member that has vanished from one that was switched off last', () => {
+    const shifts = new Shifts('abc');
+    shifts.stop('c');
+    shifts.crash('a');
+    shifts.world.run(1_000);
+    expect(reportOf(shifts, 'b', 'a').seenAs).toBe('running');
+    for (let i = 0; i < 3; i++)
+      shifts.at('b').replica.admin.dialFailed(shifts.at('a').replica.node, shifts.world.now());
+    shifts.world.run(60_000);
+    shifts.next('c');
+    expect(['a', 'b'].map((name) => reportOf(shifts, 'c', name).seenAs)).toEqual(['running', 'running']);
+    shifts.start('b');
+    expect(reportOf(shifts, 'c', 'a').seenAs).toBe('vanished');
+  });
+
+  test('[horizon-claim] does not advance before the data has arrived', () => {
+    const shifts = new Shifts('abc');
+    const { world } = shifts;
+    shifts.next('ab');
+    const { wallMs } = world.now();
+    shifts.at('a').data.register('x').set(1);
+    shifts.next('b');
+    world.tap = ({ bytes, message }) => (message?.type === 'begin' ? null : bytes);
+    shifts.start('c');
+    expect(shifts.at('c').data.register('x').get()).toBeUndefined();
+    expect(reportOf(shifts, 'c', 'a').seenMs).toBe(wallMs);
+    expect(reportOf(shifts, 'c', 'a').heardMs).toBeLessThan(wallMs - HOUR_MS);
+    world.tap = ({ bytes }) => bytes;
+    shifts.next('bc', 500);
+    expect(reportOf(shifts, 'c', 'a').heardMs).toBe(wallMs);
+  });
+
+  test('[horizon-clock] is not advanced by a wall clock that is ahead', () => {
+    const shifts = new Shifts('ab');
+    const { world } = shifts;
+    const { replica } = shifts.at('a');
+    const { monoMs, wallMs } = world.now();
+    replica.close({ monoMs, wallMs: wallMs + 1.5 * HOUR_MS });
+    shifts.crash('a');
+    shifts.next('b');
+    shifts.next('b');
+    expect(reportOf(shifts, 'b', 'a')).toMatchObject({ heardMs: wallMs + 10_000, seenAs: 'stopped' });
+  });
+
+  test('sights a member of an earlier release, and sends it nothing', () => {
+    const shifts = new Shifts('ab');
+    const { world } = shifts;
+    world.tap = ({ bytes, message }) => {
+      if (message?.type !== 'hello') return bytes;
+      const { readsHorizon: _, ...hello } = message;
+      return encodeMessage(hello, decodeFrame(bytes).number);
+    };
+    shifts.stop('ab');
+    world.sent.length = 0;
+    shifts.next('ab');
+    shifts.stop('a');
+    expect(world.sent.filter(({ message }) => message?.type === 'horizon')).toEqual([]);
+    expect(reportOf(shifts, 'b', 'a')).toMatchObject({ seenMs: world.now().wallMs, seenAs: 'stopped' });
+  });
+
+  test('costs an idle member one commit in ten minutes', () => {
+    const shifts = new Shifts('ab');
+    const { batches } = shifts.at('a').replica.components;
+    const before = batches.last;
+    shifts.world.run(660_000);
+    expect(batches.last - before).toBe(1);
+  });
+});
