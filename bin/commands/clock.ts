@@ -75,7 +75,13 @@ async function difference(here: Source, there: Source, isJson: boolean): Promise
     const [a, b] = [mine?.get(actor), theirs?.get(actor)];
     const [onlyHere, onlyThere] = [minus(a?.ranges ?? [], b?.ranges ?? []), minus(b?.ranges ?? [], a?.ranges ?? [])];
     if (onlyHere.length + onlyThere.length === 0) continue;
-    const named = { actor, node: a?.node ?? b?.node ?? null, name: a?.name ?? b?.name ?? null };
+    const deviceName = a?.deviceName ?? b?.deviceName;
+    const named = {
+      actor,
+      node: a?.node ?? b?.node ?? null,
+      name: a?.name ?? b?.name ?? null,
+      ...(deviceName !== undefined && { deviceName }),
+    };
     if (isJson) await printJson({ ...named, onlyHere, onlyThere });
     rows.push([actor, writerText(named), rangesText(onlyHere), rangesText(onlyThere)]);
   }

@@ -18,6 +18,7 @@ import {
 } from '../formats/records.ts';
 import { accountLines } from '../formats/stock-text.ts';
 import { type Source, sourceOf, type NodeOptions } from '../access/source.ts';
+import { shownName } from '../../src/api/diagnosis/shown-name.ts';
 
 export interface ExplainOptions extends NodeOptions, PageOptions {
   readonly field?: readonly string[];
@@ -80,8 +81,8 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
     ];
     yield `  ${head.filter((part) => part !== '').join('  ')}`;
     yield `      ${oneLine(dot.why)}`;
-    for (const { name, node, actor, added, subtracted } of dot.seen ?? [])
-      yield dim(`      from ${writerText({ name, node, actor })}: ${added} added, ${subtracted} subtracted`);
+    for (const { added, subtracted, ...writer } of dot.seen ?? [])
+      yield dim(`      from ${writerText(writer)}: ${added} added, ${subtracted} subtracted`);
     if (dot.seenCount !== undefined) yield dim(`      and from ${dot.seenCount - (dot.seen?.length ?? 0)} more`);
   }
   if (dotCount !== undefined) yield dim(`  and ${dotCount - dots.length} more events`);
@@ -92,8 +93,11 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
     );
   if (replaced.length > 0) yield dim('  before:');
   for (const was of replaced) {
-    const by = was.replacedBy === null ? '' : ` by ${oneLine(was.replacedByName ?? dotText(was.replacedBy))}`;
-    yield `    ${payloadText(type, { ...was, kind: 'value' })}  by ${oneLine(was.name ?? was.node?.slice(0, 8) ?? dotText(was.dot))}  ${timeText(was.timeMs)}  replaced ${timeText(was.atMs)}${by}`;
+    const by =
+      was.replacedBy === null
+        ? ''
+        : ` by ${oneLine(was.replacedByDeviceName ?? was.replacedByName ?? dotText(was.replacedBy))}`;
+    yield `    ${payloadText(type, { ...was, kind: 'value' })}  by ${oneLine(shownName(was) ?? was.node?.slice(0, 8) ?? dotText(was.dot))}  ${timeText(was.timeMs)}  replaced ${timeText(was.atMs)}${by}`;
   }
 }
 
@@ -148,8 +152,21 @@ export async function versions(key: string, { json, ...options }: ExplainOptions
       note(`Only the first ${live.length} of the ${record.dotCount} events of ${placeText(record)} are listed.`);
     if (json) {
       const { fields, type, element } = record;
-      for (const { dot, node, name, timeMs, outcome, value, valueBytes } of live)
-        await printJson({ key, fields, type, element, value, valueBytes, dot, node, name, timeMs, outcome });
+      for (const { dot, node, name, deviceName, timeMs, outcome, value, valueBytes } of live)
+        await printJson({
+          key,
+          fields,
+          type,
+          element,
+          value,
+          valueBytes,
+          dot,
+          node,
+          name,
+          deviceName,
+          timeMs,
+          outcome,
+        });
     } else {
       const rows = live.map((dot) => [
         payloadText(record.type, dot),

@@ -16,6 +16,7 @@ import { isTerminal, oneLine, paint, print, printJson, table } from '../output/o
 import { sourceOf, type NodeOptions } from '../access/source.ts';
 import { spacesFacts, spacesProblemLines } from '../formats/spaces-text.ts';
 import { warningLines } from '../formats/warnings-text.ts';
+import { shownName } from '../../src/api/diagnosis/shown-name.ts';
 
 /** The minimum number of rows per table, however small the screen. */
 const ROWS_MIN = 3;
@@ -215,7 +216,7 @@ function memberRow({ node, name, status, peer }: Member, names: ReadonlyMap<stri
 const LINK_HEAD = ['PEER', 'ROLE', 'LINK', 'LAG', 'TRAFFIC'];
 
 const linkRow = (link: Link): string[] => [
-  oneLine(link.name ?? link.node ?? '(handshake pending)'),
+  oneLine(shownName(link) ?? link.node ?? '(handshake pending)'),
   link.role ?? '',
   link.state,
   lagText(link.eventsToSend, link.eventsToReceive),

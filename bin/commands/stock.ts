@@ -1,5 +1,6 @@
 /** `hearsay stock`: changes a stock, shows its shares, and reclaims those of a lost replica. */
 import { keySegment, type StockReport, type StockShare } from '../../src/api/client/index.ts';
+import { HolderSearch } from '../../src/api/diagnosis/holder-search.ts';
 import { holderName, isOutOfReach, MOVE_UNFINISHED, RECLAIM_RISK, stateText } from '../../src/api/diagnosis/stock.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
 import { confirm } from '../input/confirm.ts';
@@ -137,20 +138,15 @@ function withHint(error: Error & { readonly code?: string }): never {
 
 /** Finds a holder by id, id prefix or name, among those that have a share. A device is in no list of members. */
 async function holderOf({ data }: Source, argument: string, prefix = ''): Promise<StockShare> {
-  const matches = new Map<string, StockShare>();
-  for await (const stock of data.stocks(prefix)) {
-    for (const each of stock.shares.filter(({ share }) => share > 0)) {
-      if (each.holder === argument) return each;
-      const isPrefix = argument.length >= PREFIX_MIN && each.holder.startsWith(argument);
-      if (isPrefix || each.name === argument) matches.set(each.holder, each);
-    }
+  const search = new HolderSearch(argument, argument.length >= PREFIX_MIN);
+  for await (const { shares: all } of data.stocks(prefix)) {
+    const exact = all.find(({ holder, share }) => holder === argument && share > 0);
+    if (exact !== undefined) return exact;
+    search.add(all);
   }
-  const [found, ...others] = matches.values();
-  if (found === undefined) {
-    const text = `No holder of a share${prefix === '' ? '' : ' under this prefix'} has the id or name '${oneLine(argument)}'.`;
-    throw new Failure(EXIT.failed, 'NotFound', text, { hint: 'See: hearsay stock ls' });
-  }
-  if (others.length === 0) return found;
-  const all = [found, ...others].map((each) => `${each.holder} (${stateText(each)})`).join(', ');
-  throw usageFailure(`'${oneLine(argument)}' matches several holders: ${all}.`, 'Use the id.');
+  const [found, ...others] = search.matches;
+  if (found !== undefined && others.length === 0) return found;
+  const text = search.problemText(prefix, `'${oneLine(argument)}'`);
+  if (found === undefined) throw new Failure(EXIT.failed, 'NotFound', text, { hint: 'See: hearsay stock ls' });
+  throw usageFailure(text, 'Use the id.');
 }

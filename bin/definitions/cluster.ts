@@ -16,7 +16,7 @@ export function defineCluster(program: Command): void {
     .option('--dir <directory>', 'read the key from this data directory; the node need not be running')
     .option('--app', "print a URL for the node's web app, valid for one device within a day")
     .option('--qr', 'with --app: print the QR code even if the output is not a terminal')
-    .option('--name <name>', "with --app: the device's name in the token list")
+    .option('--name <name>', "with --app: the device's name in lists and commands")
     .addOption(
       new Option('--revoke <invitation>', 'end an unused invitation to the app, given as its URL or code').conflicts([
         'dir',

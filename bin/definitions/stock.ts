@@ -71,7 +71,7 @@ later lowers the amount, even if it was made before the count.`,
     .action(async (prefix: string, options: ListOptions) => (await stock()).list(prefix, options));
 
   withSpace(nodeCommand(commands, 'reclaim', 'Take over the shares of a lost member or device.'))
-    .argument('<holder>', 'its name, its id, or the start of its id')
+    .argument('<holder>', 'its name or that of its invitation, its id, or the start of its id')
     .option('--prefix <prefix>', 'only the stocks whose keys start with this text')
     .option('--dry-run', 'show what would move, and change nothing')
     .option('-y, --yes', 'do not ask for confirmation')

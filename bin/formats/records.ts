@@ -2,6 +2,7 @@
 import type { NamedDot, RecordPlace } from '../../src/api/client/index.ts';
 import { jsonText } from '../output/controls.ts';
 import { isTerminal, type Json, note, oneLine, paint, table, valueCell } from '../output/output.ts';
+import { shownName } from '../../src/api/diagnosis/shown-name.ts';
 
 /** Formats a path: `user:1 → address → city`, `tags ∋ milk` for a set element, or the subject of an internal record. */
 export function placeText({ key, fields = [], element, about }: RecordPlace): string {
@@ -23,9 +24,9 @@ export function valueText({ value, valueBytes }: { value?: unknown; valueBytes?:
   return isTerminal && text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text;
 }
 
-/** Names a writer by node name, else by node id prefix, else by actor. */
-export const writerText = ({ node, name, actor }: Pick<NamedDot, 'node' | 'name' | 'actor'>): string =>
-  oneLine(name ?? node?.slice(0, 8) ?? `actor ${actor}`);
+/** Names a writer by its shown name, else by node id prefix, else by actor. */
+export const writerText = (writer: Pick<NamedDot, 'node' | 'name' | 'deviceName' | 'actor'>): string =>
+  oneLine(shownName(writer) ?? writer.node?.slice(0, 8) ?? `actor ${writer.actor}`);
 
 /** Shortens a dot to `5d1c…:7`. Actor ids are random, so a few digits distinguish them. */
 export const dotText = (dot: string): string => dot.replace(/^([0-9a-f]{4})[0-9a-f]{12}:/, '$1…:');

@@ -4,6 +4,7 @@ import { admittedText, awaitedFirst, returnsText } from '../../src/api/diagnosis
 import { oneLine } from '../output/output.ts';
 import { exactCountText } from './format.ts';
 import { timeText } from './records.ts';
+import { shownName } from '../../src/api/diagnosis/shown-name.ts';
 
 /** Local time, to the minute. */
 const minuteText = (ms: number): string => timeText(ms).slice(0, -':00.000'.length);
@@ -19,8 +20,8 @@ export function windowText(recovery: RecoveryStatus): string {
 export const DEVICE_HEAD = ['DEVICE', 'NODE', 'USER', 'RECOVERY', 'RECORDS', 'RETURNED AT'];
 
 export const deviceRows = (recovery: RecoveryStatus): string[][] =>
-  awaitedFirst(recovery).map(({ node, name, user, state, recordCount, returnedAtMs }) => [
-    oneLine(name),
+  awaitedFirst(recovery).map(({ node, user, state, recordCount, returnedAtMs, ...names }) => [
+    oneLine(shownName(names)),
     node.slice(0, 8),
     oneLine(user ?? ''),
     state,

@@ -12,10 +12,16 @@ export const amountText = ({ amount, shortfall }: StockReport): string =>
 
 export function shortfallLines({ shortfall }: StockReport): string[] {
   if (shortfall === undefined) return [];
-  const takes = shortfall.takes.map(({ atMs, holder, amount, keys }) =>
-    `  ${timeText(atMs)}  ${amount} by ${holder.slice(0, 8)}  ${keys.map(oneLine).join(', ')}`.trimEnd(),
+  const takes = shortfall.takes.map((take) =>
+    `  ${timeText(take.atMs)}  ${take.amount} by ${takerText(take)}  ${take.keys.map(oneLine).join(', ')}`.trimEnd(),
   );
   return [`Short by ${shortfall.amount}.${takes.length > 0 ? ' The latest takes:' : ''}`, ...takes];
+}
+
+/** Names are not unique, so the id stays. */
+function takerText(take: NonNullable<StockReport['shortfall']>['takes'][number]): string {
+  const [name, id] = [holderName(take), take.holder.slice(0, 8)];
+  return name === id ? id : `${oneLine(name)} (${id})`;
 }
 
 export const SHARE_HEAD = ['HOLDER', 'ID', 'ROLE', 'STATE', 'SHARE', 'OVERDRAFT'];
@@ -34,7 +40,7 @@ export const sharesText = (shares: readonly StockShare[]): string =>
   shares
     .map((each) => {
       const remarks = [
-        // All pages of an app have the same name.
+        // Devices may have the same name.
         ...(each.role === 'leaf' ? [`id ${each.holder.slice(0, 8)}`] : []),
         ...(each.state === 'self' || each.state === 'reachable' ? [] : [stateText(each)]),
         ...(each.overdraft > 0 ? [`overdrawn by ${each.overdraft}`] : []),

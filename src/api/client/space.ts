@@ -176,7 +176,7 @@ export class RemoteSpace extends Keys {
 
   /**
    * Moves the shares of a lost holder to the node. It needs admin rights. What the holder has taken unseen becomes an
-   * overdraft. Throws `MemberAlive`, `QuorumNotReached`.
+   * overdraft. `holder` is its node id or name. Throws `MemberAlive`, `QuorumNotReached`, `InvalidOption`.
    */
   async reclaimStock(holder: string, { prefix, dryRun, timeoutMs, signal }: ReclaimOptions = {}): Promise<Reclaimed> {
     const options = { query: { timeoutMs }, body: { holder, prefix, dryRun }, waitMs: timeoutMs, signal };

@@ -16,6 +16,7 @@ import { counted } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
 import { stockProblemsOf } from './stock.ts';
 import { type Disk, diskText, providersOf, WARNING_CHECKS, type WarningKind, warningsOf } from './warnings.ts';
+import { shownName } from './shown-name.ts';
 
 export interface Finding {
   /** What was checked, such as `node` or `clocks`. */
@@ -228,11 +229,11 @@ export function problemsOf(status: Status, quote: Quote = asIs): string[] {
     const why = peer.reason === null ? '' : ` (${quote(peer.reason)})`;
     found.push(`${quote(name)} is down${why}. If it is permanently gone: hearsay members remove ${node.slice(0, 8)}`);
   }
-  for (const { name, clockSkewMs } of links) {
+  for (const { clockSkewMs, ...link } of links) {
     if (clockSkewMs === null || Math.abs(clockSkewMs) < SKEW_MS) continue;
     const way = clockSkewMs > 0 ? 'ahead of' : 'behind';
     found.push(
-      `The wall clock of ${quote(name ?? 'a peer')} is ${offsetText(Math.abs(clockSkewMs))} ${way} this node's.`,
+      `The wall clock of ${quote(shownName(link) ?? 'a peer')} is ${offsetText(Math.abs(clockSkewMs))} ${way} this node's.`,
     );
   }
   for (const { addresses, refusal } of isRemoved ? [] : peers.targets) {

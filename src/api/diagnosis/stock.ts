@@ -3,6 +3,8 @@ import type { DifferingRecord, RecordPlace, StockAccount } from '../../core/insp
 import type { StockShare } from '../../core/inspect/stocks.ts';
 import type { Status } from '../types/responses.ts';
 import { counted } from './text.ts';
+import type { HappenedTake } from '../../core/inspect/happened-takes.ts';
+import { shownName } from './shown-name.ts';
 
 export const RECLAIM_RISK =
   'Reclaim only if the holder is gone for good. What it has sold unseen, or sells later, is sold twice and becomes an overdraft.';
@@ -10,7 +12,8 @@ export const RECLAIM_RISK =
 export const MOVE_UNFINISHED =
   'A move into another space holds this share, and that space may have it already. If the move was interrupted, repeat it.';
 
-export const holderName = ({ name, holder }: Pick<StockShare, 'name' | 'holder'>): string => name ?? holder.slice(0, 8);
+export const holderName = ({ name = null, ...rest }: Pick<HappenedTake, 'name' | 'deviceName' | 'holder'>): string =>
+  shownName({ name, ...rest }) ?? rest.holder.slice(0, 8);
 
 export const mayBeLost = ({ state, share }: StockShare): boolean =>
   share > 0 && state !== 'self' && state !== 'reachable' && state !== 'moving';

@@ -179,3 +179,5 @@ function regexOf(pattern: string): RegExp {
   if (regex === undefined) REGEXES.set(pattern, (regex = new RegExp(pattern, 'u')));
   return regex;
 }
+
+export const DEVICE_NAME: Schema = { type: 'string', description: 'The name in the invitation of a device.' };

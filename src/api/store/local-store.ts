@@ -245,13 +245,14 @@ class LocalStore implements StoreBackend {
 
   // ---------------------------------------------------------------- tokens and signing in
 
-  async createToken({ name, mode, prefixes = [''], expiresMs = null }: TokenOptions): Promise<string> {
+  async createToken({ name, mode, prefixes = [''], expiresMs = null, namesDevice }: TokenOptions): Promise<string> {
     const { node } = this.space;
     this.space.checkOpen();
     const token = this.#services.issuer.createToken({ mode, prefixes, expiresMs });
     const key = this.space.config.keyring?.current.id;
     node.checkRoom();
-    node.change((replica, at) => replica.admin.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at, key));
+    const listed = { ...token.claims, name, namesDevice: namesDevice === true };
+    node.change((replica, at) => replica.admin.noteToken({ ...listed, createdMs: at.wallMs }, at, key));
     await node.limited(node.flush());
     return token.text();
   }

@@ -29,6 +29,8 @@ export interface TokenOptions {
   readonly prefixes?: readonly string[] | undefined;
   /** The expiry time in milliseconds since the epoch. Default: null, which never expires. */
   readonly expiresMs?: number | null | undefined;
+  /** Whether lists show the leaf that uses the token under `name`, as they do after an invitation. Default: false. */
+  readonly namesDevice?: boolean | undefined;
 }
 
 export interface SpacesFeature extends Feature {

@@ -151,6 +151,7 @@ export interface ApiStore extends ApiPlaces {
     readonly mode: 'read' | 'write' | 'admin';
     readonly prefixes: readonly string[];
     readonly expiresMs: number | null;
+    readonly namesDevice?: boolean;
   }): Promise<string>;
   revokeToken(id: string): Promise<void>;
   keys(prefix: string, options: ScanOptions): Iterable<string>;

@@ -27,6 +27,7 @@ import type { Copies as StoreCopies } from './data.ts';
 import type { LeafStatus, StoreStatus } from './status.ts';
 import type { Warning } from './warnings.ts';
 import type { OutdatedLeaf } from '../../runtime/leaves/version-gate.ts';
+import type { DeviceNamed } from '../../core/cluster/device-names.ts';
 
 export type TypeName = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins' | 'map';
 
@@ -227,7 +228,7 @@ export interface ListedToken
 }
 
 /** A leaf that is connected to the node. */
-export interface ConnectedLeaf {
+export interface ConnectedLeaf extends DeviceNamed {
   /** The id of the connection. */
   readonly link: number;
   readonly node: string;

@@ -112,7 +112,7 @@ function Shortfall({ shortfall: { amount, takes } }: Required<Pick<StockReport, 
     More was sold than was recorded. Add the missing delivery, or recount.
     <ul aria-label="Latest takes">${takes.map(
       (take) =>
-        html`<li>${formatCount(take.amount)} on ${new Date(take.atMs).toLocaleString()}${take.keys.map((key) => html`, <span class="mono"><${Name} text=${key} /></span>`)}</li>`,
+        html`<li>${formatCount(take.amount)} by <${Name} text=${holderName(take)} /> on ${new Date(take.atMs).toLocaleString()}${take.keys.map((key) => html`, <span class="mono"><${Name} text=${key} /></span>`)}</li>`,
     )}</ul></div>`;
 }
 

@@ -10,6 +10,7 @@ import { usePoll } from '../poll.ts';
 import { hrefOf } from '../router.ts';
 import { useSession } from '../session.ts';
 import { ErrorNotice } from '../states.ts';
+import { shownName } from '../../api/diagnosis/shown-name.ts';
 
 /** More would push the other sections far down. */
 const SHOWN_FIRST = 25;
@@ -76,10 +77,10 @@ export function Recovery(): VNode | null {
   </section>`;
 }
 
-function rowOf({ node, name, user, state, recordCount, returnedAtMs }: RecoveryDevice): VNode {
+function rowOf({ node, user, state, recordCount, returnedAtMs, ...names }: RecoveryDevice): VNode {
   const [label, tone] = BADGES[state];
   return html`<tr key=${node}>
-    <th scope="row"><bdi>${name}</bdi><div class="muted small">${node.slice(0, 8)}</div></th>
+    <th scope="row"><bdi>${shownName(names)}</bdi><div class="muted small">${node.slice(0, 8)}</div></th>
     <td><bdi>${user ?? '–'}</bdi></td>
     <td><span class="badge ${tone}">${label}</span></td>
     <td>${state === 'awaited' ? '–' : formatCount(recordCount)}</td>

@@ -7,6 +7,7 @@ import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
 import { useSession } from '../session.ts';
 import { Empty, ErrorNotice, Loading } from '../states.ts';
+import { shownName } from '../../api/diagnosis/shown-name.ts';
 
 const PAGE_ROWS = 25;
 
@@ -32,12 +33,12 @@ export function Leaves({ version, onRevoke }: TableProps): VNode {
   );
   const next = data?.next;
   const rowOf = (leaf: ConnectedLeaf): VNode => {
-    const { link, name, address, token, sinceMs, state, eventsToSend, eventsToReceive } = leaf;
+    const { link, address, token, sinceMs, state, eventsToSend, eventsToReceive } = leaf;
     const target =
       token && (token.user === null ? { id: token.id, name: token.name ?? token.id } : { user: token.user });
     const lag = eventsToSend + eventsToReceive;
     return html`<tr key=${link}>
-      <th scope="row"><bdi>${name}</bdi><div class="muted small">${address}</div>${leaf.appVersion !== undefined && html`<div class="muted small">App version ${leaf.appVersion}</div>`}</th>
+      <th scope="row"><bdi>${shownName(leaf)}</bdi><div class="muted small">${address}</div>${leaf.appVersion !== undefined && html`<div class="muted small">App version ${leaf.appVersion}</div>`}</th>
       <td data-label="Signed in">
         ${target ? html`<span class="muted">${'user' in target ? 'User ' : 'Token '}</span><bdi>${labelOf(target)}</bdi>` : 'No token'}
       </td>

@@ -4,14 +4,18 @@ import type { ComparedMember, RecordPlace } from '../../core/inspect/reports.ts'
 import { isDocumentField } from '../data/place.ts';
 import { escaped } from '../data/text.ts';
 import { formatDuration } from '../format.ts';
+import { shownName } from '../../api/diagnosis/shown-name.ts';
 
 /** Returns true for the records of documents and of list moves. Their types merge concurrent versions themselves. */
 export const isInternal = ({ fields = [] }: RecordPlace): boolean =>
   fields.some((name) => name === TO || name === AT || isDocumentField(name));
 
 /** Returns a node's name, with hidden characters escaped. */
-export const nameOf = ({ name, node }: { readonly name: string | null; readonly node: string | null }): string =>
-  escaped(name ?? node?.slice(0, 8) ?? 'an unknown node');
+export const nameOf = (named: {
+  readonly name: string | null;
+  readonly deviceName?: string;
+  readonly node: string | null;
+}): string => escaped(shownName(named) ?? named.node?.slice(0, 8) ?? 'an unknown node');
 
 /** Returns what cannot be known about a member from this node, or undefined if its clock is current. */
 export function caveatOf(member: ComparedMember): string | undefined {

@@ -37,6 +37,8 @@ export interface RecoveryDevice {
   /** The node id. */
   readonly node: string;
   readonly name: string;
+  /** The name in its invitation, if it had one and the member knows it. */
+  readonly deviceName?: string;
   /** Null if its token has no user, or that is not known yet. */
   readonly user: string | null;
   /** A device is `returning` while some of its named spaces are left. */

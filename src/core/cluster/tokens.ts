@@ -14,8 +14,9 @@ import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import type { StoredRecord } from '../../../crdts/records/record.ts';
-import { decodeValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
+import { removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import type { Grant } from './grants.ts';
+import { itemsOf } from './recovery-window.ts';
 import { REVOCATION_MS, REVOKED } from './revocations.ts';
 import { addTokenKeys, hasTokenEnded, lacksKeyOf, TOKEN_KEYS } from './token-keys.ts';
 
@@ -32,6 +33,11 @@ export interface TokenEntry extends Grant {
   /** A display name of at most 64 characters. */
   readonly name: string;
   readonly createdMs: number;
+}
+
+export interface NewToken extends TokenEntry {
+  /** Whether lists show the leaf that uses the token under its name (device-names.ts). */
+  readonly namesDevice?: boolean;
 }
 
 export interface ListedToken extends TokenEntry {
@@ -62,8 +68,8 @@ export class Tokens {
   }
 
   /** Adds a newly created token to the list. `key` is the id of its key. Throws `InvalidToken`, `TooManyTokens`. */
-  note(token: TokenEntry, apply: (edit: Edit) => void, wallMs: number, key?: string): void {
-    const { id, name, mode, prefixes, expiresMs, createdMs } = token;
+  note(token: NewToken, apply: (edit: Edit) => void, wallMs: number, key?: string): void {
+    const { id, name, mode, prefixes, expiresMs, createdMs, namesDevice = false } = token;
     checkId(id);
     if (name.length > NAME_CHARS_MAX)
       throw new HearsayError('InvalidToken', `A token name is limited to ${NAME_CHARS_MAX} characters.`, { id });
@@ -79,7 +85,8 @@ export class Tokens {
       throw new HearsayError('TooManyTokens', text, { limit: TOKENS_MAX });
     }
     if (key !== undefined) for (const edit of addTokenKeys(this.#engine, id, [key], false)) apply(edit);
-    apply(setRegister(CREATED_TOKENS + id, [name, mode, [...prefixes], expiresMs, Math.floor(createdMs)], 0));
+    const value = [name, mode, [...prefixes], expiresMs, Math.floor(createdMs), namesDevice];
+    apply(setRegister(CREATED_TOKENS + id, value, 0));
   }
 
   /** Returns the tokens, oldest first. `held` are the ids of the keys that this member accepts. */
@@ -102,6 +109,19 @@ export class Tokens {
   }
 }
 
+/** The name of a token whose invitation had none. */
+export const UNNAMED_INVITATION = 'invited';
+
+/** Returns the name of the device that has this token, if the token is listed and names one. */
+export function deviceNameOfToken(engine: Engine, id: string): string | undefined {
+  const entry = engine.storedRecord(CREATED_TOKENS + id)?.entries.find(({ kind }) => kind === 'live');
+  const [name, mode, prefixes, expiresMs, , namesDevice] = entry === undefined ? [] : itemsOf(entry.body);
+  if (typeof name !== 'string' || name.trim() === '') return undefined;
+  // Releases up to 0.4.0 did not mark the tokens of invitations, which all have these rights.
+  const hasRights = mode === 'write' && Array.isArray(prefixes) && prefixes[0] === '' && expiresMs === null;
+  return (namesDevice ?? (hasRights && name !== UNNAMED_INVITATION)) === true ? name : undefined;
+}
+
 const isLive = ({ entries }: StoredRecord): boolean => entries.some(({ kind }) => kind === 'live');
 
 function checkId(id: string): void {
@@ -122,9 +142,4 @@ function readToken(id: string, { entries }: StoredRecord): TokenEntry | null {
     (expiresMs === null || typeof expiresMs === 'number') &&
     typeof createdMs === 'number';
   return isOne ? { id, name, mode, prefixes, expiresMs, createdMs } : null;
-}
-
-function itemsOf(body: Uint8Array): unknown[] {
-  const value = decodeValue(body);
-  return Array.isArray(value) ? value : [];
 }

@@ -1,9 +1,10 @@
 /** What a change feed delivers. This file has only types, so that the client's declarations can use them. */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
+import type { DeviceNamed } from '../cluster/device-names.ts';
 
 /** Who made a write, and when. */
-export interface FeedWriter {
+export interface FeedWriter extends DeviceNamed {
   /** The user in the writer's token. Null if it had none. */
   readonly user: string | null;
   /** The id and the name of the node. Null if this member does not know them yet. */

@@ -7,12 +7,18 @@ import { authorsIn } from '../cluster/authors.ts';
 import { NodeTable } from '../cluster/node-table.ts';
 import { hasReissues, reissueAt } from '../replica/rules/notes.ts';
 import type { FeedWriter } from './change.ts';
+import { type DeviceNamed, deviceNameIn } from '../cluster/device-names.ts';
 
 /** The result caches what it reads, so use it only until the engine changes. */
 export function writersIn(engine: Engine): (path: Path, entry: Entry) => FeedWriter {
   let nodes: NodeTable | undefined;
   let authorOf: ReturnType<typeof authorsIn> | undefined;
   let mayBeReissue: boolean | undefined;
+  const deviceNames = new Map<string | null, DeviceNamed>();
+  const deviceNameOf = (node: string | null): DeviceNamed => {
+    if (!deviceNames.has(node)) deviceNames.set(node, deviceNameIn(engine, node));
+    return deviceNames.get(node) as DeviceNamed;
+  };
   return (path, entry) => {
     nodes ??= new NodeTable(engine);
     authorOf ??= authorsIn(engine);
@@ -21,6 +27,6 @@ export function writersIn(engine: Engine): (path: Path, entry: Entry) => FeedWri
     const dot = mayBeReissue ? (reissueAt(engine, entry)?.original ?? entry) : entry;
     const node = nodes.nodeOf(dot.actor);
     const name = node === null ? null : (nodes.get(node)?.entry.name ?? null);
-    return { user: authorOf(path, dot, node), node, name, timeMs: wallMsOf(entry.time) };
+    return { user: authorOf(path, dot, node), node, name, ...deviceNameOf(node), timeMs: wallMsOf(entry.time) };
   };
 }

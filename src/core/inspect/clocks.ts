@@ -4,7 +4,7 @@ import { type Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
 import { hashOf } from '../../../crdts/causality/hashed-clock.ts';
 import type { ActorReport, ClockReport, PageOptions } from './reports.ts';
 import { actorOfToken, LIMIT_DEFAULT } from './place.ts';
-import { nameOf, type Subject } from './subject.ts';
+import { namesOfNode, type Subject } from './subject.ts';
 
 /** Ranges reported per actor. Gaps exist only during an anti-entropy round. */
 const RANGES_MAX = 100;
@@ -25,13 +25,14 @@ export function clockReport(subject: Subject, { after, limit = LIMIT_DEFAULT }: 
   };
 }
 
-function actorReport({ engine, identity }: Subject, actor: Actor): ActorReport {
+function actorReport(subject: Subject, actor: Actor): ActorReport {
+  const { engine, identity } = subject;
   const ranges = engine.clock.intervalsOf(actor);
   const node = identity.nodeOf(actor);
   return {
     actor: formatActor(actor),
     node,
-    name: nameOf(identity, node),
+    ...namesOfNode(subject, node),
     events: ranges.reduce((sum, { from, to }) => sum + to - from + 1, 0),
     ranges: ranges.slice(0, RANGES_MAX).map(({ from, to }) => [from, to] as const),
     isEnded: hasEnded({ engine, identity }, actor, node),

@@ -12,7 +12,7 @@
 import { isDeadlinePath } from '../../../crdts/deadlines/deadline-path.ts';
 import { dotCountOf } from '../../../crdts/causality/clock.ts';
 import { endOf } from '../../../crdts/deadlines/deadline.ts';
-import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/causality/dot.ts';
+import { type Dot, formatActor, formatDot } from '../../../crdts/causality/dot.ts';
 import { endOfPrefix, type ParsedPath, type Path, parsePath, typed } from '../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD, type Entry, expiryOf, isExpired, type StoredRecord } from '../../../crdts/records/record.ts';
 import { isLedgerPath, stockPrefix, stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
@@ -39,7 +39,7 @@ import {
 import { plainNumber, valueOf } from './reading.ts';
 import { stockStory } from './stock-story.ts';
 import { validatedRows } from './validated-rows.ts';
-import { duration, isAhead, nameOf, namedDot, type Subject, writerOf } from './subject.ts';
+import { duration, isAhead, namedDot, namesOfNode, type Subject, writerOf } from './subject.ts';
 
 const DEADLINE_RULE =
   "This flag is the key's deadline. Once it has expired, the whole key has, and waits for a member to delete it.";
@@ -133,16 +133,18 @@ export function explainRecord(subject: Subject, path: Path, row: StoredRecord, b
     ...(listed.length < all.length && { dotCount: all.length }),
     residue: causalContext === null ? 0 : dotCountOf(causalContext.minus(engine.clock)),
     replaced: (journal?.of(path, REPLACED_MAX) ?? []).map(({ entry, replacedBy, atMs }) => {
-      const { dot, node, name, timeMs } = namedDot(subject, entry);
+      const { dot, node, timeMs } = namedDot(subject, entry);
+      const replacer = namesOfNode(subject, replacedBy && subject.identity.nodeOf(replacedBy.actor));
       const by = replacedBy === null ? null : formatDot(replacedBy.actor, replacedBy.n);
       return {
         dot,
         node,
-        name,
+        ...namesOfNode(subject, node),
         timeMs,
         ...reportedPayloadOf(type, entry, budget),
         replacedBy: by,
-        replacedByName: replacedBy === null ? null : nameOfActor(subject, replacedBy.actor),
+        replacedByName: replacer.name,
+        ...(replacer.deviceName !== undefined && { replacedByDeviceName: replacer.deviceName }),
         atMs,
       };
     }),
@@ -204,8 +206,6 @@ function aheadText(subject: Subject, { actor, time }: Entry): string {
   return `the clock of ${writerOf(subject, actor)} was ${duration(ms)} ahead of this node's`;
 }
 
-const nameOfActor = ({ identity }: Subject, actor: Actor): string | null => nameOf(identity, identity.nodeOf(actor));
-
 function seenBy(
   subject: Subject,
   entry: Entry,
@@ -216,7 +216,7 @@ function seenBy(
   const seen = budget.first(chains.slice(0, chainsMax)).map(({ actor, plus, minus }) => ({
     actor: formatActor(actor),
     node: subject.identity.nodeOf(actor),
-    name: nameOfActor(subject, actor),
+    ...namesOfNode(subject, subject.identity.nodeOf(actor)),
     added: plus,
     subtracted: minus,
   }));

@@ -15,6 +15,7 @@ import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { digits } from '../cluster/notices.ts';
+import type { DeviceNamed } from '../cluster/device-names.ts';
 
 /** Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of earlier releases also remove the expired ones. */
 const NOTES: Path = `${SYSTEM}vo`;
@@ -25,11 +26,13 @@ const NOTE_MS = 30 * 86_400_000;
 const KEYS_MAX = 4;
 
 /** A take that was marked as having already happened. */
-export interface HappenedTake {
+export interface HappenedTake extends DeviceNamed {
   /** By the clock of the replica that made it. */
   readonly atMs: number;
   /** The id of that replica. */
   readonly holder: string;
+  /** Its node name, or null if that is not known. Absent in the answers of releases up to 0.4.0. */
+  readonly name?: string | null;
   readonly amount: number;
   /** The first 4 keys of its batch, such as that of an order, without those whose stocks the batch changed. */
   readonly keys: readonly string[];

@@ -8,7 +8,7 @@ import { unreachable } from '../protocol/unreachable.ts';
 import type { PageOptions, PendingDelete, PendingDeletes, WaitsFor } from './reports.ts';
 import { type ReadRecord, readRecords } from './dot-page.ts';
 import { dotOfToken, dotToken, LIMIT_DEFAULT, placeOf, ValueBudget, VALUES_BYTES } from './place.ts';
-import { duration, nameOf, namedDot, shortId, type Subject, writerOf } from './subject.ts';
+import { duration, nameOf, namedDot, namesOfNode, shortId, type Subject, writerOf } from './subject.ts';
 
 /** Counting is capped because each tombstone costs an index read. */
 const COUNT_MAX = 1_000;
@@ -55,7 +55,7 @@ function explainRecord(subject: Subject, { path, row, entries }: ReadRecord): Pe
 
 function explainWait(subject: Subject, wait: Wait): WaitsFor {
   const node = nodeOf(subject, wait);
-  return { for: wait.for, node, name: nameOf(subject.identity, node), why: whyOf(subject, wait) };
+  return { for: wait.for, node, ...namesOfNode(subject, node), why: whyOf(subject, wait) };
 }
 
 function nodeOf({ identity }: Subject, wait: Wait): string | null {

@@ -4,6 +4,7 @@
  */
 import type { ParsedPath, TypeName } from '../../../crdts/encoding/path.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
+import type { DeviceNamed } from '../cluster/device-names.ts';
 
 /** `stock` stands for all records of a stock, in `explain` and `find`. */
 export type RecordType = ParsedPath['type'] | 'stock' | 'system';
@@ -34,7 +35,7 @@ export interface PageOptions {
 }
 
 /** A dot (event id) with its writer and time. */
-export interface NamedDot {
+export interface NamedDot extends DeviceNamed {
   /** The dot as `actor:n`. */
   readonly dot: string;
   readonly actor: string;
@@ -98,7 +99,7 @@ export interface ExplainedRecord extends RecordPlace {
 }
 
 /** The totals of one holder of a stock, since the stock was created. */
-export interface StockAccount {
+export interface StockAccount extends DeviceNamed {
   readonly holder: string;
   readonly name: string | null;
   readonly added: number;
@@ -147,7 +148,7 @@ export interface ExplainedDot extends NamedDot {
   readonly unknown: readonly string[] | null;
 }
 
-export interface SeenChain {
+export interface SeenChain extends DeviceNamed {
   readonly actor: string;
   readonly node: string | null;
   readonly name: string | null;
@@ -155,7 +156,7 @@ export interface SeenChain {
   readonly subtracted: number;
 }
 
-export interface ReplacedValue {
+export interface ReplacedValue extends DeviceNamed {
   readonly dot: string;
   readonly node: string | null;
   readonly name: string | null;
@@ -165,6 +166,7 @@ export interface ReplacedValue {
   /** The dot that replaced the value, or null if no trace of that dot remains locally. */
   readonly replacedBy: string | null;
   readonly replacedByName: string | null;
+  readonly replacedByDeviceName?: string;
   /** The wall-clock time at which the value was replaced on this node. */
   readonly atMs: number;
 }
@@ -179,7 +181,7 @@ export interface PendingDelete extends RecordPlace, NamedDot {
   readonly hasResidue: boolean;
 }
 
-export interface WaitsFor {
+export interface WaitsFor extends DeviceNamed {
   /** The kind of condition. `residue` refers to the record's causal context. */
   readonly for: 'member' | 'residue' | 'chain' | 'actor' | 'clock' | 'leaf' | 'turn' | 'word' | 'feed';
   /** The id of the node concerned, or null if there is none or it is unknown. */
@@ -214,7 +216,7 @@ export interface ClockAnswer extends ClockReport {
   readonly clock: string;
 }
 
-export interface ActorReport {
+export interface ActorReport extends DeviceNamed {
   readonly actor: string;
   /** The id of the node that writes or wrote as this actor, or null if unknown. */
   readonly node: string | null;

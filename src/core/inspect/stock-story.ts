@@ -16,6 +16,7 @@ import type { ExplainedRecord, StockAccount } from './reports.ts';
 import { holderOf } from './stocks.ts';
 import type { Subject } from './subject.ts';
 import { validatedRows } from './validated-rows.ts';
+import { deviceNameIn } from '../cluster/device-names.ts';
 
 type Account = { -readonly [Name in keyof StockAccount]: StockAccount[Name] };
 type Column = 'added' | 'taken' | 'given' | 'received' | 'reclaimed' | 'lost' | 'paid';
@@ -49,6 +50,7 @@ export function stockStory(
     const account = accounts.get(holder) ?? {
       holder,
       name: holderOf(subject, holder).name,
+      ...deviceNameIn(subject.engine, holder),
       ...NOTHING,
       share: Number(ledger.shareOf(holder)),
       overdrawn: Number(ledger.overdraftOf(holder).total),

@@ -7,11 +7,12 @@ import { type HappenedTake, latestTakes } from './happened-takes.ts';
 import { LIMIT_DEFAULT, pathOfToken, pathToken } from './place.ts';
 import type { Page, PageOptions } from './reports.ts';
 import type { Subject } from './subject.ts';
+import { type DeviceNamed, deviceNameIn } from '../cluster/device-names.ts';
 
 /** Records to read before yielding. */
 const STEP_RECORDS = 500;
 
-export interface StockShare {
+export interface StockShare extends DeviceNamed {
   /** The node id of the replica. */
   readonly holder: string;
   /** Both are null if this replica does not know the node. A leaf knows no other leaves. */
@@ -90,7 +91,9 @@ export function stockReportOf(subject: Subject, map: Path): StockReport | null {
       Number(spentTwice.total),
       Number(spentTwice.unpaid),
     ];
-    return share + overdraft === 0 ? [] : [{ holder, ...holderOf(subject, holder), share, overdraft, unpaid }];
+    return share + overdraft === 0
+      ? []
+      : [{ holder, ...holderOf(subject, holder), ...deviceNameIn(subject.engine, holder), share, overdraft, unpaid }];
   });
   const lacking = Number(ledger.shortfall);
   return {
@@ -98,11 +101,16 @@ export function stockReportOf(subject: Subject, map: Path): StockReport | null {
     amount: Number(ledger.amount),
     shares,
     ...(ledger.allowsShortfall && { allowsShortfall: true }),
-    ...(lacking > 0 && {
-      shortfall: { amount: lacking, takes: latestTakes(subject.engine, map, lacking, subject.nowMs) },
-    }),
+    ...(lacking > 0 && { shortfall: { amount: lacking, takes: takesOf(subject, map, lacking) } }),
   };
 }
+
+const takesOf = (subject: Subject, map: Path, amount: number): HappenedTake[] =>
+  latestTakes(subject.engine, map, amount, subject.nowMs).map((take) => ({
+    ...take,
+    name: holderOf(subject, take.holder).name,
+    ...deviceNameIn(subject.engine, take.holder),
+  }));
 
 export function holderOf(
   { identity, advertised }: Subject,

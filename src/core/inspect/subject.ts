@@ -18,6 +18,7 @@ import type { Identity } from '../cluster/identity.ts';
 import type { NamedDot } from './reports.ts';
 import type { Journal } from './journal.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
+import { type DeviceNamed, deviceNameIn } from '../cluster/device-names.ts';
 
 export interface Subject {
   readonly engine: Engine;
@@ -54,14 +55,15 @@ export interface Advertised {
   unreachableFrom?(node: string): readonly string[] | undefined;
 }
 
-export function namedDot({ identity, nowMs }: Subject, { actor, n, time }: Dot & { time: Timestamp }): NamedDot {
+export function namedDot(subject: Subject, { actor, n, time }: Dot & { time: Timestamp }): NamedDot {
+  const { identity, nowMs } = subject;
   const node = identity.nodeOf(actor);
   return {
     dot: formatDot(actor, n),
     actor: formatActor(actor),
     n,
     node,
-    name: nameOf(identity, node),
+    ...namesOfNode(subject, node),
     timeMs: wallMsOf(time),
     ...(isAhead(time, nowMs) && { isAhead: true }),
   };
@@ -75,10 +77,20 @@ export const nameOf = (identity: Identity, node: string | null): string | null =
     ? null
     : (identity.nodes().get(node)?.entry.name ?? (node === identity.node ? identity.self.name : null));
 
+/** Returns the fields with which a report names a node. */
+export const namesOfNode = (
+  { engine, identity }: Subject,
+  node: string | null,
+): DeviceNamed & { name: string | null } => ({
+  name: nameOf(identity, node),
+  ...deviceNameIn(engine, node),
+});
+
 /** Returns the display name of an actor's node, falling back to a node or actor id. */
-export function writerOf({ identity }: Subject, actor: Actor): string {
-  const node = identity.nodeOf(actor);
-  return nameOf(identity, node) ?? (node === null ? `an unknown node (actor ${formatActor(actor)})` : shortId(node));
+export function writerOf(subject: Subject, actor: Actor): string {
+  const node = subject.identity.nodeOf(actor);
+  const { deviceName, name } = namesOfNode(subject, node);
+  return deviceName ?? name ?? (node === null ? `an unknown node (actor ${formatActor(actor)})` : shortId(node));
 }
 
 /** Shortens a node id for display. */

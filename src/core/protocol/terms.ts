@@ -3,6 +3,7 @@
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
+import type { DeviceNamed } from '../cluster/device-names.ts';
 
 /** A machine's monotonic clock and wall clock, passed in with every event. */
 export interface Now {
@@ -160,7 +161,7 @@ export type Effect =
     };
 
 /** One connection to a peer. */
-export interface LinkStatus {
+export interface LinkStatus extends DeviceNamed {
   readonly link: LinkId;
   /**
    * - `hello`: nothing is known about the peer yet.

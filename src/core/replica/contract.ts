@@ -38,7 +38,7 @@ import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import type { OrderedStore } from '../../../crdts/ordered/store.ts';
 import type { Grant, Proven } from '../cluster/grants.ts';
-import type { ListedToken, TokenEntry } from '../cluster/tokens.ts';
+import type { ListedToken, NewToken } from '../cluster/tokens.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
@@ -412,7 +412,7 @@ export interface ReplicaAdmin {
   /** Revokes a token and closes the links of leaves that use it. Throws `InvalidToken`. */
   revoke(token: string, now: Now): void;
   /** Adds an issued token to the token list, with the id of its key. Throws `InvalidToken` or `TooManyTokens`. */
-  noteToken(token: TokenEntry, now: Now, key?: string): void;
+  noteToken(token: NewToken, now: Now, key?: string): void;
   /** Applies edits from cluster/token-keys.ts. */
   noteTokenKeys(edits: readonly Edit[], now: Now): void;
   /** Writes a system record, such as the recovery window, and acts on it. */

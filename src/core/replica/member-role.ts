@@ -57,6 +57,7 @@ import { Reclaims } from './stock/reclaims.ts';
 import { Stopping } from './stock/stopping.ts';
 import { TableFetch } from './members/table-fetch.ts';
 import { TrashNotes } from './data/trash-notes.ts';
+import { DeviceNaming } from './leaves/device-naming.ts';
 import { Vouching } from './leaves/vouching.ts';
 import { WallClock } from './checks/wall-clock.ts';
 import { WriterIds } from './leaves/writer-ids.ts';
@@ -80,6 +81,7 @@ export class MemberRole implements RoleHooks {
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #authors: Authors;
+  readonly #naming: DeviceNaming;
   readonly #baseMaker: BaseMaker;
   readonly #comparison: Comparison;
   readonly #stable: StableTombstones;
@@ -129,6 +131,7 @@ export class MemberRole implements RoleHooks {
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#authors = new Authors(core.engine, core.identity, (edit) => writing.applyWhole([edit]));
+    this.#naming = new DeviceNaming(core, (edit) => writing.applyWhole([edit]));
     core.withAuthors = (records, link, outbox) => this.#withAuthors(records, link, outbox);
     const compressor = new RoundCompressor(
       () => this.#authors.hasRequests(),
@@ -203,6 +206,7 @@ export class MemberRole implements RoleHooks {
   // ---------------------------------------------------------------- links
 
   linkAccepted(link: Link): void {
+    this.#naming.name(link);
     this.writerIds.linkAccepted(link);
     this.rules.linkAccepted(link);
     this.recovery.linkAccepted(link);
@@ -212,6 +216,7 @@ export class MemberRole implements RoleHooks {
     this.#tableFetch.ready(link, now.monoMs);
     this.recovery.ready(link);
     this.horizon.ready(link);
+    this.#naming.store(link);
   }
 
   handle(peer: Peer, message: RoleMessage, now: Now): void {
@@ -254,6 +259,7 @@ export class MemberRole implements RoleHooks {
     this.rules.corrections.repeatRemovals(link, records);
     this.recovery.joined(records);
     this.trashNotes.clocks.joined(link);
+    this.#naming.store(link);
     for (const context of this.#parts.links.get(link.id)?.traces?.arrived(records) ?? [])
       this.#parts.effect({ type: 'traced', node: link.info?.node ?? '', context });
   }

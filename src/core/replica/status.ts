@@ -128,6 +128,7 @@ export class Status {
       state: isInSync ? 'equal' : link.isReady ? 'syncing' : beginning,
       node: info?.node ?? null,
       name: info?.name ?? null,
+      ...(info?.deviceName !== undefined && { deviceName: info.deviceName }),
       role: info?.role ?? null,
       eventsToSend: isInSync ? 0 : dotCountOf(peer.behind),
       eventsToReceive: dotCountOf(link.toCome),

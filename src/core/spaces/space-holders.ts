@@ -31,6 +31,8 @@ export interface SpaceHost {
   memberOf(node: string): MemberEntry | undefined;
   isRevoked(grant: Grant): boolean;
   /** Absent on a leaf. */
+  deviceNameOf?(token: string): string | undefined;
+  /** Absent on a leaf. */
   recoveryWindow?(): RecoveryWindow | null;
   /** Absent on a leaf. */
   deviceReturned?(window: string, device: RecoveryDevice): void;
@@ -225,6 +227,10 @@ export class SpaceHolders implements SpaceRules {
 
   isRevoked(grant: Grant): boolean {
     return this.#place.host.isRevoked(grant);
+  }
+
+  deviceNameOf(token: string): string | undefined {
+    return this.#place.host.deviceNameOf?.(token);
   }
 
   recoveryWindow(): RecoveryWindow | null {

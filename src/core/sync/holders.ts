@@ -57,6 +57,8 @@ export interface SpaceRules extends Holders {
    */
   isHeard(actor: Actor, node: string, heard: ReadonlySet<string>): boolean;
   isRevoked(grant: Grant): boolean;
+  /** Returns the name that a token in the default space's list gives its device. */
+  deviceNameOf(token: string): string | undefined;
   /** The default space's recovery window, open or not. */
   recoveryWindow(): RecoveryWindow | null;
   /** Tells the default space that a device has returned this space. */

@@ -18,6 +18,7 @@ import { PeerClock } from './peer-clock.ts';
 import type { RewriteBudget } from './rewrite-budget.ts';
 import { type Backlog, type QueuedInfo, SendQueue } from './send-queue.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';
+import type { DeviceNamed } from '../cluster/device-names.ts';
 
 /**
  * Each byte received extends the time for comparing clocks by this much: 8 kbit/s is enough for a clock of any size.
@@ -30,7 +31,7 @@ const COMPARING_MS_PER_BYTE = 1;
 const ACK_INTERVALS_MAX = 2_000;
 
 /** What the peer reported in its hello. */
-export interface PeerInfo {
+export interface PeerInfo extends DeviceNamed {
   readonly node: string;
   readonly name: string;
   readonly role: Role;

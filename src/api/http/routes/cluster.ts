@@ -8,6 +8,7 @@ import { type Answer, type Call, json, type Route } from '../route.ts';
 import {
   BOOLEAN,
   COUNT,
+  DEVICE_NAME,
   ID,
   integer,
   list,
@@ -66,6 +67,7 @@ const LINK = object(
     state: LINK_STATE,
     node: orNull(ID),
     name: orNull(TEXT),
+    'deviceName?': DEVICE_NAME,
     role: orNull(ROLE),
     eventsToSend: COUNT,
     eventsToReceive: COUNT,

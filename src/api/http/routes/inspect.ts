@@ -9,7 +9,20 @@ import { type AskedType, isInMap, storedType } from '../data/kinds.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
 import type { Parameters, Query } from '../request.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
-import { BOOLEAN, COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
+import {
+  BOOLEAN,
+  COUNT,
+  DEVICE_NAME,
+  ID,
+  integer,
+  list,
+  NUMBER,
+  object,
+  oneOf,
+  orNull,
+  type Schema,
+  TEXT,
+} from '../schema.ts';
 import { TYPES, VALUE } from '../data/values.ts';
 import { PLACE_PARAMETERS } from './keys.ts';
 
@@ -35,6 +48,7 @@ const NAMED_DOT = {
   n: COUNT,
   node: orNull(ID),
   name: orNull(TEXT),
+  'deviceName?': DEVICE_NAME,
   timeMs: TIME,
   'isAhead?': { ...BOOLEAN, description: "The writer's wall clock was more than a minute ahead of this node's." },
 };
@@ -51,6 +65,7 @@ const ACCOUNT = object(
   {
     holder: TEXT,
     name: orNull(TEXT),
+    'deviceName?': DEVICE_NAME,
     added: NUMBER,
     taken: NUMBER,
     given: NUMBER,
@@ -87,7 +102,14 @@ const EXPLANATION = object(
             'added?': COUNT,
             'subtracted?': COUNT,
             'seen?': list(
-              object({ actor: ACTOR, node: orNull(ID), name: orNull(TEXT), added: COUNT, subtracted: COUNT }),
+              object({
+                actor: ACTOR,
+                node: orNull(ID),
+                name: orNull(TEXT),
+                'deviceName?': DEVICE_NAME,
+                added: COUNT,
+                subtracted: COUNT,
+              }),
             ),
             'seenCount?': { ...COUNT, description: 'The number of chains, if `seen` lists only the first.' },
             'expiresMs?': TIME,
@@ -105,10 +127,12 @@ const EXPLANATION = object(
             dot: DOT,
             node: orNull(ID),
             name: orNull(TEXT),
+            'deviceName?': DEVICE_NAME,
             timeMs: TIME,
             ...VALUE_OR_SIZE,
             replacedBy: orNull(DOT),
             replacedByName: orNull(TEXT),
+            'replacedByDeviceName?': DEVICE_NAME,
             atMs: TIME,
           }),
         ),
@@ -128,7 +152,9 @@ const PENDING = object(
         ...RECORD,
         ...NAMED_DOT,
         kind: oneOf('delete', 'reset'),
-        waitsFor: orNull(list(object({ for: TEXT, node: orNull(ID), name: orNull(TEXT), why: SENTENCE }))),
+        waitsFor: orNull(
+          list(object({ for: TEXT, node: orNull(ID), name: orNull(TEXT), 'deviceName?': DEVICE_NAME, why: SENTENCE })),
+        ),
         hasResidue: BOOLEAN,
       }),
     ),
@@ -156,6 +182,7 @@ const CLOCK = object(
         actor: ACTOR,
         node: orNull(ID),
         name: orNull(TEXT),
+        'deviceName?': DEVICE_NAME,
         events: COUNT,
         ranges: list(list(COUNT, { minItems: 2, maxItems: 2 })),
         isEnded: BOOLEAN,

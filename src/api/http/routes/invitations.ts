@@ -3,6 +3,7 @@
  * for a token.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { UNNAMED_INVITATION } from '../../../core/cluster/tokens.ts';
 import { NAME_CHARS_MAX } from '../../../core/protocol/messages.ts';
 import type { Invitations } from '../../../platform/auth/invitation.ts';
 import { type Answer, type Call, type Context, json, type Route } from '../route.ts';
@@ -34,7 +35,11 @@ export const INVITATION_ROUTES: readonly Route[] = [
     needs: 'nobody',
     body: object({
       code: CODE,
-      'name?': { ...TEXT, maxLength: NAME_CHARS_MAX, description: 'The name of the token in the token list.' },
+      'name?': {
+        ...TEXT,
+        maxLength: NAME_CHARS_MAX,
+        description: 'The name of the token. Lists of devices show it as `deviceName`.',
+      },
     }),
     answer: json(object({ token: TEXT })),
     codes: ['AppMissing', 'InvitationRefused', 'StorageClosed', 'StorageFailed', 'TooManyTokens', 'TooManyTries'],
@@ -65,7 +70,9 @@ async function revoke({ body, context }: Call): Promise<Answer> {
 }
 
 async function redeem({ store, body, from, context }: Call): Promise<Answer> {
-  const { code, name = 'invited' } = body as { readonly code: string; readonly name?: string };
-  const issue = (): Promise<string> => store.createToken({ name, mode: 'write', prefixes: [''], expiresMs: null });
+  const { code, name = UNNAMED_INVITATION } = body as { readonly code: string; readonly name?: string };
+  const namesDevice = name !== UNNAMED_INVITATION;
+  const issue = (): Promise<string> =>
+    store.createToken({ name, mode: 'write', prefixes: [''], expiresMs: null, namesDevice });
   return { json: { token: await invitationsOf(context).redeem(code, from, issue) } };
 }

@@ -4,7 +4,7 @@ import type { ConnectedLeaf, LeafPage } from '../../types/responses.ts';
 import { type RunningNode, runningNodeOf } from '../../types/running-node.ts';
 import { connectedLeaves, type LeafLinks } from '../data/connected-leaves.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
-import { COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
+import { COUNT, DEVICE_NAME, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
 
 const LIMIT_DEFAULT = 100;
 const LIMIT_MAX = 1_000;
@@ -14,6 +14,7 @@ const LEAF = object(
     link: COUNT,
     node: ID,
     name: TEXT,
+    'deviceName?': DEVICE_NAME,
     state: oneOf('hello', 'comparing', 'syncing', 'equal'),
     address: TEXT,
     'appVersion?': COUNT,
@@ -122,7 +123,7 @@ function outdatedOf(
 /** Returns undefined before the leaf's hello. */
 function leafOf(links: LeafLinks, tokenNames: ReadonlyMap<string, string>): ConnectedLeaf | undefined {
   const [{ link, space, arrival, status }] = links;
-  const { node, name } = status?.() ?? {};
+  const { node, name, deviceName } = status?.() ?? {};
   if (typeof node !== 'string' || typeof name !== 'string') return undefined;
   const { address, appVersion, sinceMs, grant } = arrival;
   const statuses = links.flatMap((each) => each.status?.() ?? []);
@@ -134,6 +135,7 @@ function leafOf(links: LeafLinks, tokenNames: ReadonlyMap<string, string>): Conn
     link,
     node,
     name,
+    ...(deviceName !== undefined && { deviceName }),
     state: statuses.find(({ state }) => state !== 'equal')?.state ?? 'equal',
     address,
     sinceMs,

@@ -3,7 +3,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { WINDOW_MS_MAX } from '../../../core/cluster/recovery-window.ts';
 import type { RecoveryOperator, RecoveryOptions } from '../../types/recovery.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
-import { BOOLEAN, COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
+import { BOOLEAN, COUNT, DEVICE_NAME, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
 
 export const RECOVERY_STATUS = object(
   {
@@ -15,6 +15,7 @@ export const RECOVERY_STATUS = object(
       object({
         node: ID,
         name: TEXT,
+        'deviceName?': DEVICE_NAME,
         user: orNull(TEXT),
         state: oneOf('returned', 'returning', 'awaited'),
         recordCount: COUNT,

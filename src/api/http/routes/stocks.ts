@@ -4,7 +4,7 @@ import type { StockPage, StockReport } from '../../../core/inspect/stocks.ts';
 import { limitOf, PAGE_PARAMETERS } from '../data/listing.ts';
 import { DEMAND_CODES, READ_HEADERS, READ_PARAMETERS, reading, SESSION_ANSWER, TIMEOUT_PARAMETER } from '../demands.ts';
 import { type Answer, type Call, type Caller, json, type Route } from '../route.ts';
-import { BOOLEAN, COUNT, ID, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
+import { BOOLEAN, COUNT, DEVICE_NAME, list, NUMBER, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
 import { mayRead } from '../server/callers.ts';
 import { PLACE_PARAMETERS, pageOf } from './keys.ts';
 
@@ -15,6 +15,7 @@ const HOLDER: Schema = { type: 'string', pattern: '^[0-9a-f]{1,32}$', descriptio
 const SHARE = object({
   holder: HOLDER,
   name: orNull(TEXT),
+  'deviceName?': DEVICE_NAME,
   role: orNull(oneOf('member', 'leaf')),
   state: {
     ...oneOf('self', 'reachable', 'unreachable', 'left', 'removed', 'moving'),
@@ -27,8 +28,17 @@ const SHARE = object({
 
 const AMOUNT = { key: TEXT, fields: list(TEXT), amount: NUMBER };
 
+const TAKE = object({
+  atMs: NUMBER,
+  holder: HOLDER,
+  'name?': orNull(TEXT),
+  'deviceName?': DEVICE_NAME,
+  amount: NUMBER,
+  keys: list(TEXT),
+});
+
 const SHORTFALL = object(
-  { amount: NUMBER, takes: list(object({ atMs: NUMBER, holder: HOLDER, amount: NUMBER, keys: list(TEXT) })) },
+  { amount: NUMBER, takes: list(TAKE) },
   { description: 'How much more was taken than added, and the latest takes, with the other keys of their batches.' },
 );
 
@@ -71,14 +81,15 @@ export const STOCK_ROUTES: readonly Route[] = [
     /**
      * Whatever the holder has taken without telling a member, or takes later, is sold twice and becomes an overdraft.
      * It fails with `MemberAlive` if a member is connected to the holder, and with `QuorumNotReached` if another member
-     * does not answer. `stocks` lists the first 1,000.
+     * does not answer. A name must be that of exactly one holder of a share, or it fails with `InvalidOption`. `stocks`
+     * lists the first 1,000.
      */
     summary: 'Take over the shares of a lost replica',
     needs: 'admin',
     query: TIMEOUT_PARAMETER,
     body: object(
       {
-        holder: ID,
+        holder: { ...TEXT, description: 'Its node id, its name, or the name in its invitation.' },
         'prefix?': { ...TEXT, description: PREFIX },
         'dryRun?': { ...BOOLEAN, description: 'Report what would move, and change nothing.' },
       },

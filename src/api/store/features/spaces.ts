@@ -3,6 +3,7 @@ import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { noteSpaceReturn } from './recovery.ts';
 import { windowIn } from '../../../core/cluster/recovery-window.ts';
 import { isRevoked } from '../../../core/cluster/revocations.ts';
+import { deviceNameOfToken } from '../../../core/cluster/tokens.ts';
 import { DOUBT_QUERY, LOST_QUERY } from '../../../core/protocol/lost-spaces.ts';
 import { WEIGHT_MAX, WEIGHT_STEPS, ZONE_BYTES_MAX } from '../../../core/protocol/spaces.ts';
 import type { SpacesLimits } from '../../../core/spaces/contract.ts';
@@ -122,6 +123,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       cluster: () => node.cluster,
       memberOf: (id) => (id === node.id ? identity.self : identity.nodes().get(id)?.entry),
       isRevoked: (grant) => isRevoked(engine, grant),
+      deviceNameOf: (token) => deviceNameOfToken(engine, token),
       recoveryWindow: () => windowIn(engine),
       deviceReturned: (window, device) => queueMicrotask(() => noteSpaceReturn(space, window, device)),
       isTrusted: (peer) => !member.running.isSuspected(peer),

@@ -1,11 +1,13 @@
 /** Carries out `reclaimStock`. It is loaded on first use. src/core/replica/stock/reclaims.ts has the guards. */
+import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { isHolder, placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
-import { stocksUnder } from '../../../core/inspect/stocks.ts';
+import { stockReportOf, stocksUnder } from '../../../core/inspect/stocks.ts';
 import { notResident } from '../../../core/replica/stock/reclaims.ts';
 import { check, checkNames, checkWait } from '../../../platform/system/checks.ts';
 import { QUORUM_TIMEOUT_MS } from '../../../runtime/node/limits.ts';
 import type { Node } from '../../../runtime/node/node.ts';
 import { nextTurn } from '../../../runtime/node/turns.ts';
+import { HolderSearch } from '../../diagnosis/holder-search.ts';
 import type { Reclaimed, ReclaimOptions } from '../../types/stock.ts';
 import type { LocalStocks } from './local-stocks.ts';
 
@@ -15,18 +17,20 @@ const LISTED_MAX = 1_000;
 export async function reclaim(
   node: Node,
   stocks: LocalStocks,
-  holder: string,
+  idOrName: string,
   options: ReclaimOptions,
 ): Promise<Reclaimed> {
   checkNames(options, ['prefix', 'dryRun', 'timeoutMs', 'signal']);
   const { prefix = '', dryRun = false, timeoutMs = QUORUM_TIMEOUT_MS, signal } = options;
   checkWait({ timeoutMs, signal });
-  check('holder', holder, isHolder(holder) && holder.length === 32, 'a node id of 32 hexadecimal digits');
+  check('holder', idOrName, typeof idOrName === 'string', 'a node id of 32 hexadecimal digits, or a name');
   check('prefix', prefix, typeof prefix === 'string', 'a string');
   check('dryRun', dryRun, typeof dryRun === 'boolean', 'true or false');
   const { keeper } = stocks;
   const { reclaims } = keeper;
   if (reclaims === undefined) throw notResident();
+  const isId = isHolder(idOrName) && idOrName.length === 32;
+  const holder = isId ? idOrName : await holderNamed(node, idOrName, prefix, signal);
   if (dryRun) reclaims.check(holder);
   else node.change((replica, at) => replica.withStocks(at, () => reclaims.begin(holder, at.monoMs + timeoutMs)));
   try {
@@ -47,4 +51,21 @@ export async function reclaim(
   } finally {
     if (!dryRun) reclaims.end(holder);
   }
+}
+
+/** Throws `InvalidOption` unless exactly one holder of a share under the prefix has the name. */
+async function holderNamed(node: Node, name: string, prefix: string, signal?: AbortSignal): Promise<string> {
+  const search = new HolderSearch(name);
+  for (const map of stocksUnder(node.subject(), prefix)) {
+    if (map === undefined) await nextTurn();
+    else search.add(stockReportOf(node.subject(), map)?.shares ?? []);
+    signal?.throwIfAborted();
+  }
+  const [found, ...others] = search.matches;
+  if (found !== undefined && others.length === 0) return found.holder;
+  const text = `${search.problemText(prefix, JSON.stringify(name))} Pass a node id of 32 hexadecimal digits.`;
+  throw new HearsayError('InvalidOption', text, {
+    option: 'holder',
+    holders: search.matches.map(({ holder }) => holder),
+  });
 }

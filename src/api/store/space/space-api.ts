@@ -130,6 +130,7 @@ export class SpaceApi extends Handles<Write> {
    * Members only: moves the shares of stocks that a lost replica holds to this member. Whatever that replica has taken
    * without telling a member, or takes later, can then be sold twice. See docs/lan/STOCK.md.
    *
+   * `holder` is a node id, or the node name or device name of exactly one holder of a share.
    * All other members must answer. Throws `MemberAlive` if one is connected to the holder, `QuorumNotReached`,
    * `NotPermitted`, `InvalidOption`. It is safe to repeat.
    */

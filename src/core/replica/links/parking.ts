@@ -33,6 +33,7 @@ import { encodeClock } from '../../sync/wire-clock.ts';
 import { PrefixIndex } from '../../sync/prefix-index.ts';
 import { isBelow } from '../../sync/watermarks.ts';
 import type { Peer } from './peer.ts';
+import { DEVICE_NAMES } from '../../cluster/device-names.ts';
 
 /** The prefix of what change feeds store (src/core/feed/marks.ts). */
 export const FEED_RECORDS: Path = `${SYSTEM}c`;
@@ -267,7 +268,7 @@ export class Parking implements ParkingHooks {
 
   /** Whether this change to a system record is frequent and concerns no link. Any other makes the member check them all. */
   isRoutine(path: Path, before: StoredRecord, after: StoredRecord): boolean {
-    if (path.startsWith(MEMBER_ATTEMPTS)) return true;
+    if (path.startsWith(MEMBER_ATTEMPTS) || path.startsWith(DEVICE_NAMES)) return true;
     return isAuthorNote(path) || path.startsWith(FEED_RECORDS) || this.#isOfLeaf(path, before, after);
   }
 

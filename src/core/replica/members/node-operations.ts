@@ -4,7 +4,7 @@
  */
 import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import type { ListedToken, TokenEntry } from '../../cluster/tokens.ts';
+import type { ListedToken, NewToken } from '../../cluster/tokens.ts';
 import type { Now } from '../../protocol/terms.ts';
 import type { Components } from '../components.ts';
 import type { ReplicaAdmin } from '../contract.ts';
@@ -84,7 +84,7 @@ export class NodeOperations implements ReplicaAdmin {
     this.#progress.advance(now);
   }
 
-  noteToken(token: TokenEntry, now: Now, key?: string): void {
+  noteToken(token: NewToken, now: Now, key?: string): void {
     const { roleHooks, writing } = this.#parts.enter(now);
     // Tokens are made with the cluster key, which only members have.
     if (roleHooks.tokens === null) return;

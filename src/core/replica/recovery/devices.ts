@@ -4,7 +4,7 @@
  *
  * A device that writes only in named spaces has no node record in the default space. So a restore finds those in the spaces,
  * and lists them in local keys of the restored member. A device has another node id in each space. To list it only once, devices
- * are compared by their *label*, which is their name and their user.
+ * are compared by their *label*, which is their name and their user. Two with different invitations are never the same.
  */
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
@@ -23,21 +23,22 @@ import {
   type RecoveryWindow,
   WINDOW_MS_MAX,
 } from '../../cluster/recovery-window.ts';
+import { DEVICE_NAMES, type DeviceNamed, deviceNameIn } from '../../cluster/device-names.ts';
 
 /** Followed by the device's node id. */
 const RETURNS: Path = `${RECOVERY}r`;
 
-/** Followed by the device's node id in one space. The value has its name, its user, and when its last run there began. */
+/** Followed by the device's node id in one space. The value has its name, its user, when its last run there began, and its device name. */
 const OF_SPACES: Key = 'h\0\0W';
 
 export function noteReturn(
   window: string,
-  { node, name, user, state, recordCount, returnedAtMs }: RecoveryDevice,
+  { node, name, deviceName, user, state, recordCount, returnedAtMs }: RecoveryDevice,
 ): Edit {
   const atMs = returnedAtMs ?? 0;
   return setRegister(
     RETURNS + node,
-    [window, name, user, state === 'returned', recordCount, atMs],
+    [window, name, user, state === 'returned', recordCount, atMs, deviceName ?? null],
     atMs + 2 * WINDOW_MS_MAX,
   );
 }
@@ -48,17 +49,20 @@ export const returnOf = (engine: Engine, window: string, node: string): Recovery
 
 function deviceIn(row: StoredRecord | null | undefined, window: string, node: string): RecoveryDevice | null {
   const devices = ofKind(row?.entries ?? [], 'live').flatMap(({ body }): RecoveryDevice[] => {
-    const [id, name, user, isDone, recordCount, returnedAtMs] = itemsOf(body);
+    const [id, name, user, isDone, recordCount, returnedAtMs, deviceName] = itemsOf(body);
     if (id !== window || typeof name !== 'string' || (user !== null && typeof user !== 'string')) return [];
     if (typeof recordCount !== 'number' || typeof returnedAtMs !== 'number') return [];
-    return [{ node, name, user, state: isDone === true ? 'returned' : 'returning', recordCount, returnedAtMs }];
+    const state = isDone === true ? 'returned' : 'returning';
+    return [{ node, name, ...named(deviceName), user, state, recordCount, returnedAtMs }];
   });
   return devices.find(({ state }) => state === 'returned') ?? devices[0] ?? null;
 }
 
+const named = (deviceName: unknown): DeviceNamed => (typeof deviceName === 'string' ? { deviceName } : {});
+
 /** Whether a change at this path can change the result of `devicesOf`. */
 export const concernsDevices = (path: Path): boolean =>
-  path.startsWith(RECOVERY) || path.startsWith(NODES) || path.startsWith(REMOVALS);
+  [RECOVERY, NODES, REMOVALS, DEVICE_NAMES].some((prefix) => path.startsWith(prefix));
 
 /**
  * Lists the devices that have returned, and then the awaited ones, each group with the latest first. A device is awaited if it
@@ -68,7 +72,7 @@ export function devicesOf(engine: Engine, window: RecoveryWindow): RecoveryDevic
   const returned = new Map<string, RecoveryDevice>();
   for (const [path, row] of engine.storedRows(RETURNS, endOfPrefix(RETURNS))) {
     const device = deviceIn(row, window.id, path.slice(RETURNS.length));
-    if (device !== null) returned.set(device.node, device);
+    if (device !== null) returned.set(device.node, { ...deviceNameIn(engine, device.node), ...device });
   }
   const ofSpaces = writersOfSpaces(engine.store).sort(
     (a, b) => Number(returned.has(b.node)) - Number(returned.has(a.node)),
@@ -76,11 +80,11 @@ export function devicesOf(engine: Engine, window: RecoveryWindow): RecoveryDevic
   const writers = [...writersIn(engine, window.openedAtMs)];
   // Each device that the default space knows stands for one of those with its label, a returned one first.
   const spaceNodes = new Set(ofSpaces.map(({ node }) => node));
-  const known = new Map<string, string[]>();
+  const known = new Map<string, DeviceNamed[]>();
   for (const device of [...returned.values(), ...writers.filter(({ node }) => !returned.has(node))])
-    if (!spaceNodes.has(device.node)) addToGroup(known, labelOf(device), device.node);
+    if (!spaceNodes.has(device.node)) addToGroup(known, labelOf(device), device);
   for (const device of ofSpaces) {
-    if (known.get(labelOf(device))?.pop() === undefined) writers.push(device);
+    if (!takeSame(known.get(labelOf(device)) ?? [], device)) writers.push(device);
     else returned.delete(device.node);
   }
   const awaited = writers.filter(
@@ -92,13 +96,13 @@ export function devicesOf(engine: Engine, window: RecoveryWindow): RecoveryDevic
     ...awaited
       .sort((a, b) => b.sinceMs - a.sinceMs)
       .map(
-        ({ node, name, user }) => ({ node, name, user, state: 'awaited', recordCount: 0, returnedAtMs: null }) as const,
+        ({ sinceMs: _, ...device }) => ({ ...device, state: 'awaited', recordCount: 0, returnedAtMs: null }) as const,
       ),
   ];
 }
 
 /** A leaf that has written to a space. */
-interface WritingDevice extends Pick<RecoveryDevice, 'node' | 'name' | 'user'> {
+interface WritingDevice extends Pick<RecoveryDevice, 'node' | 'name' | 'deviceName' | 'user'> {
   /** When its last run began. */
   readonly sinceMs: number;
 }
@@ -109,12 +113,20 @@ function* writersIn(engine: Engine, untilMs: number): Generator<WritingDevice> {
     const node = path.slice(NODES.length);
     const record = recordOf(node, row);
     const run = record?.runs.findLast(({ sinceMs }) => sinceMs <= untilMs);
-    if (record?.entry.role === 'leaf' && run !== undefined)
-      yield { node, name: record.entry.name, user: userOfActor(engine, run.actor, node), sinceMs: run.sinceMs };
+    if (record?.entry.role !== 'leaf' || run === undefined) continue;
+    const user = userOfActor(engine, run.actor, node);
+    yield { node, name: record.entry.name, ...deviceNameIn(engine, node), user, sinceMs: run.sinceMs };
   }
 }
 
 const labelOf = ({ name, user }: Pick<RecoveryDevice, 'name' | 'user'>): string => JSON.stringify([name, user]);
+
+/** Removes the candidate that may be this device, if any. A device name may be known in only one of its spaces. */
+function takeSame(candidates: DeviceNamed[], { deviceName }: DeviceNamed): boolean {
+  let at = candidates.findLastIndex((each) => each.deviceName === deviceName);
+  if (at < 0) at = candidates.findLastIndex((each) => each.deviceName === undefined || deviceName === undefined);
+  return at >= 0 && candidates.splice(at, 1).length > 0;
+}
 
 /** Collects the devices of named spaces. Of those with one label, it keeps the ones from the space that has the most. */
 export class WritersOfSpaces {
@@ -122,15 +134,16 @@ export class WritersOfSpaces {
 
   add(space: Engine): void {
     const here = new Map<string, WritingDevice[]>();
-    for (const device of writersIn(space, Infinity)) addToGroup(here, labelOf(device), device);
+    for (const device of writersIn(space, Infinity))
+      addToGroup(here, labelOf(device) + (device.deviceName ?? ''), device);
     for (const [label, devices] of here)
       if (devices.length > (this.#byLabel.get(label)?.length ?? 0)) this.#byLabel.set(label, devices);
   }
 
   /** `store` is that of the default space. */
   saveTo(store: OrderedStore): void {
-    for (const { node, name, user, sinceMs } of [...this.#byLabel.values()].flat())
-      store.put(OF_SPACES + node, encodeValue([name, user, sinceMs]));
+    for (const { node, name, deviceName, user, sinceMs } of [...this.#byLabel.values()].flat())
+      store.put(OF_SPACES + node, encodeValue([name, user, sinceMs, deviceName ?? null]));
   }
 }
 
@@ -139,9 +152,9 @@ export const isWriterOfSpaces = (store: OrderedStore, node: string): boolean =>
 
 function writersOfSpaces(store: OrderedStore): WritingDevice[] {
   return Array.from(store.range(OF_SPACES, endOfKeys(OF_SPACES)), ([key, value]): WritingDevice[] => {
-    const [name, user, sinceMs] = itemsOf(value);
+    const [name, user, sinceMs, deviceName] = itemsOf(value);
     if (typeof name !== 'string' || (user !== null && typeof user !== 'string') || typeof sinceMs !== 'number')
       return [];
-    return [{ node: key.slice(OF_SPACES.length), name, user, sinceMs }];
+    return [{ node: key.slice(OF_SPACES.length), name, ...named(deviceName), user, sinceMs }];
   }).flat();
 }

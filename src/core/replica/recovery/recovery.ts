@@ -313,21 +313,30 @@ export class Recovery {
 
   #noteDevice({ window, info, rights }: Link, recordCount: number, isDone: boolean): void {
     if (window === null || info === null) return;
-    const { node, name } = info;
+    const { node, name, deviceName } = info;
     const state = isDone ? 'returned' : 'returning';
     const known = returnOf(this.#core.engine, window.id, node);
     if (known?.state === state && known.recordCount >= recordCount) return;
     const [user, returnedAtMs] = [rights?.grant?.user ?? null, Math.floor(this.#parts.now().wallMs)];
-    const device = { node, name, user, state, recordCount, returnedAtMs } as const;
+    const device = {
+      node,
+      name,
+      ...(deviceName !== undefined && { deviceName }),
+      user,
+      state,
+      recordCount,
+      returnedAtMs,
+    } as const;
     // A named space needs the record only to know that the leaf has forwarded.
     if (!this.#core.space || !info.returns) this.#parts.writing.applyWhole([noteReturn(window.id, device)]);
     this.#core.space?.deviceReturned(window.id, device);
   }
 }
 
-const deviceOf = ({ info, rights }: Link): Record<'node' | 'name' | 'user' | 'token', string | undefined> => ({
+const deviceOf = ({ info, rights }: Link): Record<string, string | undefined> => ({
   node: info?.node,
   name: info?.name,
+  deviceName: info?.deviceName,
   user: rights?.grant?.user,
   token: rights?.grant?.id,
 });

@@ -86,7 +86,8 @@ export class Corrections {
     this.#parts.barriers.refused(leaf.node, changes);
     this.#notices.add(leaf, changes, refusal, token);
     const { key, reason } = refusal;
-    this.#core.log('debug', 'a write was refused', { node: link.info?.node, token: token?.id, key, reason });
+    const { node, deviceName } = link.info ?? {};
+    this.#core.log('debug', 'a write was refused', { node, deviceName, token: token?.id, key, reason });
   }
 
   /** Reissues the values that the change has replaced. The leaf pays for that. */
