@@ -4,8 +4,10 @@ import { open } from 'hearsay';
 import { describeWithheld, refusedActions, withheldWrites } from 'hearsay/accounts';
 import { collection } from 'hearsay/collections';
 import { liveStatus, reloadApp } from 'hearsay/live';
+import { codeOf } from './barcodes.js';
 import { counted, lacksAccess, leftOf, problemOf, shortageOf, standingOf, unsavedOf } from './messages.js';
 import { drawList, element, show } from './page.js';
+import { askRefund } from './refund.js';
 import * as shop from './shop.js';
 
 const { centsOf, dayOf, isStrict, money, nameOf, ORDERS, PRODUCTS, totalOf } = shop;
@@ -25,7 +27,7 @@ element('access').onsubmit = (event) => {
 // A link that is opened in this tab changes only the fragment, and does not load the page again.
 addEventListener('hashchange', () => location.hash.includes('invite=') && location.reload());
 
-const heldOn = (day) => ['products/', 'tills/', shop.prefixOf(day)];
+const heldOn = (day) => ['products/', 'tills/', ...shop.heldDaysOn(day).map(shop.prefixOf)];
 const join = [new URL('.', location.href).href];
 // If the page's URL has an invitation, `open` redeems it.
 const store = await open({ name: 'shop', appVersion: 1, join, interests: heldOn(dayOf(new Date())) }).catch((error) => {
@@ -54,9 +56,14 @@ if (link.has('device') && !link.has('invite')) {
 
 const catalogue = products.query({ orderBy: 'name', limit: TILES_MAX });
 const soldOut = products.query({ where: { left: 0 } });
-const matching = (search) => products.query({ search, limit: TILES_MAX }).get();
 
-/** The lines of the next order, by product id, or by the scanned text of an unknown item. */
+function matching(search) {
+  const scanned = shop.productsWith(store, search);
+  const others = products.query({ search, limit: TILES_MAX }).get();
+  return [...scanned, ...others.filter(({ id }) => !scanned.some((each) => each.id === id))];
+}
+
+/** The lines of the next order, by product id, or by the scanned text of an unknown item. Refunds have their own keys. */
 const basket = new Map();
 let today;
 let search = '';
@@ -69,19 +76,50 @@ function askPrice(name) {
   for (;;) {
     const text = prompt(`Price of ${name}, such as 4.50:`)?.trim();
     if (text === undefined) return null;
-    if (/^\d{1,6}([.,]\d\d?)?$/.test(text)) return Math.round(Number(text.replace(',', '.')) * 100);
+    const cents = shop.parseCents(text);
+    if (cents !== null) return cents;
   }
 }
 
 /** `item` is a line without its count. Its `product` is null if it is not in the list, and its `cents` if it has no price. */
 function addToBasket(key, item) {
-  const count = (basket.get(key)?.count ?? 0) + (element('refund-mode').checked ? -1 : 1);
+  if (element('refund-mode').checked) return addRefund(item);
+  const count = (basket.get(key)?.count ?? 0) + 1;
   const left = item.isStrict ? stockOf(item.product).get() : Infinity;
   if (count > left) return show('notice', 'bad', shortageOf(item.name, left));
   show('notice', '', '');
   const cents = basket.get(key)?.cents ?? item.cents ?? askPrice(item.name);
   if (cents !== null) setLine(key, { ...item, cents, count });
+  reveal(key);
+}
+
+const reveal = (key) =>
   element('basket').children[[...basket.keys()].indexOf(key)]?.scrollIntoView({ block: 'nearest' });
+
+/** If all known sales had one price, the till proposes that. Otherwise only the cashier can tell what was paid. */
+function addRefund(item) {
+  show('notice', '', '');
+  const paid = shop.pricesPaid(store, today.day, item);
+  const isSame = ({ product, name, count }) => count < 0 && product === item.product && name === item.name;
+  const add = (cents) => mergeRefund({ ...item, cents, count: -1 });
+  if (paid.length === 1) return add(paid[0].cents);
+  askRefund({ name: item.name, paid, listCents: item.cents, cents: [...basket.values()].findLast(isSame)?.cents }, add);
+}
+
+function editRefund(key, line) {
+  const product = line.product === null ? undefined : products.get(line.product);
+  const paid = shop.pricesPaid(store, today.day, line);
+  askRefund({ name: line.name, paid, listCents: product ? centsOf(product) : null, cents: line.cents }, (cents) => {
+    basket.delete(key);
+    mergeRefund({ ...line, cents });
+  });
+}
+
+/** Each amount has its own line, apart from a sale of the same product. A product's id has no slash. */
+function mergeRefund(line) {
+  const key = `refund/${line.cents}/${line.product ?? `/${line.name}`}`;
+  setLine(key, { ...line, count: line.count + (basket.get(key)?.count ?? 0) });
+  reveal(key);
 }
 
 function setLine(key, line) {
@@ -108,14 +146,14 @@ element('finder').onsubmit = (event) => {
   event.preventDefault();
   const text = element('search').value.trim();
   if (text === '') return;
-  const scanned = products.query({ where: { barcode: text } }).get();
+  const [scanned, code] = [shop.productsWith(store, text), codeOf(text)];
   // A barcode that only begins like another is not that product's.
-  const found = scanned.length > 0 || /^\d+$/.test(text) ? scanned : matching(text);
+  const found = scanned.length > 0 || /^\d+$/.test(code) ? scanned : matching(text);
   if (found.length > 1) return show('notice', 'warning', `Several products match ${text}. Tap one.`);
   clearSearch();
   if (found.length === 1) choose(found[0]);
   else if (element('stock-mode').checked) show('notice', 'bad', `No product matches ${text}.`);
-  else addToBasket(`/${text}`, { product: null, name: text, cents: null, isStrict: false });
+  else addToBasket(`/${code}`, { product: null, name: code, cents: null, isStrict: false });
 };
 // The products follow the text after a pause, which a scanner does not make.
 element('search').oninput = () => {
@@ -127,8 +165,8 @@ function showMatches() {
   redraw();
 }
 addEventListener('keydown', ({ key, target }) => {
-  const isTyping = element('stock').open || target === element('invitation');
-  if (/^[\p{L}\d]$/u.test(key) && !isTyping) element('search').focus();
+  const isTyping = element('stock').open || element('refund').open || target === element('invitation');
+  if (/^[\p{L}\d\](]$/u.test(key) && !isTyping) element('search').focus();
 });
 
 /** Runs one action at a time, because a take may wait for other machines. Returns whether the action has happened. */
@@ -224,6 +262,7 @@ const describeLine = ([key, line]) => ({
   name: `${line.count} × ${line.name}`,
   price: money(totalOf([line])),
   onTap: () => setLine(key, { ...line, count: line.count - Math.sign(line.count) }),
+  onEdit: line.count < 0 ? () => editRefund(key, line) : null,
 });
 
 function describeShortfall(product) {
@@ -277,7 +316,7 @@ function redraw() {
   frame = requestAnimationFrame(draw);
 }
 
-/** Holds and shows the orders of this day. The store keeps those of another day until a machine has them. */
+/** Shows the orders of this day, and holds those before it too. The store keeps older ones until a machine has them. */
 function follow(day) {
   if (day !== today?.day) {
     today?.stop();

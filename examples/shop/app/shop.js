@@ -8,6 +8,7 @@
  * so they are right after any merge.
  */
 import { collection, defineCollection, field, stock } from 'hearsay/collections';
+import { codeOf, formsOf } from './barcodes.js';
 
 /** `price` is the number from the file, such as 24.9. All arithmetic uses whole cents. */
 export const PRODUCTS = defineCollection(
@@ -18,14 +19,41 @@ export const PRODUCTS = defineCollection(
 
 /**
  * `cents` is the order's total. `lines` has one `{ product, name, cents, count, isStrict }` for each product, with the
- * price of one item. A refund has a negative count.
+ * price of one item. A refund has a negative count, and the amount that was paid back.
  */
 export const ORDERS = defineCollection('orders', { at: '', till: '', cents: 0, lines: field() });
 
-/** Each day has its own prefix, so that a till need not hold the orders of earlier days. */
+/** Each day has its own prefix, so that a till need not hold all orders. */
 export const prefixOf = (day) => `sales/${day}/`;
 
 export const ordersOf = (store, day) => collection(store, ORDERS.under(prefixOf(day)));
+
+/** A till holds the orders of this many days, today included, to know what was paid for a returned item. At most 90. */
+export const HELD_DAYS = 14;
+
+/** Returns the days whose orders a till holds on this day, the latest first. */
+export function heldDaysOn(day) {
+  const [year, month, date] = day.split('-').map(Number);
+  return Array.from({ length: HELD_DAYS }, (_, back) => dayOf(new Date(year, month - 1, date - back)));
+}
+
+/** Returns one `{ cents, at }` for each price at which the item was sold in those days, with its latest sale. The latest is first. */
+export function pricesPaid(store, day, { product, name }) {
+  const isSale = (line) => line.count > 0 && line.product === product && (product !== null || line.name === name);
+  const sales = heldDaysOn(day)
+    .flatMap((each) => ordersOf(store, each).query().get())
+    .flatMap(({ at, lines = [] }) => lines.filter(isSale).map(({ cents }) => ({ cents, at })))
+    .sort((a, b) => Date.parse(b.at) - Date.parse(a.at));
+  return sales.filter(({ cents }, i) => sales.findIndex((sale) => sale.cents === cents) === i);
+}
+
+/** Returns the products that have exactly the scanned barcode. If there are none, returns those with another form of it. */
+export function productsWith(store, scanned) {
+  const having = (barcode) => collection(store, PRODUCTS).query({ where: { barcode } }).get();
+  const code = codeOf(scanned);
+  const exact = [scanned, code].map(having).find((products) => products.length > 0);
+  return exact ?? formsOf(code).flatMap(having);
+}
 
 export const stockOf = (store, product) => collection(store, PRODUCTS).stock(product, 'left');
 
@@ -35,6 +63,12 @@ export const isStrict = (product, left) => product.isStrict || (left.exists && !
 const CURRENCY = new Intl.NumberFormat(undefined, { style: 'currency', currency: 'EUR' });
 
 export const money = (cents) => CURRENCY.format(cents / 100);
+
+/** Reads `6,50`, `6.5`, `6` or `.5`. Returns null for anything else, such as `1.234` or a scanned barcode. */
+export function parseCents(text) {
+  const [, whole, part = ''] = /^(?=[.,]?\d)(\d{0,6})(?:[.,](\d{0,2}))?$/.exec(text.trim()) ?? [];
+  return whole === undefined ? null : Number(whole) * 100 + Number(part.padEnd(2, '0'));
+}
 
 export const nameOf = ({ id, name }) => name || id;
 

@@ -52,10 +52,10 @@ const ordersIn = (store: Store) => Array.from(store.scan('sales/'), ({ value }) 
 
 const ticketsIn = (store: Store) => store.map('products/ticket').field('left').stock();
 
-test("the template's own test passes", async () => {
+test("the template's own tests pass", async () => {
   const project = join(temporaryDir(), 'shop');
   await newShop(project);
-  expect(execFileSync('npm', ['test'], { cwd: project, encoding: 'utf8' })).toMatch(/pass 1\n.*fail 0/);
+  expect(execFileSync('npm', ['test'], { cwd: project, encoding: 'utf8' })).toMatch(/pass 7\n.*fail 0/);
 });
 
 describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
@@ -103,6 +103,56 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
     await till.shows('#standing', 'Saved on 1 machine');
     expect(ordersIn(shop.node)).toMatchObject(Array(5).fill({ till: 'Front till' }));
     expect(shop.node.tokens()).toMatchObject([{ name: 'Front till' }]);
+    expect(shop.node.status().links).toMatchObject([{ name: 'shop', deviceName: 'Front till' }]);
+  });
+
+  test('refunds what was paid, asks if it cannot know that, and finds a barcode in another form', async () => {
+    const shop = await openShop();
+    const till = await shop.openTill();
+    const { page } = till;
+    const enter = async (text: string): Promise<void> => {
+      await page.getByLabel('What was paid for one?').fill(text);
+      await page.keyboard.press('Enter');
+    };
+    await till.sell('cup', 'cup', 'cup', 'ticket');
+    await shop.node.map('products/cup').set('price', 9);
+    await till.shows('[data-key="cup"] .price', '€9.00');
+    await till.mode('Refunds');
+    expect(await till.sell('cup')).toBe('Refunded €6.50.');
+
+    // An exchange pays the old price back, and takes the new one.
+    await till.tap('cup', 'ticket');
+    await till.mode('Refunds');
+    await till.tap('cup', 'ticket');
+    expect(await till.pay()).toBe('Sold for €2.50.');
+
+    await till.isCached();
+    await till.shows('#standing', 'Saved on 1 machine');
+    await shop.node.close();
+    await page.reload();
+    await till.mode('Refunds');
+    await till.tap('cup');
+    await till.shows('#prices .price', '€9.00 €6.50');
+    await page.locator('#prices').getByText('€6.50').click();
+    await page.getByRole('heading', { name: 'Basket' }).click();
+    await till.scan(']E0012345678905');
+    await till.shows(
+      '#refund :is(h2, p, li)',
+      /^Refund: <b>Bread<\/b> This till knows no sale .* €1.15 Today's price$/,
+    );
+    await enter('1.234');
+    await till.shows('#refund-problem', 'Enter an amount such as 6.50 or 6,50.');
+    await enter('0,9');
+    await till.tap('honey');
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    await page.locator('#basket').getByText('€6.50').click();
+    await enter('6');
+    await till.shows('#basket li', '-1 × <b>Bread</b> -€0.90 − -1 × Cup -€6.00 −');
+    expect(await till.pay()).toBe('Refunded €6.90.');
+    await till.shows('.today', 'Today · 4 orders €20.60');
+    await till.has('cup', '23 left');
+    await shop.restart();
+    await eventually(() => expect(ordersIn(shop.node)).toContainEqual(expect.objectContaining({ cents: -690 })));
   });
 
   test('without access takes a pasted invitation, unless that was revoked', async () => {
