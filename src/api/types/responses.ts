@@ -8,7 +8,7 @@
  */
 import type { ProviderStatus } from '../../runtime/leaves/oidc/options.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import type { Level as StoreLevel, LinkStatus, PeerReport } from '../../core/protocol/terms.ts';
+import type { DeviceNamed, Level as StoreLevel, LinkStatus, PeerReport } from '../../core/protocol/terms.ts';
 import type { ListedToken as StoreToken } from '../../core/cluster/tokens.ts';
 import type { Topology as StoreTopology } from '../../core/inspect/topology.ts';
 import type { MemberReport } from '../../core/replica/contract.ts';
@@ -27,7 +27,6 @@ import type { Copies as StoreCopies } from './data.ts';
 import type { LeafStatus, StoreStatus } from './status.ts';
 import type { Warning } from './warnings.ts';
 import type { OutdatedLeaf } from '../../runtime/leaves/version-gate.ts';
-import type { DeviceNamed } from '../../core/cluster/device-names.ts';
 
 export type TypeName = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins' | 'map';
 

@@ -14,14 +14,10 @@ import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { ofKind } from '../../../crdts/records/record.ts';
 import { setRegister } from '../../../crdts/types/register.ts';
 import { NAME_CHARS_MAX } from '../protocol/messages.ts';
+import type { DeviceNamed } from '../protocol/terms.ts';
 import { itemsOf } from './recovery-window.ts';
 
 export const DEVICE_NAMES: Path = `${SYSTEM}Wn`;
-
-export interface DeviceNamed {
-  /** The name in the invitation of this device. Absent for any other node. Only members know it. */
-  readonly deviceName?: string;
-}
 
 /** Returns no name if the record is malformed or corrupt. Of concurrent names, all members choose the same. */
 export function deviceNameIn(engine: Engine, node: string | null): DeviceNamed {

@@ -1,7 +1,7 @@
 /** What a change feed delivers. This file has only types, so that the client's declarations can use them. */
 import type { TypeName } from '../../../crdts/encoding/path.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import type { DeviceNamed } from '../cluster/device-names.ts';
+import type { DeviceNamed } from '../protocol/terms.ts';
 
 /** Who made a write, and when. */
 export interface FeedWriter extends DeviceNamed {

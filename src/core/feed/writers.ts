@@ -7,7 +7,8 @@ import { authorsIn } from '../cluster/authors.ts';
 import { NodeTable } from '../cluster/node-table.ts';
 import { hasReissues, reissueAt } from '../replica/rules/notes.ts';
 import type { FeedWriter } from './change.ts';
-import { type DeviceNamed, deviceNameIn } from '../cluster/device-names.ts';
+import { deviceNameIn } from '../cluster/device-names.ts';
+import type { DeviceNamed } from '../protocol/terms.ts';
 
 /** The result caches what it reads, so use it only until the engine changes. */
 export function writersIn(engine: Engine): (path: Path, entry: Entry) => FeedWriter {

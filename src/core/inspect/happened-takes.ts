@@ -15,7 +15,7 @@ import { wallMsOf } from '../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { digits } from '../cluster/notices.ts';
-import type { DeviceNamed } from '../cluster/device-names.ts';
+import type { DeviceNamed } from '../protocol/terms.ts';
 
 /** Inside `MOVE_NOTES` (replica/data/expiry.ts), so that members of earlier releases also remove the expired ones. */
 const NOTES: Path = `${SYSTEM}vo`;

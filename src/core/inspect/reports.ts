@@ -4,7 +4,7 @@
  */
 import type { ParsedPath, TypeName } from '../../../crdts/encoding/path.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import type { DeviceNamed } from '../cluster/device-names.ts';
+import type { DeviceNamed } from '../protocol/terms.ts';
 
 /** `stock` stands for all records of a stock, in `explain` and `find`. */
 export type RecordType = ParsedPath['type'] | 'stock' | 'system';

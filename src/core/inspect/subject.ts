@@ -6,7 +6,7 @@
  * and never write.
  */
 import type { Deadline } from '../../../crdts/deadlines/deadline.ts';
-import type { PeerReport } from '../protocol/terms.ts';
+import type { DeviceNamed, PeerReport } from '../protocol/terms.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
@@ -18,7 +18,7 @@ import type { Identity } from '../cluster/identity.ts';
 import type { NamedDot } from './reports.ts';
 import type { Journal } from './journal.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
-import { type DeviceNamed, deviceNameIn } from '../cluster/device-names.ts';
+import { deviceNameIn } from '../cluster/device-names.ts';
 
 export interface Subject {
   readonly engine: Engine;

@@ -3,7 +3,6 @@
  */
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
-import type { DeviceNamed } from '../cluster/device-names.ts';
 
 /** A machine's monotonic clock and wall clock, passed in with every event. */
 export interface Now {
@@ -159,6 +158,11 @@ export type Effect =
       readonly message: string;
       readonly fields: Readonly<Record<string, unknown>>;
     };
+
+export interface DeviceNamed {
+  /** The name in the invitation of this device. Absent for any other node. Only members know it. */
+  readonly deviceName?: string;
+}
 
 /** One connection to a peer. */
 export interface LinkStatus extends DeviceNamed {

@@ -6,7 +6,7 @@
  * The link holds what is known about the peer, and what the peer was told. Its messages wait in send-queue.ts, and
  * heartbeat-state.ts has its heartbeat schedule. Each group of fields below names the files that may write to it.
  */
-import type { Effect, LinkId, Now, Role } from '../protocol/terms.ts';
+import type { DeviceNamed, Effect, LinkId, Now, Role } from '../protocol/terms.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
@@ -18,7 +18,6 @@ import { PeerClock } from './peer-clock.ts';
 import type { RewriteBudget } from './rewrite-budget.ts';
 import { type Backlog, type QueuedInfo, SendQueue } from './send-queue.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';
-import type { DeviceNamed } from '../cluster/device-names.ts';
 
 /**
  * Each byte received extends the time for comparing clocks by this much: 8 kbit/s is enough for a clock of any size.

@@ -23,7 +23,8 @@ import {
   type RecoveryWindow,
   WINDOW_MS_MAX,
 } from '../../cluster/recovery-window.ts';
-import { DEVICE_NAMES, type DeviceNamed, deviceNameIn } from '../../cluster/device-names.ts';
+import { DEVICE_NAMES, deviceNameIn } from '../../cluster/device-names.ts';
+import type { DeviceNamed } from '../../protocol/terms.ts';
 
 /** Followed by the device's node id. */
 const RETURNS: Path = `${RECOVERY}r`;
