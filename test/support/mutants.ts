@@ -1372,8 +1372,6 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a member that closes gives its shares away',
     failure: 'ShareKept',
     profile: 'stocks',
-    patches: [
-      patch('src/core/replica/stock/reviews.ts', 'shares.isResident && !shares.isStopping', 'shares.isResident'),
-    ],
+    patches: [patch('src/core/replica/stock/reviews.ts', 'shares.isResident && !isGivingAll', 'shares.isResident')],
   },
 ];

@@ -45,7 +45,9 @@ export const shortageOf = (name, left) => (left === 0 ? `${name} is sold out.` :
 export function problemOf({ code, facts, message }, nameAt) {
   if (code === 'SoldOut') return shortageOf(nameAt(facts.key), facts.left ?? 0);
   if (code !== 'ShareUnreachable') return message;
-  return `${nameAt(facts.key)} is in stock, but held by a machine or till that does not answer. Try again later.`;
+  const holders = (facts.shares ?? []).map(({ name, share }) => `${name ?? 'another till'} (${share})`);
+  if (holders.length === 0) return `${nameAt(facts.key)} is in stock, but not available here yet. Try again later.`;
+  return `${nameAt(facts.key)} is in stock, but held by ${holders.join(', ')}, which this till cannot reach.`;
 }
 
 /** Describes the orders and additions among the rows of refused or withheld writes. */

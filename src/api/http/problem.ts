@@ -10,6 +10,7 @@
 import { STATUS_CODES } from 'node:http';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { RowIssue } from '../../core/schema/row-input.ts';
+import type { HeldShare } from '../../core/replica/stock/refusal.ts';
 
 /** The expected error codes, explained in docs/reference/ERRORS.md. Any other code is a bug and gives 500. */
 const STATUS_OF_CODE: Readonly<Record<string, number>> = {
@@ -129,7 +130,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
 /** Returns 500 for a code that is not in the table. */
 export const statusOfCode = (code: string): number => STATUS_OF_CODE[code] ?? 500;
 
-type Fact = string | number | boolean | readonly string[] | readonly RowIssue[];
+type Fact = string | number | boolean | readonly string[] | readonly RowIssue[] | readonly HeldShare[];
 
 export interface Problem {
   readonly title: string;
@@ -154,6 +155,7 @@ export function problemOf(error: unknown): Problem {
   for (const [name, fact] of Object.entries(error.facts)) {
     if (isFact(fact)) facts[name] = fact;
     else if (error.code === 'InvalidRow' && name === 'issues') facts[name] = fact as readonly RowIssue[];
+    else if (error.code === 'ShareUnreachable' && name === 'shares') facts[name] = fact as readonly HeldShare[];
   }
   const problem = { title: STATUS_CODES[status] ?? 'Error', status, code: error.code, detail: error.message };
   return Object.keys(facts).length === 0 ? problem : { ...problem, facts };

@@ -515,13 +515,13 @@ export interface Consent {
   readonly isClaiming: boolean;
 }
 
-/** The sending member is about to close, and is handing over its shares. It must be given none that it has not asked for. */
+/** The sending member is about to close, and may hand over its shares. It must be given none that it has not asked for. */
 export interface Stopping {
   readonly type: 'stopping';
   readonly shard: number;
 }
 
-/** A member's reply to `stopping`: it is running, and takes the shares. */
+/** A member's reply to `stopping`: it is running, sees no other member missing, and takes the shares. */
 export interface Staying {
   readonly type: 'staying';
   readonly shard: number;

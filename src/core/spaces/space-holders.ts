@@ -38,6 +38,8 @@ export interface SpaceHost {
   deviceReturned?(window: string, device: RecoveryDevice): void;
   /** The failure detector's opinion. */
   isTrusted(node: string): boolean;
+  /** Whether the default space has a link to this member. Absent on a leaf. */
+  isConnected?(node: string): boolean;
 }
 
 export interface SpacePlace {
@@ -131,6 +133,10 @@ export class SpaceHolders implements SpaceRules {
 
   isTrusted(node: string): boolean {
     return this.#isServing(node) && !this.isSuspected(node);
+  }
+
+  isReachable(node: string): boolean {
+    return this.isTrusted(node) && this.#place.host.isConnected?.(node) === true;
   }
 
   isSuspected(node: string): boolean {

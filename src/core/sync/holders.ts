@@ -69,6 +69,8 @@ export interface SpaceRules extends Holders {
   memberOf(node: string): MemberEntry | undefined;
   /** Whether a holder is likely to give an answer that counts. */
   isTrusted(node: string): boolean;
+  /** Whether a holder is trusted and connected now, so that a link to it can be opened. */
+  isReachable(node: string): boolean;
   /** Whether the default space's failure detector suspects this member. */
   isSuspected(node: string): boolean;
   /** The holders' entries in the membership table. */

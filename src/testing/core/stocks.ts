@@ -5,7 +5,8 @@
  *
  * - A strict stock is never oversold, unless a disk was rolled back or cloned (F137).
  * - A take that has already happened succeeds at once, on every node that knows that the stock allows it.
- * - A member that reports its shares as handed over has kept no more than its largest reservation.
+ * - A member that reports its shares as handed over has kept no more than its largest reservation. Only the first to
+ *   stop hands over.
  *
  * A take may be refused during a fault although enough is left. That is counted, and is no failure.
  */
@@ -237,7 +238,7 @@ export class Stocks {
     for (const [id, wait] of this.#waits) if (wait.node === node) this.#endWait(id, node);
     if (stoppingOf(node).canHandOver) {
       this.#closing.set(node, this.#processes.nowMs);
-      this.#withKeeper(node, () => stoppingOf(node).begin());
+      this.#withKeeper(node, () => stoppingOf(node).begin(this.#processes.now(node).monoMs));
     } else this.#processes.stop(node);
     return true;
   }
@@ -246,7 +247,7 @@ export class Stocks {
     const stopState = stoppingOf(node).state;
     const isLate = this.#processes.nowMs - sinceMs >= (stopState === 'asking' ? ANSWER_MS : HAND_OVER_MS);
     const isDone = stopState === 'given' && this.#isReplicated(node);
-    if (isDone) this.#checkHandedOver(node);
+    if (isDone && stoppingOf(node).isGivingAll) this.#checkHandedOver(node);
     if (!isDone && !isLate && stopState !== 'alone') return;
     this.#count(isDone ? 'hand-overs finished' : 'hand-overs given up');
     this.#parts.tell?.(`   ${node.name} stops: ${stopState}`);

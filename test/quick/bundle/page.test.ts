@@ -71,6 +71,7 @@ const NOT_IN_PAGES = [
   'src/core/replica/rules/rule-runner.ts',
   'src/core/replica/stock/audits.ts',
   'src/core/replica/stock/balancer.ts',
+  'src/core/replica/stock/fair-shares.ts',
   'src/core/replica/stock/holder-asks.ts',
   'src/core/replica/stock/stopping.ts',
   'src/core/sync/second-hop.ts',

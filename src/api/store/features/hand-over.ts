@@ -6,12 +6,12 @@ import type { Stopping } from '../../../core/replica/stock/stopping.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { RETURN_MS } from '../space/local-stocks.ts';
 
-/** How much of `RETURN_MS` a closing member waits for a `staying` message. Earlier releases never send one. */
+/** How much of `RETURN_MS` a closing member waits for the `staying` messages. A member that sees another one missing sends none. */
 const ANSWER_MS = 1_500;
 
 /**
- * Gives the shares in one space to the connected members, and waits a moment until one has them. Returns undefined if
- * there is nothing to do. Never rejects.
+ * Gives the shares in one space to the other members if they all stay, and waits a moment until one has the gifts. Returns
+ * undefined if there is nothing to do. Never rejects.
  */
 export function handOverShares(space: LocalSpace): Promise<void> | undefined {
   const { node } = space;
@@ -26,7 +26,7 @@ async function handOver({ node, host }: LocalSpace, stopping: Stopping, signal: 
   const { stocks } = host;
   const { engine } = node.subject();
   const before = engine.clock.clone();
-  node.change((replica, at) => replica.withStocks(at, () => stopping.begin()));
+  node.change((replica, at) => replica.withStocks(at, () => stopping.begin(at.monoMs)));
   await stocks.until(() => stopping.state !== 'asking', AbortSignal.timeout(ANSWER_MS));
   // A peer may have given this member a share before it received `stopping`. That share leads back to `giving`.
   do {

@@ -127,6 +127,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       recoveryWindow: () => windowIn(engine),
       deviceReturned: (window, device) => queueMicrotask(() => noteSpaceReturn(space, window, device)),
       isTrusted: (peer) => !member.running.isSuspected(peer),
+      isConnected: (peer) => member.running.isConnected(peer),
     },
   };
   let runtime: MemberRuntime | undefined = parts.preloaded?.(setting);

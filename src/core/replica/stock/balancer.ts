@@ -1,14 +1,14 @@
 /**
  * The gifts that only a member makes in a review (reviews.ts).
  *
- * - A resident member evens out the shares. If a member has less than half of an even share, the richest member fills
- *   it up, and keeps an even share itself. So each gift makes the shares more even, and no gift comes back.
+ * - A resident member evens out the shares, and may hand its own over when it closes. fair-shares.ts has the amounts.
  * - A *guest*, which is a member that leaves or does not hold the space, returns everything. It *owes* a share that it
  *   cannot return yet, so that its copy is not erased with the share in it.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
-import { clamped, richestOf, type Shares } from './shares.ts';
+import { type Amounts, giftsToEvenOut, spread } from './fair-shares.ts';
+import { richestOf, type Shares } from './shares.ts';
 
 export class Balancer {
   readonly #shares: Shares;
@@ -21,27 +21,33 @@ export class Balancer {
 
   // ---------------------------------------------------------------- on a resident member
 
-  /**
-   * On the richest of the connected members: fills up those that have less than half of an even share. With the shares
-   * 10, 4 and 1, an even share is 5. The first member gives 4 to the third, and nothing to the second.
-   */
+  /** On the richest of the connected members: fills up the others, if the shares are too uneven. */
   evenOut(map: Path, receivers: readonly string[]): void {
     const shares = this.#shares;
     const ledger = shares.ledgerOf(map);
     const members = [shares.holder, ...receivers];
     if (receivers.length === 0 || richestOf(members, ledger) !== shares.holder) return;
-    // Each gift changes the ledger, so the shares are read before the first gift.
-    const sharesBefore = new Map(members.map((member) => [member, clamped(ledger.shareOf(member))]));
-    const shareBefore = (member: string): number => sharesBefore.get(member) ?? 0;
-    const total = [...sharesBefore.values()].reduce((sum, share) => sum + share);
-    const evenShare = Math.floor(total / members.length);
-    const needy = receivers.filter((member) => 2 * shareBefore(member) < evenShare);
-    if (needy.length === 0) return;
-    const kept = Math.max(evenShare, shares.index.reservationOf(map).amount);
-    for (const member of needy) {
-      const gift = Math.min(evenShare - shareBefore(member), shares.spendableOf(map) - kept);
-      if (gift > 0) shares.give(map, member, gift);
-    }
+    const absent = [...shares.core.holders.listed()].filter((member) => !members.includes(member));
+    const division = {
+      own: ledger.shareOf(shares.holder),
+      connected: sharesOf(receivers, ledger),
+      absent: absent.map((member) => ledger.shareOf(member)),
+    };
+    this.#give(map, giftsToEvenOut(division, this.#unreservedOf(map)));
+  }
+
+  /** On a member that closes: divides what it has not reserved among the members that stay. */
+  giveAll(map: Path, receivers: readonly string[]): void {
+    this.#give(map, spread(this.#unreservedOf(map), sharesOf(receivers, this.#shares.ledgerOf(map))));
+  }
+
+  #unreservedOf(map: Path): bigint {
+    const shares = this.#shares;
+    return BigInt(shares.spendableOf(map) - shares.index.reservationOf(map).amount);
+  }
+
+  #give(map: Path, gifts: Amounts): void {
+    for (const [member, gift] of gifts) this.#shares.give(map, member, Number(gift));
   }
 
   // ---------------------------------------------------------------- on a guest
@@ -66,3 +72,6 @@ export class Balancer {
     else if (ledger.isHeldBy(shares.holder)) this.#owed.add(map);
   }
 }
+
+const sharesOf = (members: readonly string[], ledger: Ledger): Amounts =>
+  new Map(members.map((member) => [member, ledger.shareOf(member)]));

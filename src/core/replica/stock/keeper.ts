@@ -308,6 +308,7 @@ export class ShareKeeper {
 
   /** Call when a link has become ready. A member on the other side may need shares, or can take those that are owed. */
   ready(link: Link): void {
+    this.stopping?.ready(link);
     if (link.info?.role !== 'member') return;
     const isUnchanged = this.#changeCountAtClose.get(nodeOf(link)) === this.#changeCount;
     if (!isUnchanged) this.reviews.scheduleAll();

@@ -5,9 +5,9 @@
  *
  * What a review does with the share depends on the replica:
  *
- * - A resident member evens out the shares (balancer.ts).
- * - A leaf returns what it has not reserved, and so does a resident member that closes. A leaf also asks for what its
- *   standing reserve lacks.
+ * - A resident member evens out the shares (balancer.ts). If it is the first to close, it gives away what it has not
+ *   reserved (stopping.ts).
+ * - A leaf returns what it has not reserved, and asks for what its standing reserve lacks.
  * - A *guest*, which is a member that leaves or does not hold the space, returns everything (balancer.ts).
  *
  * Before that, every member audits the stock (audits.ts).
@@ -37,6 +37,8 @@ interface Slice {
   readonly now: Now;
   /** Whether the stocks come from a pass. Otherwise they have changed. */
   readonly isOfPass: boolean;
+  /** See `Stopping.isGivingAll`. */
+  readonly isGivingAll: boolean;
 }
 
 /** The parts of a review that only a member has. */
@@ -45,6 +47,8 @@ export interface MemberReviews {
   readonly audits: StockAudits;
   /** Evens out the shares, and returns those of a guest. */
   readonly balancer: Balancer;
+  /** Decides whether this member gives its shares away when it closes (stopping.ts). */
+  readonly stopping: { readonly isGivingAll: boolean };
 }
 
 export class Reviews {
@@ -114,7 +118,8 @@ export class Reviews {
     const position = this.#passPosition;
     const maps = position === null ? this.#takeChanged(now.monoMs) : this.#takePage(position);
     if (maps.length === 0) return;
-    const slice = { receivers: this.#shares.receivers, now, isOfPass: position !== null };
+    const isGivingAll = this.#ofMember()?.stopping.isGivingAll === true;
+    const slice = { receivers: this.#shares.receivers, now, isOfPass: position !== null, isGivingAll };
     for (const map of maps) {
       try {
         this.#review(map, slice);
@@ -158,7 +163,7 @@ export class Reviews {
 
   // ---------------------------------------------------------------- moving shares
 
-  #review(map: Path, { receivers, now, isOfPass }: Slice): void {
+  #review(map: Path, { receivers, now, isOfPass, isGivingAll }: Slice): void {
     const shares = this.#shares;
     const member = this.#ofMember();
     shares.core.count('stock: reviewed');
@@ -168,20 +173,19 @@ export class Reviews {
     if (!shares.mayWrite(map)) return;
     // The wants need the share. When the last want ends, the stock is scheduled again.
     if (this.#wants.has(map)) return;
-    if (shares.isResident && !shares.isStopping) return member?.balancer.evenOut(map, receivers);
+    if (shares.isResident && !isGivingAll) return member?.balancer.evenOut(map, receivers);
 
     const ledger = shares.ledgerOf(map);
+    if (member === undefined) return this.#keepOnlyReserved(map, poorestOf(receivers, ledger), now);
+    if (!shares.isResident) return member.balancer.returnEverything(map, ledger, poorestOf(receivers, ledger));
     // A member that closes has little time. In a stock that allows a shortfall, the other members can record sales
     // without this member's share. So such a stock is scheduled on its own, which puts it after the pass.
-    const goesLast = shares.isStopping && isOfPass && ledger.allowsShortfall;
+    const goesLast = isOfPass && ledger.allowsShortfall;
     if (goesLast && this.#changed.size < REMEMBERED_MAX) return this.schedule(map, now.monoMs);
-    const receiver = poorestOf(receivers, ledger);
-    const isGuest = member !== undefined && !shares.isResident;
-    if (isGuest) member.balancer.returnEverything(map, ledger, receiver);
-    else this.#keepOnlyReserved(map, receiver, now);
+    member.balancer.giveAll(map, receivers);
   }
 
-  /** On a leaf or a member that closes: returns what exceeds the reservation, or asks for what a standing reserve lacks. */
+  /** On a leaf: returns what exceeds the reservation, or asks for what a standing reserve lacks. */
   #keepOnlyReserved(map: Path, receiver: string | undefined, now: Now): void {
     const shares = this.#shares;
     const reservation = shares.index.reservationOf(map);

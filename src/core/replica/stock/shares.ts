@@ -28,8 +28,6 @@ export class Shares {
   isStopping = false;
   /** The links whose member has said that it is closing. */
   readonly stoppingLinks = new WeakSet<Link>();
-  /** Those whose member has answered this one's `stopping`. A share that is given to a silent member is lost to both. */
-  readonly stayingLinks = new WeakSet<Link>();
   readonly #parts: SharesParts;
   readonly #source: LedgerSource;
   readonly #cached = new Map<Path, { readonly ledger: Ledger; readonly stale: Path[] }>();
@@ -152,9 +150,7 @@ export class Shares {
   /** The ids of the linked members that may be given a share that they have not asked for, sorted. */
   get receivers(): string[] {
     const listed = this.core.holders.listed();
-    const nodes = new Set(
-      this.runningLinks.filter((link) => !this.isStopping || this.stayingLinks.has(link)).map(nodeOf),
-    );
+    const nodes = new Set(this.runningLinks.map(nodeOf));
     return [...nodes].filter((node) => listed.has(node) && (this.entryOf(node)?.status ?? 'up') === 'up').sort();
   }
 

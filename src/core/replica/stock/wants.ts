@@ -15,12 +15,13 @@
 import { refuseUnless, toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import { isStockPlace, placeOfStock } from '../../../../crdts/stocks/stock-path.ts';
+import { isStockPlace } from '../../../../crdts/stocks/stock-path.ts';
 import type { Gave, Want as WantMessage } from '../../protocol/messages.ts';
 import { hex, type Now } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';
 import { HOPS_MAX } from './asks.ts';
 import { type Pursuit, RETRY_MS } from './pursuit.ts';
+import { refusalOf } from './refusal.ts';
 import { amountOutside, clamped, nodeOf, type Shares } from './shares.ts';
 import { type Asker, newWant, type Want } from './want-state.ts';
 
@@ -261,7 +262,7 @@ export class Wants {
 
   /** Ends a want whose share cannot be had. */
   #giveUp(want: Want): void {
-    if (want.asker === null) this.#fail(want, this.#errorOf(want));
+    if (want.asker === null) this.#fail(want, refusalOf(this.#shares, want.map, want.amount, want.isReserving));
     else this.#answer(want, want.asker, this.#sumsOf(want.map));
   }
 
@@ -274,22 +275,6 @@ export class Wants {
   #fail(want: Want, error: HearsayError): void {
     want.state = error;
     this.#remove(want);
-  }
-
-  /** Returns `SoldOut` if the whole stock is too small for an own want, and otherwise `ShareUnreachable`. */
-  #errorOf({ map, amount, isReserving }: Want): HearsayError {
-    const shares = this.#shares;
-    const isFenced = shares.isFenced(map);
-    const shortage = shares.ledgerOf(map).shortage(shares.holder, amount, isFenced);
-    if (shortage.code === 'SoldOut') return shortage;
-    const { left, share, holders } = shortage.facts as { left: number; share: number; holders: string[] };
-    const { key, fields } = placeOfStock(map);
-    const names = holders.map((holder) => shares.entryOf(holder)?.name ?? holder.slice(0, 8)).join(', ');
-    const why = isFenced
-      ? 'this replica must catch up with a member before it uses its share'
-      : `the other ${left - share} are held by replicas that cannot be reached${isReserving ? ' or have reserved them' : ''}: ${names}`;
-    const text = `Cannot ${isReserving ? 'reserve' : 'take'} ${amount} of ${JSON.stringify([key, ...fields].join('.'))}: this replica has ${share}, and ${why}.`;
-    return new HearsayError('ShareUnreachable', text, shortage.facts);
   }
 }
 

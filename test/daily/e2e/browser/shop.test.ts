@@ -128,11 +128,13 @@ describe.skipIf(!canRunTablets())('a shop with three machines and two tills', { 
       sides[1].flatMap((two) => [lan.cutOneWay(one, two), lan.cutOneWay(two, one)]),
     );
     await Promise.all(cuts);
-    const sellOut = async (till: Till, count: number): Promise<void> => {
+    const sellOut = async (till: Till, count: number, holder: string): Promise<void> => {
       for (let i = 0; i < count; i++) await mustSell(till, 'ticket', 'cup');
-      expect(await sell(till, 'ticket')).toMatch(/^Tea tasting ticket is in stock, but held by/);
+      expect(await sell(till, 'ticket')).toMatch(
+        new RegExp(`^Tea tasting ticket is in stock, but held by .*${holder} \\(1\\)`),
+      );
     };
-    await Promise.all([sellOut(front, 1), sellOut(back, 2)]);
+    await Promise.all([sellOut(front, 1, '(bob|cem)'), sellOut(back, 2, 'ann')]);
     await front.shows('#standing', 'Saved on 1 machine · cut off from bob, cem');
     await back.shows('#standing', 'Saved on 2 machines · cut off from ann');
     for (const name of sides.flat()) await lan.mend(name);

@@ -167,7 +167,8 @@ test('the share of a lost member is unreachable until it is reclaimed', async ()
   await expect(teapot.take(10, { timeoutMs: 50 })).rejects.toMatchObject({
     code: 'ShareUnreachable',
     status: 409,
-    facts: { holders: [cellar] },
+    message: expect.stringContaining(`cannot be reached: cellar has ${lost}.`),
+    facts: { holders: [cellar], shares: [{ holder: cellar, name: 'cellar', share: lost }] },
   });
   expect((await teapot.report())?.shares).toContainEqual(
     expect.objectContaining({ name: 'cellar', state: 'unreachable', share: lost }),

@@ -84,8 +84,8 @@ test('a take names an unreachable holder, and an operator reclaims its share', a
   await until(() => member.status().links.length === 0);
   await expect(member.stock('teapot').take(4)).rejects.toMatchObject({
     code: 'ShareUnreachable',
-    message: expect.stringContaining('Cannot take 4 of "teapot"'),
-    facts: { holders: [holder] },
+    message: expect.stringMatching(/^Cannot take 4 of "teapot".*: till has 3\.$/),
+    facts: { holders: [holder], shares: [{ holder, name: 'till', share: 3 }] },
   });
   const { items, next } = await member.inspect().stocks({ limit: 1 });
   const rest = await member.inspect().stocks({ after: next ?? '' });
@@ -165,8 +165,8 @@ test('a device that is offline sells its reserved share after a restart, and doe
   expect(again.stock('teapot').get()).toBe(3);
 });
 
-test('a member that closes hands over what it has not reserved, also in a space that is in use', async () => {
-  // A space that looks idle closes its channels, and then neither evens out nor hands over. A busy machine must not cause that.
+test('a member that closes hands over what it has not reserved, also in a space', async () => {
+  // A space that looks idle closes its channels, and then does not even out. A busy machine must not cause that.
   const stores = await openCluster(3, { copies: 3, limits: { idleMs: 600_000 } });
   const [office, counter] = stores as [Store, Store];
   const [there, here] = [await office.space('shop'), await counter.space('shop')];

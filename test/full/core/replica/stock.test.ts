@@ -105,6 +105,19 @@ class Shop extends World {
     };
   }
 
+  /** Closes these members at the same moment. Each is cut off as soon as it is done. */
+  stop(...members: WireNode[]): void {
+    for (const { replica } of members)
+      replica.withStocks(this.now(), () => replica.stocks.stopping!.begin(this.monoMs));
+    const isBusy = ({ replica }: WireNode): boolean => /asking|giving/.test(replica.stocks.stopping!.state);
+    const endMs = this.monoMs + 1_000;
+    do {
+      this.run(10);
+      for (const member of members) if (!isBusy(member)) this.isolate(member);
+    } while (members.some(isBusy) && this.monoMs < endMs);
+    expect(members.filter(isBusy)).toEqual([]);
+  }
+
   get shares(): number[] {
     return this.members.map((member) => stockOf(member).share);
   }
@@ -234,12 +247,37 @@ describe('in the background', () => {
     const shop = new Shop().stocked(30);
     const [stopper, other] = [shop.at(0), shop.at(1)];
     stockOf(other).give(stopper.replica.node, 4);
-    stopper.replica.withStocks(shop.now(), () => stopper.replica.stocks.stopping!.begin());
+    stopper.replica.withStocks(shop.now(), () => stopper.replica.stocks.stopping!.begin(shop.monoMs));
     shop.run(2_000);
     const written = stopper.replica.stocks.ledgerOf(TEAPOT).volume;
     shop.run(2_000);
     expect([shop.shares[0], shop.shares.reduce((a, b) => a + b)]).toEqual([0, 30]);
     expect(stopper.replica.stocks.ledgerOf(TEAPOT).volume).toBe(written);
+  });
+
+  test.each([
+    [2, [0, 60]],
+    [3, [0, 30, 30]],
+    [4, [0, 20, 20, 20]],
+    [5, [0, 15, 15, 15, 15]],
+  ])('of %i members that close one after another, only the first hands over', (count, shares) => {
+    const shop = new Shop(count).stocked(60);
+    for (const member of shop.members) shop.stop(member);
+    expect(shop.shares).toEqual(shares);
+  });
+
+  test('members that close together keep their shares', () => {
+    const shop = new Shop().stocked(30);
+    shop.stop(shop.at(0), shop.at(1));
+    expect(shop.shares).toEqual([10, 10, 10]);
+  });
+
+  test('two members that sell while the third is off keep half each', () => {
+    const shop = new Shop().stocked(30);
+    shop.stop(shop.at(0));
+    shop.finish(shop.want(shop.at(1), 6));
+    shop.stop(shop.at(1), shop.at(2));
+    expect(shop.shares).toEqual([0, 12, 12]);
   });
 
   test('a member that closes hands over strict stocks before those that allow a shortfall', () => {
@@ -249,7 +287,7 @@ describe('in the background', () => {
     stockOf(stopper, 'cup').add(1);
     stockOf(stopper, 'cup').allowShortfall();
     shop.run(2_000);
-    replica.withStocks(shop.now(), () => replica.stocks.stopping!.begin());
+    replica.withStocks(shop.now(), () => replica.stocks.stopping!.begin(shop.monoMs));
     shop.run(2_000);
     const gifts = [...replica.subject(shop.now()).engine.records('0', '1')].filter(([path]) => path.includes('>'));
     const [cup, teapot] = gifts.map(([, { entries }]) => Math.max(...entries.map(({ n }) => n)));
@@ -261,7 +299,7 @@ describe('in the background', () => {
     const shop = new Shop(2).stocked(20);
     const { replica } = shop.at(0);
     shop.tap = () => null;
-    replica.withStocks(shop.now(), () => replica.stocks.stopping!.begin());
+    replica.withStocks(shop.now(), () => replica.stocks.stopping!.begin(shop.monoMs));
     shop.run(1_000);
     expect([replica.stocks.stopping!.state, shop.shares]).toEqual(['asking', [10, 10]]);
   });
