@@ -247,7 +247,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/core/sync/actor-hearing.ts',
-        'for (const { actor } of chains) yield* this.#unheard(actor, heard);',
+        'for (const { actor } of chains) yield* this.#unheard(mark, actor, heard);',
         '',
       ),
     ],

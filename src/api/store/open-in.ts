@@ -57,7 +57,7 @@ import {
   type SpacesParts,
   splitSpaces,
 } from './features/spaces.ts';
-import { attachTrash, type TrashParts } from './features/trash.ts';
+import { attachTrash, isHolderMissed, type TrashParts } from './features/trash.ts';
 import type * as Leaf from './leaf-features.ts';
 import { openLocalStore, type StoreParts } from './local-store.ts';
 import type { NodeWarnings } from './node-warnings.ts';
@@ -179,7 +179,7 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
         space: defaultSpace,
         home,
         port: () => served?.facts?.(),
-        purgesWaitingSinceMs: () => [...trash.waiting.values()],
+        purgesWaitingSinceMs: () => (isHolderMissed(defaultSpace) ? [...trash.waiting.values()] : []),
         status: () => ({
           ...exchange?.status,
           ...(member && { agreement: member.agreement.operator.status() }),

@@ -104,10 +104,12 @@ export class MemberRole implements RoleHooks {
     this.recovery = new Recovery({ core, links, writing, now, hangUp: parts.hangUp, isLarger });
     const isDown = (node: string): boolean => this.#monitor?.detector.statusOf(node, now().monoMs)?.state === 'down';
     this.horizon = new Horizon({ core, now, isDown });
+    core.isStable = (dot) => this.horizon.isStable(dot);
     this.founding = new Founding(parts.replica);
     this.duplicates = new Duplicates({
       core,
       others: () => parts.tombstones.others(),
+      horizon: this.horizon,
       isRemoving: () => !parts.replica.removals.isIdle,
       write: (edits) => writing.applyWhole(edits),
     });
@@ -116,6 +118,7 @@ export class MemberRole implements RoleHooks {
     this.keyExpiry = new KeyExpiry({
       core,
       turns: this.expiryTurns,
+      horizon: this.horizon,
       replica: parts.replica,
       areHoldersPresent: () => this.trashNotes.areHoldersPresent,
       mayBeOutdated: (writtenMs) => this.recovery.mayBeOutdated(writtenMs, now().wallMs),
@@ -270,7 +273,7 @@ export class MemberRole implements RoleHooks {
 
   caughtUp(link: Link): void {
     this.#secondHop.caughtUp(link);
-    this.horizon.settle();
+    if (link.info?.role === 'member') this.horizon.settle();
   }
 
   closed(link: Link): void {

@@ -75,7 +75,7 @@ export class ActorHearing implements Hearing {
     const heard = evidence === 'heard' ? this.#waitingFor(mark) : this.#heardOf(mark);
     if (heard === null) return yield { for: 'turn' };
     if (evidence === 'heard') for (const { actor } of chains) this.#named.add(this.#core.identity.nodeOf(actor));
-    for (const { actor } of chains) yield* this.#unheard(actor, heard);
+    for (const { actor } of chains) yield* this.#unheard(mark, actor, heard);
   }
 
   #heardOf({ actor, n }: Dot): Heard | null {
@@ -105,13 +105,16 @@ export class ActorHearing implements Hearing {
   }
 
   /** Yields what is missing before the actor counts as heard. Yields nothing if it was heard. */
-  *#unheard(actor: Actor, { actors, nodes }: Heard): Generator<MarkWait> {
+  *#unheard(mark: Dot, actor: Actor, { actors, nodes }: Heard): Generator<MarkWait> {
     const { engine, holders, identity, space } = this.#core;
     if (actor === engine.actor) return;
     const node = identity.nodeOf(actor);
     // ⚑ guest-heard: a member's copy of a space may have been erased, so its own word is not enough.
     const isOfCopy = space !== undefined && identity.nodes().get(node ?? '')?.entry.role !== 'leaf';
     if (actors.has(actor) && !isOfCopy) return;
+    const isStable = this.#core.isStable?.(mark) === true;
+    // Running or ended, that actor has written nothing concurrent that is not here.
+    if (isStable && !isOfCopy && holders.listed().has(node ?? '')) return;
     let reason: MayWrite | null = 'unknown';
     if (node !== null)
       reason = isOfCopy ? (space.isHeard(actor, node, nodes) ? null : 'runs') : this.#whyNotEnded(actor, node);
@@ -119,7 +122,7 @@ export class ActorHearing implements Hearing {
     // A node that knows no other node may have been restored from a backup taken before it met any.
     if (identity.nodes().countUpToTwo < 2 && holders.isBehind())
       return yield { for: 'actor', actor, node, reason: 'unknown' };
-    for (const member of holders.listed())
+    for (const member of isStable ? [] : holders.listed())
       if (member !== identity.node && !nodes.has(member)) yield { for: 'clock', actor, node: member };
     if (node !== null && !this.#hasUploaded(actor, nodes)) yield { for: 'leaf', actor, node };
   }
@@ -155,6 +158,7 @@ export class ActorHearing implements Hearing {
   #isRemovalHeard(node: string, actor: Actor): boolean {
     const { holders, identity } = this.#core;
     const removals = identity.removalsOf(node);
+    if (removals.some((removal) => this.#core.isStable?.(removal))) return true;
     for (const member of holders.listed()) {
       if (member === identity.node) continue;
       const clock = this.#core.clockOf(member);

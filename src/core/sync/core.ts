@@ -80,6 +80,8 @@ export interface Core {
   authorWait?: AuthorWait;
   /** Returns undefined on a member, and on a leaf without a history. */
   confirmed(): ConfirmedState | undefined;
+  /** Set by a member's role. See `Horizon.isStable`. */
+  isStable?: (dot: Dot) => boolean;
   /** Set by a member's role. Adds the records that say who wrote these, if the peer is a member and lacks them. */
   withAuthors?: (records: readonly SentRecord[], link: Link, outbox: Sending) => readonly SentRecord[];
   /** Set by a member's role. Returns undefined if the records should be sent as they are (compressed-rounds.ts). */

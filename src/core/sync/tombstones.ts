@@ -2,7 +2,8 @@
  * Garbage collection of tombstones. Each replica decides by itself when to drop one:
  *
  * ⚑ ghost-known: a tombstone may be dropped when every member has reported a clock that contains it, and the local
- * record that holds it has no causal context.
+ * record that holds it has no causal context. A member that is not connected may have reported that through others, and in an
+ * earlier run (../replica/members/stable-clock.ts).
  *
  * A counter's reset tombstone has further conditions (reset-tombstones.ts). A leaf does not know all members' clocks,
  * so it asks a member which of its tombstones meet the rule (are *stable*), and drops those. The member's side is in
@@ -60,6 +61,8 @@ export interface HeldTombstone extends HeldRecord {
 export interface Other {
   readonly node: string;
   readonly clock: PeerClock | undefined;
+  /** Only while it is not connected: whether all members are known to have had the event. */
+  readonly isStable?: ((dot: Dot) => boolean) | undefined;
 }
 
 export interface TombstoneTally {
@@ -325,15 +328,16 @@ export class Tombstones {
   /** All other members that must have a tombstone before it is dropped. */
   others(): Other[] {
     const others: Other[] = [];
-    for (const node of this.#core.holders.listed())
-      if (node !== this.#core.identity.node) others.push({ node, clock: this.#members.get(node) });
+    const { holders, identity, memberLinks } = this.#core;
+    const linked = new Set(Array.from(memberLinks, ({ info }) => info?.node));
+    for (const node of holders.listed()) {
+      const isStable = linked.has(node) ? undefined : this.#core.isStable;
+      if (node !== identity.node) others.push({ node, clock: this.#members.get(node), isStable });
+    }
     return others;
   }
 }
 
-/**
- * ⚑ ghost-known: judged by the advertised clocks. A member that has not connected in this run counts as lacking the
- * dot.
- */
-export const isKnownTo = (others: readonly Other[], { actor, n }: Dot): boolean =>
-  others.every(({ clock }) => clock?.has(actor, n) === true);
+/** ⚑ ghost-known: judged by the advertised clocks. A member of which nothing is known counts as lacking the dot. */
+export const isKnownTo = (others: readonly Other[], dot: Dot): boolean =>
+  others.every(({ clock, isStable }) => clock?.has(dot.actor, dot.n) === true || isStable?.(dot) === true);

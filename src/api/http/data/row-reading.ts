@@ -30,7 +30,7 @@ import { type Json, toJson } from '../json.ts';
 import type { Call } from '../route.ts';
 import { kindAt } from './assignment.ts';
 import { limitOf } from './listing.ts';
-import { isMarked } from './row-trash.ts';
+import { isClosed, isMarked } from './row-trash.ts';
 import { isSet } from './values.ts';
 
 /** The map that takes a page past this size is its last. */
@@ -158,7 +158,8 @@ export async function listRows(asking: Asking): Promise<{ items: Item[]; next: s
 
 function mayBeTrashed(store: Asking['store'], key: string): boolean {
   try {
-    return isMarked(Place.hostOf(store.key(key)), key);
+    const host = Place.hostOf(store.key(key));
+    return isMarked(host, key) && !isClosed(host, key);
   } catch (error) {
     // The read of the row reports it.
     if (hasCode(error, ['RecordDamaged', 'PageDamaged'])) return true;

@@ -7,6 +7,7 @@
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { removeUnder } from '../../../../crdts/handles/host.ts';
 import { keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { closuresIn } from '../../../../crdts/rows/closed-mark.ts';
 import {
   EDITED_SUFFIX,
   ID,
@@ -38,6 +39,10 @@ const exists = (source: RecordSource, key: string): boolean => registerAt(source
 export const isMarked = (source: RecordSource, key: string): boolean =>
   isTrashMark(registerAt(source, key, TRASHED)) && exists(source, key);
 
+/** True if members have closed the row, so that it counts as purged. */
+export const isClosed = (source: RecordSource, key: string): boolean =>
+  isMarked(source, key) && closuresIn(source.entries(mapOf(key) + TRASHED_SUFFIX)).length > 0;
+
 /** Returns why a whole row cannot be written under the key: the app would hide it, or it would adopt a purged row's children. */
 export function takenIdIssue(source: RecordSource, key: string, hasTrash: boolean): RowIssue | undefined {
   if (hasTrash && isMarked(source, key))
@@ -51,9 +56,9 @@ export function trashRow(host: RowHost, key: string): void {
   if (exists(host, key) && !isMarked(host, key)) host.write([setRegister(mapOf(key) + TRASHED_SUFFIX, Date.now(), 0)]);
 }
 
-/** Does nothing if the row is not in the trash. Throws `NotFound` if it is absent. */
+/** Does nothing if the row is not in the trash. Throws `NotFound` if it is absent or closed. */
 export function restoreRow(host: RowHost, key: string): void {
-  if (!exists(host, key)) {
+  if (!exists(host, key) || isClosed(host, key)) {
     const slash = key.lastIndexOf('/');
     const id = key.slice(slash + 1);
     const text = `The trash of ${key.slice(0, slash)} has no row ${id}. It may have been purged.`;

@@ -14,16 +14,24 @@
  * Before each slice, the member reads from all other holders. It therefore knows of each restore, and of each move out
  * of the row, that a member has accepted. The holders take turns by rank. Two may still purge one row, and remove the same records.
  *
+ * ⚑ purge-closed: while a holder is off, that read fails, and the holder may accept a restore whenever it is on. So the member
+ * first *closes* the row (crdts/rows/closed-mark.ts), and erases it once every holder has seen that (stable-clock.ts):
+ *
+ *     due ──each holder was heard since then──▶ closed ──each has seen the closure, and none had a restore──▶ erased
+ *
+ * In the same way, it removes the children of a row with `~purged` once every holder has seen that flag.
+ *
  * The member that first accepts a purge stores its clock (purge-clocks.ts). The purge removes only the events in that clock. A device's
  * later rows, edits, files and document changes stay, and that device hands them back.
  */
 import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
 import type { Clock } from '../../../../crdts/causality/clock.ts';
-import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { keyPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
-import { type Entry, ofKind, without } from '../../../../crdts/records/record.ts';
+import { type Entry, namesOf, ofKind, without } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
+import { closureOf, closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import {
   EDITED_SUFFIX,
   ID,
@@ -34,10 +42,12 @@ import {
   TRASHED,
   TRASHED_SUFFIX,
 } from '../../../../crdts/rows/row-layout.ts';
+import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { removeRecord, rivals } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
 import { PURGE_CLOCKS, type Seen } from '../../../core/replica/data/purge-clocks.ts';
 import type { TrashNotes } from '../../../core/replica/data/trash-notes.ts';
+import type { Horizon } from '../../../core/replica/members/horizon.ts';
 import { reissueAt } from '../../../core/replica/rules/notes.ts';
 import { awaitsIndex } from '../../../core/replica/rules/reader.ts';
 import { except } from '../../../core/replica/rules/values.ts';
@@ -75,10 +85,15 @@ export class Purge {
   pauseMs = 0;
   readonly #space: LocalSpace;
   readonly #notes: TrashNotes;
+  readonly #horizon: Horizon;
   /** That of the current run. */
   #catalog = new Catalog([]);
   /** The rows that may still be removed before the next check of the holders. */
   #rowsLeft = 0;
+  /** This slice has begun with a read from all holders. */
+  #isSliceRead = false;
+  /** Why such a read has failed in the current run. */
+  #absence: Error | undefined;
   /** What the purges that begin in this slice have seen. They share one stored clock. */
   #seenInSlice: Seen | undefined;
   #hasWarned = false;
@@ -86,14 +101,16 @@ export class Purge {
   constructor(space: LocalSpace) {
     this.#space = space;
     this.#notes = space.replica.trashNotes!;
+    this.#horizon = space.replica.horizon!;
   }
 
   /**
    * Purges all rows that are due. Returns the wall clock time at which the next one is, or undefined if there is none.
-   * Throws if a holder is missing, and the errors of any write. Of other errors, it throws the first after all rows.
+   * Throws the errors of any write. Of other errors, such as a missing holder, it throws the first after all rows.
    */
   async run(collections: readonly KnownCollection[], withoutTrash: ReadonlySet<string>): Promise<number | undefined> {
     this.#catalog = this.#catalogOf(collections, withoutTrash);
+    this.#absence = undefined;
     let nextMs = Number.POSITIVE_INFINITY;
     let waitingCount = 0;
     let failure: unknown;
@@ -117,6 +134,7 @@ export class Purge {
     }
     this.pauseMs = waitingCount * PAUSE_MS_PER_NOTE;
     await this.#removeUnusedClocks();
+    failure ??= this.#absence;
     if (failure !== undefined) throw failure as Error;
     return waitingCount === 0 ? undefined : nextMs;
   }
@@ -135,8 +153,12 @@ export class Purge {
   async #visit(map: Path): Promise<number | undefined> {
     let dueMs = this.#dueMsOf(map);
     const isDue = dueMs <= Date.now();
-    if (isDue) {
-      await this.#hearHolders();
+    if (isDue && this.#isStable(map)) await this.#beginSlice();
+    // The row may have changed meanwhile.
+    const isStable = isDue && this.#isStable(map);
+    if (isStable) dueMs = this.#dueMsOf(map);
+    else if (isDue) {
+      if (!(await this.#tryToHearHolders())) return this.#closeIfHeard(map);
       if (this.#isPurged(map)) await this.#readClocks();
       // A further flag may have arrived during that read, and its clock may be behind it.
       if (this.#notes.clocks.seenBy(this.#flagsOf(map))?.isLost) await this.#readClocks();
@@ -146,10 +168,36 @@ export class Purge {
     if (dueMs === Number.POSITIVE_INFINITY) return this.#forget(map);
     if (!isDue || dueMs > Date.now()) return dueMs;
     const row = this.#rowAt(map)!;
-    if (!this.#isPurged(map) || !this.#hasId(row)) return this.#purge(row);
+    if (!this.#isPurged(map) || !this.#hasId(row)) return this.#purge(row, isStable);
     // A late purge has met a new row with the same id, or a restore from a backup.
     this.#write([removeRecord(map + PURGED_SUFFIX)]);
     return Date.now();
+  }
+
+  /** Whether every holder has seen that the row is closed or purged, and all that they had accepted before is here. */
+  #isStable(map: Path): boolean {
+    const isStable = (entry: Entry): boolean => this.#horizon.isStable(entry);
+    if (this.#isPurged(map)) return this.#flagsOf(map).every(isStable);
+    return closuresIn(this.#marksOf(map)).some(isStable);
+  }
+
+  /** Call for a row that waits for a holder. It is closed once its time is over by the wall clock of each. Returns like `#visit`. */
+  #closeIfHeard(map: Path): number | undefined {
+    const dueMs = this.#dueMsOf(map);
+    if (dueMs === Number.POSITIVE_INFINITY) return this.#forget(map);
+    const marks = this.#marksOf(map);
+    if (!this.#isPurged(map) && closuresIn(marks).length === 0 && this.#horizon.heardMs >= dueMs + TURN_MS)
+      this.#write([closureOf(map + TRASHED_SUFFIX, marks)]);
+    return dueMs;
+  }
+
+  #reopen(map: Path): void {
+    const closures = this.#marksOf(map).filter(isClosure);
+    if (closures.length > 0) this.#write([replaceChunks(map + TRASHED_SUFFIX, namesOf(closures))]);
+  }
+
+  #marksOf(map: Path): readonly Entry[] {
+    return this.#space.host.entries(map + TRASHED_SUFFIX);
   }
 
   /** Returns the wall clock time at which this member purges the row. It is infinite if the row has no mark. */
@@ -157,7 +205,8 @@ export class Purge {
     const note = this.#notes.get(map);
     const mark = registerAt(this.#space.host, nameAt(map, 0), TRASHED);
     const isPurged = this.#isPurged(map);
-    if (note === undefined || !(isPurged || isTrashMark(mark))) return Number.POSITIVE_INFINITY;
+    const isMarked = isTrashMark(mark) && !ofKind(this.#marksOf(map), 'live').every(isClosure);
+    if (note === undefined || !(isPurged || isMarked)) return Number.POSITIVE_INFINITY;
     const nowMs = Date.now();
     const row = this.#rowAt(map);
     const retentionMs = row?.collection.description.trash?.retentionMs;
@@ -165,6 +214,7 @@ export class Purge {
     const seenMs = note.seenMs ?? nowMs;
     // Without a trash, the row shows and may be in use. If the trash returns, the row gets the whole retention.
     const kept = row !== undefined && !isKnown && !isPurged ? null : seenMs;
+    if (note.seenMs === null && kept !== null) this.#reopen(map);
     if (kept !== note.seenMs) this.#space.node.keepAll(() => this.#notes.put(map, kept));
     if (!isKnown && nowMs - Math.min(seenMs, Number(mark) || seenMs) > UNKNOWN_WARN_MS) this.#warnOfUnknown(map);
     const { rank } = this.#notes;
@@ -220,12 +270,14 @@ export class Purge {
   }
 
   #forget(map: Path): undefined {
+    // A restore or an erasing delete has overtaken the closure.
+    this.#reopen(map);
     this.#space.node.keepAll(() => this.#notes.delete(map));
   }
 
   // ---------------------------------------------------------------- purging
 
-  async #purge(root: RowName): Promise<undefined> {
+  async #purge(root: RowName, isStable: boolean): Promise<undefined> {
     const map = mapOf(root);
     const seen = this.#seenBy(map);
     if (this.#hasId(root)) this.#erase(root, seen, true);
@@ -238,7 +290,7 @@ export class Purge {
       // A row that was inserted again meanwhile keeps its children.
       while (!this.#hasId(row) && !this.#removeSomeBelow(row, seen, flagged)) {
         await this.#endSlice();
-        await this.#hearHolders();
+        await (isStable ? this.#beginSlice() : this.#hearHolders());
       }
       this.#end(row);
     }
@@ -369,21 +421,42 @@ export class Purge {
 
   async #endSlice(): Promise<void> {
     this.#rowsLeft = 0;
+    this.#isSliceRead = false;
     this.#seenInSlice = undefined;
     await this.#space.node.flush();
     await nextTurn();
     this.#space.checkOpen();
   }
 
-  /** Begins a slice, unless one has rows left. Throws `NotReady`, and the errors of a quorum read. */
-  async #hearHolders(): Promise<void> {
+  /** Begins a slice, unless one has rows left. */
+  async #beginSlice(): Promise<void> {
     if (this.#rowsLeft > 0) return;
     await this.#endSlice();
-    // `synced` would cover only what the holders have advertised.
-    await this.#space.refresh('', { isPrefix: true, r: 'all', timeoutMs: READ_TIMEOUT_MS });
+    this.#rowsLeft = SLICE_ROWS;
+  }
+
+  /** Like `#hearHolders`, but returns false if a holder is missing. A run waits for it only once. */
+  async #tryToHearHolders(): Promise<boolean> {
+    try {
+      if (this.#absence === undefined) await this.#hearHolders();
+    } catch (error) {
+      if (!hasCode(error, ['QuorumNotReached', 'NotReady'])) throw error;
+      this.#absence = error as Error;
+    }
+    return this.#absence === undefined;
+  }
+
+  /** Like `#beginSlice`, with a read from all holders. Throws `NotReady`, and the errors of a quorum read. */
+  async #hearHolders(): Promise<void> {
+    if (this.#rowsLeft > 0 && this.#isSliceRead) return;
+    await this.#endSlice();
+    // `synced` would cover only what the holders have advertised. In a named space, the read also connects them.
+    if (this.#notes.areHoldersPresent || this.#space.replica.spaceName !== undefined)
+      await this.#space.refresh('', { isPrefix: true, r: 'all', timeoutMs: READ_TIMEOUT_MS });
     if (!this.#notes.areHoldersPresent)
       throw new HearsayError('NotReady', 'A member that holds the space is not connected, or its wall clock differs.');
     this.#rowsLeft = SLICE_ROWS;
+    this.#isSliceRead = true;
   }
 
   /** A flag may arrive before its clock, which `refresh` does not read. */
@@ -397,9 +470,14 @@ export class Purge {
     const { clocks } = this.#notes;
     const unused = new Set(clocks.unused());
     if (unused.size === 0) return;
-    await this.#hearHolders();
-    await this.#readClocks();
-    const paths = clocks.unused().filter((path) => unused.has(path));
+    const { engine } = this.#space.replica;
+    // With causal context, the end of a purge may have overtaken the flags of its children.
+    const isStable = (path: Path): boolean =>
+      ofKind(engine.read(path).entries, 'live').every((entry) => this.#horizon.isStable(entry)) &&
+      !engine.hasCausalContext;
+    const isRead = ![...unused].every(isStable) && (await this.#tryToHearHolders());
+    if (isRead) await this.#readClocks();
+    const paths = clocks.unused().filter((path) => unused.has(path) && (isRead || isStable(path)));
     this.#space.node.keepAll(() => clocks.remove(paths));
   }
 }

@@ -23,6 +23,13 @@ const RETRY_MS = { min: 1_000, max: 900_000 } as const;
 /** The errors of a purge that lacks a holder, or one whose wall clock agrees. */
 const WAITING_CODES: readonly string[] = ['QuorumNotReached', 'NotReady'];
 
+/** Members that are on at different times delay a purge by days, which is no fault. */
+const UNHEARD_MS_MAX = 7 * 86_400_000;
+
+/** Whether a purge that waits is worth a warning: a member has not been heard for long, or runs a release that is never heard. */
+export const isHolderMissed = ({ replica }: LocalSpace): boolean =>
+  Date.now() - (replica.horizon?.heardMs ?? 0) > UNHEARD_MS_MAX;
+
 export interface TrashParts {
   readonly loadPurge: () => Promise<typeof Purge>;
   /** Returns the collections of the member's rules, and the published ones. */
@@ -132,7 +139,8 @@ class Trash implements TrashFeature {
       const delayMs = this.#retryMs;
       this.#retryMs = Math.min(2 * delayMs, RETRY_MS.max);
       const isLasting = delayMs < RETRY_MS.max && this.#retryMs === RETRY_MS.max;
-      space.config.logger[isLasting ? 'warn' : 'debug']({ cause }, 'cannot purge the trash; retrying');
+      const level = waiting.has(space) ? 'info' : 'warn';
+      space.config.logger[isLasting ? level : 'debug']({ cause }, 'cannot purge the trash; retrying');
       return delayMs;
     }
   }

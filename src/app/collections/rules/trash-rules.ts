@@ -3,6 +3,7 @@
  * delete a row may also restore it. Its `action` tells the two apart, and both from a purge.
  */
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import type { Change, ProposedBatch } from '../../../core/replica/rules/rule.ts';
@@ -14,6 +15,7 @@ import { isPurged, isTrashed, mapOf } from '../relations/relations.ts';
 export const PURGED_REASON = 'It was removed from the trash for good, and cannot be restored.';
 const RESTORED = 'Somebody has restored it from the trash meanwhile.';
 const NOT_IN_TRASH = 'Only a row in the trash can be purged.';
+const ONLY_MEMBERS_CLOSE = 'The mark of the trash cannot be a default.';
 const BEING_PURGED = 'A row with this id is still being purged.';
 
 const changeAt = ({ definition, id, changes }: ProposedRow, suffix: string): Change | undefined =>
@@ -54,6 +56,11 @@ export function checkPurge(row: ProposedRow, batch: ProposedBatch): true | strin
   const { records, after } = batch.reader;
   const flag = changeAt(row, PURGED_SUFFIX);
   if (row.existsAfter && flag !== undefined) return BEING_PURGED;
+  const mark = row.existsAfter && definition.trash ? changeAt(row, TRASHED_SUFFIX) : undefined;
+  if (mark?.added.some(isClosure)) return ONLY_MEMBERS_CLOSE;
+  // A member that is off may be erasing a closed row.
+  if (mark !== undefined && closuresIn(mark.before).length > 0 && trashActionsOf(row).includes('restore'))
+    return PURGED_REASON;
   // Only members end a purge. Its remaining children would otherwise stay, and a new row with the id would get them.
   if (before === null && isPurged(records, definition, id) && !isPurged(after.records, definition, id))
     return BEING_PURGED;

@@ -15,6 +15,7 @@
  * the rest (src/api/store/features/trash-purge.ts).
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { closuresIn } from '../../../../crdts/rows/closed-mark.ts';
 import { EDITED_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
@@ -42,14 +43,20 @@ export const notInTrash = ({ name }: Definition, id: string): HearsayError =>
 export const isInOwnTrash = (table: Table, id: string): boolean =>
   table.canHave(id) && isTrashed(parentsOf(table.hub).records, table.definition, id) && table.exists(id);
 
+/** For a row in the trash: true if members have closed it, so that it counts as purged. */
+const isClosed = (table: Table, id: string): boolean =>
+  closuresIn(parentsOf(table.hub).records.entries(table.pathOf(id) + TRASHED_SUFFIX)).length > 0;
+
 /** Throws `RowExists` if an insert would meet a row in the trash, or adopt the children of a purged one. */
 export function checkIdIsFree(table: Table, id: string): void {
   const { definition, hub } = table;
   const refuse = (text: string): never => {
     throw new HearsayError('RowExists', `The row ${id} of ${definition.name} ${text}`, { id });
   };
-  if (isInOwnTrash(table, id)) refuse('is in the trash. Use restore() or purge().');
-  if (isPurged(parentsOf(hub).records, definition, id)) refuse('is still being purged. Try again after the next sync.');
+  const isMarked = isInOwnTrash(table, id);
+  if (isMarked && !isClosed(table, id)) refuse('is in the trash. Use restore() or purge().');
+  if (isMarked || isPurged(parentsOf(hub).records, definition, id))
+    refuse('is still being purged. Try again after the next sync.');
 }
 
 export function trashRow(host: WritingHost, parts: Parts, id: string): Write {
@@ -65,6 +72,7 @@ export function restoreRow(host: WritingHost, { table }: Parts, id: string): Wri
   checkHasTrash(table.definition);
   if (!table.canHave(id) || !table.exists(id)) throw notInTrash(table.definition, id);
   if (!isInOwnTrash(table, id)) return host.write([]);
+  if (isClosed(table, id)) throw notInTrash(table.definition, id);
   const map = table.pathOf(id);
   return host.write([setRegister(map + TRASHED_SUFFIX, false, 0), turnOn(map + EDITED_SUFFIX, 0)]);
 }
@@ -98,7 +106,7 @@ export function liveTrash({ table, indexes }: Parts): Live<readonly TrashedRow<A
   const apply = (ids: ReadonlySet<string> | null): void => {
     let isChanged = false;
     for (const id of ids ?? [...known.keys(), ...indexes.trashedIds()]) {
-      const trashed = isInOwnTrash(table, id) ? table.lend(id)?.trashed : undefined;
+      const trashed = isInOwnTrash(table, id) && !isClosed(table, id) ? table.lend(id)?.trashed : undefined;
       isChanged ||= trashed !== known.get(id);
       if (trashed === undefined) known.delete(id);
       else known.set(id, trashed);

@@ -13,6 +13,7 @@
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { endOfName, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import { isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import { ID_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
@@ -70,7 +71,7 @@ export class TrashNotes {
     const added = ofKind(except(after, before), 'live');
     if (added.length === 0) return;
     if (path.endsWith(PURGED_SUFFIX)) this.clocks.added(map, added);
-    this.put(map, this.#now().wallMs);
+    if (!added.every(isClosure) || this.get(map) === undefined) this.put(map, this.#now().wallMs);
     this.markCount++;
   }
 

@@ -18,6 +18,7 @@
  * Members of earlier releases send no rows. They are sighted, but never heard. See docs/internals/decisions/0041.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
+import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
 import type { PeerReport, SeenAs } from '../../protocol/terms.ts';
@@ -26,6 +27,7 @@ import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import { SKEW_MAX_MS } from '../checks/wall-clock.ts';
 import { encodeRows, latestOf, readRows, type Row, type Rows, type Sighting, UNKNOWN } from './horizon-rows.ts';
+import { StableClock } from './stable-clock.ts';
 
 /** In the key space of a replica's own state (sync/key-spaces.ts). Backups leave it out, and earlier releases ignore it. */
 const HORIZON: Key = 'h\0\0Hv';
@@ -54,6 +56,7 @@ export class Horizon {
   /** One for each other holder. */
   readonly #rows: Rows;
   #saved: Rows;
+  readonly #stable: StableClock;
   /** When this replica noticed that a holder had gone. That one may have left its writes with any other. */
   #floorMs: number;
   /** At most two per peer: the oldest, so that one settles while the peer keeps writing, and the newest. */
@@ -69,6 +72,7 @@ export class Horizon {
     const read = (reader: Reader): [number, Rows] => [reader.varint(), readRows(reader)];
     [this.#floorMs, this.#rows] = readChecksummed(parts.core.engine.store.get(HORIZON), read) ?? [0, new Map()];
     this.#saved = new Map(this.#rows);
+    this.#stable = new StableClock(parts.core);
   }
 
   // ---------------------------------------------------------------- what is known
@@ -78,13 +82,14 @@ export class Horizon {
     return this.#least('heardMs');
   }
 
-  /** Every other holder has had everything that any holder had at this time, and this replica has all that they had by then. */
-  get ackMs(): number {
-    return this.#least('ackMs');
+  /** Whether every holder has had the event, and this replica has all that they had by then. See stable-clock.ts. */
+  isStable(dot: Dot): boolean {
+    if (this.#core.space !== undefined) this.#followHolders();
+    return this.#stable.has(dot);
   }
 
   #least(field: 'heardMs' | 'ackMs'): number {
-    if (!this.#followHolders()) return 0;
+    if (!this.#followHolders() || this.#core.holders.copies() === null) return 0;
     const leastMs = Math.min(this.#wallMs, ...Array.from(this.#rows.keys(), (node) => this.#rowOf(node)[field]));
     return leastMs >= this.#floorMs ? leastMs : 0;
   }
@@ -120,11 +125,11 @@ export class Horizon {
     return Math.max(0, Math.floor(lastReceivedMs + Math.min(wallAheadMs, wallMs - monoMs + SKEW_MAX_MS)));
   }
 
-  /** Keeps one row per other holder. Returns false if the holders are not known, or this node is not one of them. */
+  /** Keeps one row per other holder. Returns false if this node is not a holder. */
   #followHolders(): boolean {
     const { holders, identity, space } = this.#core;
     const listed = holders.listed();
-    if (holders.copies() === null || !listed.has(identity.node)) return false;
+    if (!listed.has(identity.node)) return false;
     this.#floorMs = Math.min(this.#floorMs, this.#wallMs);
     const gone = [...this.#rows.keys()].filter((node) => !listed.has(node) || node === identity.node);
     if (gone.length === 0 && this.#rows.size === listed.size - 1) return true;
@@ -140,13 +145,13 @@ export class Horizon {
 
   ready(link: Link): void {
     if (link.info?.role !== 'member') return;
+    this.#followHolders();
     this.#send([link], 'running');
     this.#witness(link.info.node, { seenMs: this.#lastHeardOn(link), seenAs: 'running' });
   }
 
   sweep({ monoMs }: Now): void {
     const { memberLinks, pace, space } = this.#core;
-    this.#followHolders();
     this.settle();
     for (const [node, seenMs] of this.#lost) {
       if (!this.#parts.isDown(node)) continue;
@@ -188,6 +193,7 @@ export class Horizon {
     const sent = readRows(new Reader(bytes));
     const own = sent.get(peer);
     if (own === undefined || link.state !== 'ready') return;
+    this.#followHolders();
     const aheadMs = Math.max(0, own.seenMs - this.#wallMs - SKEW_MAX_MS);
     const back = (ms: number): number => Math.max(0, ms - aheadMs);
     const rows: Rows = new Map();
@@ -204,11 +210,17 @@ export class Horizon {
 
   /** Applies the claims whose data has arrived. */
   settle(): void {
+    this.#followHolders();
     for (const [peer, claims] of this.#claims) {
       const at = claims.findLastIndex(({ lacking }) => this.#core.engine.clock.contains(lacking));
       for (const { rows } of claims.splice(0, at + 1)) this.#merge(rows);
       if (claims.length === 0) this.#claims.delete(peer);
     }
+    if (!this.#stable.isBusy) return;
+    // The members of an idle space have no links.
+    const isAway = (node: string): boolean =>
+      this.#linkTo(node) === undefined && this.#core.space?.isSuspected(node) !== false;
+    this.#stable.advance(this.#least('ackMs'), [...this.#rows.keys()].some(isAway), this.#parts.now());
   }
 
   #merge(rows: Rows): void {
@@ -221,8 +233,7 @@ export class Horizon {
   }
 
   #set(node: string, row: Row): void {
-    const { holders, identity } = this.#core;
-    if (node !== identity.node && holders.listed().has(node)) this.#rows.set(node, row);
+    if (this.#rows.has(node)) this.#rows.set(node, row);
   }
 
   // ---------------------------------------------------------------- sightings
@@ -265,6 +276,7 @@ export class Horizon {
 
   #forgetTimes(): void {
     this.#claims.clear();
+    this.#stable.forget();
     for (const [node, row] of this.#rows) this.#rows.set(node, { ...row, heardMs: 0, ackMs: 0 });
   }
 

@@ -28,6 +28,7 @@ import { type Attempt, attemptIn, idPrefixOf, MEMBER_ATTEMPTS } from '../../quor
 import { OPERATION_TTL_MS } from '../../quorum/operations.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Other } from '../../sync/tombstones.ts';
+import type { Horizon } from '../members/horizon.ts';
 import { Heard } from './heard.ts';
 import { type Duplicate, reportOf } from './reports.ts';
 import { type Kept, planRevert } from './revert.ts';
@@ -52,6 +53,7 @@ export interface DuplicatesParts {
   readonly core: Core;
   /** The other holders, with their last known clocks. */
   readonly others: () => readonly Other[];
+  readonly horizon: Pick<Horizon, 'heardMs' | 'isStable'>;
   /** Whether a large delete is in progress. Records then have values that are about to go. */
   readonly isRemoving: () => boolean;
   readonly write: (edits: readonly Edit[]) => void;
@@ -121,7 +123,7 @@ export class Duplicates {
     if (this.#heardAtMs !== now.monoMs) this.#heard.update(this.#core.engine.clock, this.#parts.others(), now.monoMs);
     this.#heardAtMs = now.monoMs;
     // ⚑ retry-heard
-    if (!this.#heard.has(attempt)) return true;
+    if (!this.#heard.has(attempt) && !this.#parts.horizon.isStable(attempt)) return true;
     return this.#findLosers(path, now).length > 0;
   }
 
@@ -228,7 +230,10 @@ export class Duplicates {
     if (listed.has(loser.node)) return loser.node === identity.node;
     // The writer may have made the revert, and sent it to another holder before it went.
     const isCaughtUp = ({ clock }: Other): boolean => clock?.has(loser.actor, loser.n) === true && clock.ahead.isEmpty;
-    return this.#parts.others().every((other) => other.node > identity.node && isCaughtUp(other));
+    const { horizon, others } = this.#parts;
+    // The horizon is unknown until each holder has been heard since the writer went.
+    const isHeard = (other: Other): boolean => other.isStable?.(loser) === true && horizon.heardMs > 0;
+    return others().every((other) => other.node > identity.node && (isCaughtUp(other) || isHeard(other)));
   }
 
   #report({ path, ...kept }: Kept, loser: Attempt, now: Now): void {

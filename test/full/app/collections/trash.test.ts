@@ -964,13 +964,14 @@ describe('after the retention', () => {
     expect([projects.query().ids.get(), comments.query().ids.get()]).toEqual([['q', 'r'], ['c0']]);
   });
 
-  test('a member warns while a purge waits for another', async () => {
+  test('a member warns while a purge waits for one that it has not heard for a week', async () => {
     const { postponed, logger } = watchPostponement();
     const { member, proxy } = await openProxied({ key, logger });
     const other = await openStore({ storage: 'memory', key, join: [proxy.url], logger });
     await fill(member);
     await member.with({ w: 'all' }).map('projects/p').set('~trashed', 1);
-    await until(() => other.map('projects/p').has('~trashed') && member.status().members.length === 2);
+    const hasHeard = (store: Store): boolean => store.status().members.some(({ peer }) => peer?.heardMs);
+    await until(() => other.map('projects/p').has('~trashed') && hasHeard(member) && hasHeard(other));
     proxy.cut();
     const first = member.status().node < other.status().node ? member : other;
     const isWarning = async (): Promise<boolean> =>
@@ -979,6 +980,8 @@ describe('after the retention', () => {
     await postponed;
     expect(await isWarning()).toBe(false);
     setClockAhead(DAY_MS);
+    expect(await isWarning()).toBe(false);
+    setClockAhead(8 * DAY_MS);
     expect(await isWarning()).toBe(true);
     proxy.mend();
     await eventually(async () => expect([isPurged(first), await isWarning()]).toEqual([true, false]));
