@@ -3,6 +3,7 @@
  * `hearsay`: a replicated key-value store whose values are CRDTs. Start with `open`. In a browser, all other functions throw.
  */
 export type { LinkStatus, Pace, PeerReport, PeerState, Role, SeenAs } from './core/protocol/terms.ts';
+export type { Freshness, UnheardMember } from './core/replica/members/freshness.ts';
 export type {
   ActorReport,
   BucketDigests,

@@ -1,6 +1,8 @@
 /** `--at`: finds the backup that a command reads, and names it. */
 import type { KeptBackup, RemoteSpace } from '../../src/api/client/index.ts';
 import { spanText } from '../../src/api/diagnosis/backups.ts';
+import { offsetText, secondText, unheardText } from '../../src/api/diagnosis/freshness.ts';
+import { WORDING } from '../formats/freshness-text.ts';
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { oneLine } from '../output/output.ts';
 import { timeText } from '../formats/records.ts';
@@ -46,18 +48,10 @@ export function listedTimes(backups: readonly KeptBackup[]): string[] {
   });
 }
 
-/** Local time with its offset, which means the same on another machine, and in the hour that repeats in autumn. */
-export const secondText = (ms: number): string => timeText(ms).slice(0, -4) + offsetText(ms);
-
-function offsetText(ms: number): string {
-  const minutesEast = -new Date(ms).getTimezoneOffset();
-  const parts = [Math.floor(Math.abs(minutesEast) / 60), Math.abs(minutesEast) % 60];
-  return (minutesEast < 0 ? '-' : '+') + parts.map((part) => String(part).padStart(2, '0')).join(':');
-}
-
 /** `5d1c09c4, taken by ann at 2030-01-01 12:00:00+01:00 (2 hours ago)`. */
-export function backupText({ id, member, createdMs }: KeptBackup): string {
+export function backupText({ id, member, createdMs, unheard }: KeptBackup): string {
   const ageMs = Date.now() - createdMs;
   const age = ageMs < 0 ? '' : ` (${spanText(ageMs)} ago)`;
-  return `${id.slice(0, 8)}, taken by ${oneLine(member)} at ${secondText(createdMs)}${age}`;
+  const lack = unheard === undefined ? '' : `, which may lack ${unheardText(unheard, WORDING)}`;
+  return `${id.slice(0, 8)}, taken by ${oneLine(member)} at ${secondText(createdMs)}${age}${lack}`;
 }

@@ -9,7 +9,7 @@ import { Readable } from 'node:stream';
 import { checkServerIdentity } from 'node:tls';
 import { Client, ClientError, type Fetch, nodeUrl } from '../../src/api/client/index.ts';
 import { usageFailure } from '../output/failure.ts';
-import { oneLine, paint } from '../output/output.ts';
+import { warn } from '../output/output.ts';
 import { isLoopbackHost } from '../system/platform.ts';
 import { shellSession } from '../shell/session.ts';
 import { readText } from '../input/text-file.ts';
@@ -118,7 +118,7 @@ let lastWarning: string | null = null;
 function warnOnce(text: string | null): void {
   if (text === null || text === lastWarning) return;
   lastWarning = text;
-  process.stderr.write(`${paint('warning:', 'yellow', process.stderr)} ${oneLine(text)}\n`);
+  warn(text);
 }
 
 const headerText = (value: string | readonly string[] | undefined): string | null =>

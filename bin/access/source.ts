@@ -24,6 +24,8 @@ export interface SourceOptions extends NodeAddress {
   readonly at?: At | undefined;
   /** Absent or empty for the default space. */
   readonly space?: string | undefined;
+  /** See freshness.ts. */
+  readonly requireCurrent?: boolean | undefined;
 }
 
 /** Options of a command that queries a node or a directory. */

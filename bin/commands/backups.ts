@@ -1,7 +1,7 @@
 /** The commands on the backups that a member takes by itself: `backups list`, `backups now`, `diff --at` and `undelete`. */
 import type { BackupChanges, KeptBackup, KeyCount, Undeleted } from '../../src/api/client/index.ts';
 import { counted } from '../../src/api/diagnosis/text.ts';
-import { BACKUP_WAIT_MS, backupAt, backupsOf, backupText, listedTimes, secondText } from '../access/backup-at.ts';
+import { BACKUP_WAIT_MS, backupAt, backupsOf, backupText, listedTimes } from '../access/backup-at.ts';
 import { confirm } from '../input/confirm.ts';
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { bytesText, exactCountText } from '../formats/format.ts';
@@ -11,6 +11,9 @@ import { type NodeOptions, sourceOf } from '../access/source.ts';
 import type { At } from '../input/times.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
 import { collectionAt, collectionsFor } from './described-rows.ts';
+import { secondText, unheardText } from '../../src/api/diagnosis/freshness.ts';
+import { checkFreshness } from '../access/freshness.ts';
+import { WORDING } from '../formats/freshness-text.ts';
 
 const WAIT = { waitMs: BACKUP_WAIT_MS };
 
@@ -21,14 +24,24 @@ export async function listBackups({ json, ...options }: NodeOptions): Promise<vo
   else if (backups.length === 0) note('No backups yet.');
   else {
     const times = listedTimes(backups);
-    const rows = backups.map(({ id, bytes, file }, i) => [
+    const hasStale = backups.some(({ unheard }) => unheard !== undefined);
+    const rows = backups.map(({ id, bytes, file, unheard }, i) => [
       id.slice(0, 8),
       times[i] as string,
       bytesText(bytes),
       oneLine(file),
+      ...(hasStale ? [asOfText(unheard)] : []),
     ]);
-    for (const line of table(['BACKUP', 'TAKEN', 'SIZE', 'FILE'], rows)) await print(line);
+    for (const line of table(['BACKUP', 'TAKEN', 'SIZE', 'FILE', ...(hasStale ? ['COMPLETE AS OF'] : [])], rows))
+      await print(line);
   }
+}
+
+/** The time of a backup's data, if that is earlier than the backup, and the member that holds it back. */
+function asOfText([oldest, ...more]: KeptBackup['unheard'] = []): string {
+  if (oldest === undefined) return '';
+  const time = oldest.heardMs === null ? 'unknown' : secondText(oldest.heardMs);
+  return `${time} (${oneLine(oldest.name)}${more.length === 0 ? '' : ` and ${more.length} more`})`;
 }
 
 export interface TakeOptions extends NodeOptions {
@@ -39,6 +52,7 @@ export async function takeBackup({ json, acceptDisk, ...options }: TakeOptions):
   await using source = await sourceOf(options);
   const backup = await source.ask<KeptBackup>('POST', '/v1/backups', {}, { acceptDisk }, WAIT);
   await (json ? printJson(backup) : print(`${oneLine(backup.file)}: ${bytesText(backup.bytes)}`));
+  if (backup.unheard !== undefined) note(`It may lack ${unheardText(backup.unheard, WORDING)}.`);
 }
 
 export interface ChangesOptions extends NodeOptions {
@@ -50,6 +64,7 @@ export interface ChangesOptions extends NodeOptions {
 /** `hearsay diff --at`. */
 export async function diffWithBackup({ at, json, limit = 1_000, all, ...options }: ChangesOptions): Promise<void> {
   await using source = await sourceOf(options);
+  await checkFreshness(source, options);
   const backup = await backupAt(source.data, at);
   note(`Comparing with the backup ${backupText(backup)}.`);
   const sideText = (side: BackupChanges['items'][number]['now']): string => (side ? valueText(side) : '(absent)');

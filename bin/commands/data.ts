@@ -23,6 +23,7 @@ import { type Source, sourceOf, type NodeOptions } from '../access/source.ts';
 import { typesOf } from '../access/types-at.ts';
 import { warnOfWildcards, wildcardHint } from '../input/wildcards.ts';
 import { storedNameHint } from './described-rows.ts';
+import { checkFreshness } from '../access/freshness.ts';
 
 /** Quorum and session options. */
 interface AskingOptions {
@@ -250,6 +251,7 @@ export interface ListOptions extends NodeOptions, PageOptions {
 
 export async function list(prefix: string, options: ListOptions): Promise<void> {
   await using source = await sourceOf(options);
+  await checkFreshness(source, options);
   const query = {
     prefix,
     values: options.keys || options.sizes ? undefined : 'true',

@@ -21,6 +21,7 @@ import { note, oneLine, print, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import { itemsOf, placeText, rowsText, timeText, valueText, writerText } from '../formats/records.ts';
 import { checkHolder, type Source, sourceOf, type NodeOptions } from '../access/source.ts';
+import { checkFreshness } from '../access/freshness.ts';
 
 export interface DiffOptions extends Omit<NodeOptions, 'dir'> {
   readonly deep?: boolean;
@@ -63,6 +64,7 @@ export async function diff(
   await using firstSource = await sourceAt(firstPlace, { ...options, url });
   await using secondSource = await sourceAt(secondPlace, { ...options, url });
   for (const source of [firstSource, secondSource]) await checkHolder(source, options.space);
+  for (const source of [firstSource, secondSource]) await checkFreshness(source, options);
   const isJson = json === true;
   const [first, second] = await namedSides(firstSource, secondSource);
   process.exitCode = deep

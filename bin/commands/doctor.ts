@@ -25,6 +25,7 @@ import { EXIT, Failure, failureOf, isTlsFailure } from '../output/failure.ts';
 import { oneLine, paint, print, printJson } from '../output/output.ts';
 import { isLoopbackHost } from '../system/platform.ts';
 import { keyStatusOf, summaryOf } from './key.ts';
+import { isSwitchedOff } from '../../src/api/diagnosis/freshness.ts';
 
 export interface DoctorOptions extends NodeOptions {
   readonly dir: string;
@@ -282,12 +283,13 @@ async function checkMembers(status: Status | null, diagnosed: readonly Found[]):
   if (status === null) return [];
   const others = status.members.filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
   const reached = await Promise.all(
-    others.map(async ({ name, addresses }) => {
+    others.map(async ({ node, name, addresses }) => {
       if (addresses.length === 0)
         return skipped(`${oneLine(name)} advertises no address and only makes outgoing connections.`);
       const open = await Promise.all(addresses.map(canConnect));
       const at = addresses[open.indexOf(true)];
       if (at !== undefined) return good(`${oneLine(name)} accepts connections at ${oneLine(at)}.`);
+      if (isSwitchedOff(status, node)) return skipped(`${oneLine(name)} seems to be switched off.`);
       const text = `${oneLine(name)} is not reachable from here at ${addresses.map(oneLine).join(', ')}.`;
       return warning(
         text,

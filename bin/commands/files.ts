@@ -14,6 +14,7 @@ import { shellSession } from '../shell/session.ts';
 import { type NodeOptions, sourceOf } from '../access/source.ts';
 import { unreadable } from '../input/text-file.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
+import { checkFreshness } from '../access/freshness.ts';
 
 export interface QuorumOptions extends NodeOptions {
   readonly w?: FilePutOptions['w'];
@@ -134,6 +135,7 @@ const TABLE_ROWS = 1_000;
 export async function list(prefix: string, options: ListFilesOptions): Promise<void> {
   const { json, after, all, limit = LIMIT_DEFAULT } = options;
   await using source = await sourceOf(options);
+  await checkFreshness(source, options);
   const rows: string[][] = [];
   const printRows = async (): Promise<void> => {
     if (rows.length === 0) return;

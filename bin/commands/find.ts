@@ -6,6 +6,7 @@ import { Progress } from '../output/progress.ts';
 import { itemsOf, jsonCell, type PageOptions, placeText, rowsText, timeText } from '../formats/records.ts';
 import { sourceOf, type NodeOptions } from '../access/source.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
+import { checkFreshness } from '../access/freshness.ts';
 
 export interface FindOptions extends NodeOptions, PageOptions {
   readonly prefix?: string;
@@ -16,6 +17,7 @@ export interface FindOptions extends NodeOptions, PageOptions {
 
 export async function find(what: string, { json, prefix, bytes, within, ...options }: FindOptions): Promise<void> {
   await using source = await sourceOf(options);
+  await checkFreshness(source, options);
   using progress = new Progress('find', 'records read');
   let scanned = 0;
   const items = itemsOf(async (page) => {

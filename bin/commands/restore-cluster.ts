@@ -11,7 +11,8 @@ import {
   restoreCluster,
 } from '../../src/index.ts';
 import { admittedText } from '../../src/api/diagnosis/recovery.ts';
-import { secondText } from '../access/backup-at.ts';
+import { secondText, unheardText } from '../../src/api/diagnosis/freshness.ts';
+import { WORDING } from '../formats/freshness-text.ts';
 import { keyFromOptions } from '../access/credentials.ts';
 import { bytesText, exactCountText, secondsText, shellQuote } from '../formats/format.ts';
 import { counted } from '../formats/spaces-text.ts';
@@ -128,10 +129,18 @@ async function withProgress<Result>(
 }
 
 function planLines(plan: ClusterRestorePlan, dir: string): string[] {
-  const { createdMs, chains, members, leftOut, damaged, spaces } = plan;
+  const { createdMs, asOfMs, unheard, chains, members, leftOut, damaged, spaces } = plan;
   const named = ({ node, name }: { node: string; name: string }): string => `${oneLine(name)} (${node.slice(0, 8)})`;
   const rows = [
-    ['data', `as of ${secondText(createdMs)}, ${secondsText(Math.max(0, Date.now() - createdMs) / 1_000)} ago`],
+    [
+      'data',
+      asOfMs === null
+        ? 'as of an unknown time'
+        : `as of ${secondText(asOfMs)}, ${secondsText(Math.max(0, Date.now() - asOfMs) / 1_000)} ago`,
+    ],
+    ...(unheard.length === 0
+      ? []
+      : [['may lack', `${unheardText(unheard, WORDING)}; the rest is as of ${secondText(createdMs)}`]]),
     ...chains.map((chain) => [
       'backup',
       `${named(chain)}: ${secondText(chain.createdMs)}, ${counted(chain.files.length, 'file')}, ${bytesText(chain.bytes)}`,

@@ -2,10 +2,12 @@
 import { restore, type RestoredSpaces } from '../../src/index.ts';
 import { bytesText, exactCountText, shellQuote } from '../formats/format.ts';
 import { interruptible } from '../system/interruptible.ts';
-import { note, oneLine, print, printJson } from '../output/output.ts';
+import { note, oneLine, print, printJson, warn } from '../output/output.ts';
 import { ownCommand } from '../system/platform.ts';
 import { Progress } from '../output/progress.ts';
 import { counted } from '../formats/spaces-text.ts';
+import { unheardText } from '../../src/api/diagnosis/freshness.ts';
+import { WORDING } from '../formats/freshness-text.ts';
 
 export interface RestoreOptions {
   readonly dir: string;
@@ -31,13 +33,14 @@ export async function restoreFiles(
   );
   progress.end();
   if (json) return await printJson({ dir, ...restored });
-  const { of, node, createdMs, dots } = restored;
+  const { of, node, createdMs, dots, unheard } = restored;
   // A backup of one space names no node.
   const name = oneLine(of.name) || 'the backup';
   const who =
     keepId === true ? `restored ${name} with its original id` : `restored ${name} as new node ${node.slice(0, 8)}`;
   const events = `${exactCountText(dots)} events${restored.spaces === undefined ? '' : ' in the default space'}`;
-  await print(`${dir}: ${who}, as of ${new Date(createdMs).toISOString()}, ${events}`);
+  await print(`${dir}: ${who}, as of ${new Date(unheard?.[0]?.heardMs ?? createdMs).toISOString()}, ${events}`);
+  if (unheard !== undefined) warn(`The backup may lack ${unheardText(unheard, WORDING)}.`);
   const { start } = ownCommand();
   note(
     `Start it with: ${start} --dir ${shellQuote(dir)} --join URL`,

@@ -147,10 +147,12 @@ export async function start(flags: StartOptions, version: string): Promise<void>
   await (options.json
     ? printJson(introduction(store, options, credentials, version))
     : introduce(store, options, credentials, version));
-  if (!(await isReadyAtLast(store, logger))) return;
+  if (!(await reachesMember(store, logger))) return;
   credentials.keep();
-  await printReady(store, options);
   logProgress(store, logger);
+  // A failure is reported elsewhere.
+  await store.ready().catch(() => {});
+  if (store.isReady) await printReady(store, options);
 }
 
 /** Saves the options for `hearsay service` and `hearsay invite`. A node on a full disk must start without that. */
@@ -462,18 +464,28 @@ function joinLine(store: Store, options: Settings, { key, isNewKey }: Credential
 }
 
 /**
- * Resolves to true once the store is ready, without a timeout. Resolves to false if it closes or fails first, which is
- * reported elsewhere.
+ * Resolves to true once the store is ready or has compared clocks with a member, without a timeout. Resolves to false if
+ * it closes or fails first, which is reported elsewhere.
  */
-async function isReadyAtLast(store: Store, logger: Logger): Promise<boolean> {
+async function reachesMember(store: Store, logger: Logger): Promise<boolean> {
   const noPeersTimer = setTimeout(() => warnNoPeers(store, logger), NO_PEERS_WARNING_MS);
   noPeersTimer.unref();
+  let check = (): void => {};
+  const reached = new Promise<void>((resolve) => {
+    check = () => {
+      const { links } = store.status();
+      if (links.some(({ role, state }) => role === 'member' && (state === 'syncing' || state === 'equal'))) resolve();
+    };
+  });
+  store.on('status', check);
+  check();
   try {
-    await store.ready();
+    await Promise.race([store.ready(), reached]);
     return true;
   } catch {
     return false;
   } finally {
+    store.off('status', check);
     clearTimeout(noPeersTimer);
   }
 }

@@ -7,14 +7,16 @@ import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
 import { backupsText } from '../../src/api/diagnosis/backups.ts';
 import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
+import { healthText, isSwitchedOff, lackText } from '../../src/api/diagnosis/freshness.ts';
 import { stockProblemsOf } from '../../src/api/diagnosis/stock.ts';
 import { agreementFacts, agreementProblemsOf } from '../formats/agreement-text.ts';
 import { FEED_HEAD, feedRows } from '../formats/feeds-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../formats/format.ts';
 import { DEVICE_HEAD, deviceRows, windowText } from '../formats/recovery-text.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output/output.ts';
+import { WORDING } from '../formats/freshness-text.ts';
 import { sourceOf, type NodeOptions } from '../access/source.ts';
-import { spacesFacts, spacesProblemLines } from '../formats/spaces-text.ts';
+import { spacesFacts, spacesOffFacts, spacesProblemLines } from '../formats/spaces-text.ts';
 import { warningLines } from '../formats/warnings-text.ts';
 import { shownName } from '../../src/api/diagnosis/shown-name.ts';
 
@@ -42,7 +44,7 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
     ...problemsOf(status),
     ...clockTroubleOf(status),
     ...agreementProblemsOf(status),
-    ...spacesProblemLines(status),
+    ...spacesProblemLines(status, status.freshness?.isRestSwitchedOff),
     ...warningLines(status),
     ...stockLines(status, 'bad'),
   ];
@@ -59,7 +61,7 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
   const tables = [
     {
       head: MEMBER_HEAD,
-      lines: others.map((member) => memberRow(member, names)),
+      lines: others.map((member) => memberRow(status, member, names)),
       rest: 'run "hearsay members" to list all',
     },
     {
@@ -110,12 +112,14 @@ function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
     ...sizeFacts(status.usage),
     ['contents', `${status.fingerprint} (fingerprint: the same on nodes that are in sync)`],
     ...(status.sync === null ? [] : [['sync', syncText(status) + readinessText(status)] as const]),
+    ...freshnessFacts(status),
     // A data directory has no information about connections or the node's key.
     ...(status.state === 'read-only'
       ? []
       : [['peers', summary(links)] as const, ['network', networkText(status)] as const]),
     ...agreementFacts(status),
     ...spacesFacts(status),
+    ...spacesOffFacts(status),
     ...(status.backups === undefined ? [] : [['backups', backupsText(status.backups)] as const]),
     ...(status.recovery === undefined ? [] : [['recovery', windowText(status.recovery)] as const]),
     ...stockLines(status, 'warning').map((text) => ['stock', text] as const),
@@ -147,8 +151,20 @@ function sizeFacts(usage: Usage | undefined): (readonly [string, string])[] {
   return [['size', diskBytes === null ? text : `${text}, ${bytesText(diskBytes)} on disk${saving}`]];
 }
 
-const readinessText = ({ isReady }: Status): string =>
-  isReady ? '' : '; not ready: no member has responded since the node started';
+function readinessText({ isReady, sync }: Status): string {
+  if (isReady) return '';
+  return sync === 'cut off' ? '; not ready: no member has responded since the node started' : '; not ready yet';
+}
+
+/** A node without other members has nothing to miss. */
+function freshnessFacts({ freshness, members }: Status): (readonly [string, string])[] {
+  if (freshness === undefined || (freshness.state === 'current' && othersOf(members).length === 0)) return [];
+  const text =
+    freshness.state === 'current'
+      ? 'yes'
+      : `${freshness.state === 'unconfirmed' ? 'unconfirmed' : 'no'}: this node ${lackText(freshness, WORDING)}`;
+  return [['current', text]];
+}
 
 export const syncText = (status: Status): string => diagnosis.syncText(status, oneLine);
 
@@ -200,17 +216,25 @@ function sightingsText(sightings: readonly { readonly isOurs: boolean }[]): stri
 
 const MEMBER_HEAD = ['MEMBER', 'STATUS', 'HEALTH', 'LINK', 'LAG', 'EQUAL', 'TRAFFIC', 'WHY'];
 
-function memberRow({ node, name, status, peer }: Member, names: ReadonlyMap<string, string>): string[] {
+function memberRow(of: Status, member: Member, names: ReadonlyMap<string, string>): string[] {
+  const { node, name, status, peer } = member;
   return [
     oneLine(names.get(node) ?? name),
     membershipText(status),
-    peer?.state ?? '',
+    healthText(of, member),
     peer?.link ?? 'none',
     lagText(peer?.eventsToSend, peer?.eventsToReceive),
     equalText(peer?.secondsSinceEqual),
     trafficText(peer?.bytesSent ?? 0, peer?.bytesReceived ?? 0),
-    peer?.state === 'alive' ? '' : oneLine(peer?.reason ?? ''),
+    whyText(of, member),
   ];
+}
+
+export function whyText(status: Status, { node, peer }: Member): string {
+  const isStopped = peer?.seenAs === 'stopped';
+  if (typeof peer?.seenMs === 'number' && (isStopped || isSwitchedOff(status, node)))
+    return `${isStopped ? 'shut down at' : 'last seen running at'} ${WORDING.timeText(peer.seenMs)}`;
+  return peer?.state === 'alive' ? '' : oneLine(peer?.reason ?? '');
 }
 
 const LINK_HEAD = ['PEER', 'ROLE', 'LINK', 'LAG', 'TRAFFIC'];

@@ -15,6 +15,7 @@ import { stockFieldsOf, typesAt } from '../access/types-at.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
 import { checkOtherTypes } from './other-types.ts';
+import { checkFreshness } from '../access/freshness.ts';
 
 export interface ChangeOptions extends PlaceOptions {
   readonly happened?: boolean;
@@ -77,6 +78,7 @@ const hasProblem = ({ shares: all, shortfall }: StockReport): boolean =>
 
 export async function list(prefix: string, { json, problems, ...options }: ListOptions): Promise<void> {
   await using source = await sourceOf(options);
+  await checkFreshness(source, options);
   const stocks = itemsOf(async (page) => {
     type Page = { readonly items: readonly StockReport[]; readonly next: string | null };
     const { items, next } = await source.ask<Page>('GET', '/v1/stocks', { prefix, ...page });

@@ -24,7 +24,8 @@ import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output
 import { shellSession } from '../shell/session.ts';
 import { sourceOf, type NodeOptions } from '../access/source.ts';
 import { warningLines } from '../formats/warnings-text.ts';
-import { clockTroubleOf, othersOf, problemsOf, syncText } from './status.ts';
+import { clockTroubleOf, othersOf, problemsOf, syncText, whyText } from './status.ts';
+import { healthText } from '../../src/api/diagnosis/freshness.ts';
 
 export interface TopOptions extends NodeOptions {
   /** Milliseconds between samples. */
@@ -300,7 +301,7 @@ export class View {
       isNarrow ? cells.filter((_, i) => NARROW_COLUMNS.has(i)) : cells;
     const body = table(
       part(HEAD),
-      shown.map((member) => part(row(member))),
+      shown.map((member) => part(row(status, member))),
       columns,
     );
     if (hasRest) {
@@ -353,16 +354,17 @@ const HEAD = ['MEMBER', 'STATUS', 'HEALTH', 'φ', 'SILENCE', 'LINK', 'LAG', 'EQU
 const NARROW = 70;
 const NARROW_COLUMNS = new Set(['MEMBER', 'HEALTH', 'LAG', 'EQUAL'].map((title) => HEAD.indexOf(title)));
 
-function row({ name, status, peer }: Member): string[] {
+function row(of: Status, member: Member): string[] {
+  const { name, status, peer } = member;
   return [
     oneLine(name),
     membershipText(status),
-    peer?.state ?? '',
+    healthText(of, member),
     phiText(peer?.phi),
     typeof peer?.silenceS === 'number' ? secondsText(peer.silenceS) : '',
     peer?.link ?? 'none',
     lagText(peer?.eventsToSend, peer?.eventsToReceive),
     equalText(peer?.secondsSinceEqual),
-    peer?.state === 'alive' ? '' : oneLine(peer?.reason ?? ''),
+    whyText(of, member),
   ];
 }

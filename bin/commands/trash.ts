@@ -6,6 +6,7 @@ import { type Json, note, oneLine, print, printJson, valueCell } from '../output
 import { rowsText } from '../formats/records.ts';
 import { type NodeOptions, type Source, sourceOf } from '../access/source.ts';
 import { collectionAt, collectionsFor } from './described-rows.ts';
+import { checkFreshness } from '../access/freshness.ts';
 
 interface Row {
   readonly key: string;
@@ -20,6 +21,7 @@ export async function list(name: string, options: NodeOptions): Promise<void> {
       hint: 'See: hearsay schema',
     });
   await using source = await sourceOf(options);
+  await checkFreshness(source, options);
   const lines: string[][] = [];
   for await (const row of trashedRows(source, prefix)) {
     if (options.json) await printJson(row);

@@ -69,6 +69,12 @@ export const atOption = (what = 'read'): Option =>
     .argParser(parseAt)
     .conflicts(['dir', 'r', 'session', 'deep']);
 
+/** A read-only command that reads many keys of a space, and warns if the node is not current (access/freshness.ts). */
+export const listingCommand = (parent: Command, name: string, description: string): Command =>
+  withSpace(readOnlyCommand(parent, name, description)).addOption(
+    new Option('--require-current', "fail instead of warning if the node may lack a member's writes").conflicts('at'),
+  );
+
 /** Adds `--space`. An empty HEARSAY_SPACE means the default space. */
 export function withSpace(command: Command): Command {
   return command

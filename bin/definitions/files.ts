@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { parseCount, parseLevel, parseTimeout } from '../input/arguments.ts';
 import type { GetFileOptions, ListFilesOptions, PutFileOptions, QuorumOptions, Range } from '../commands/files.ts';
-import { examples, nodeCommand, readOnlyCommand, withSpace } from './common.ts';
+import { examples, listingCommand, nodeCommand, readOnlyCommand, withSpace } from './common.ts';
 
 const files = () => import('../commands/files.ts');
 
@@ -62,7 +62,7 @@ connection. It fails with FileChanged if the file was replaced meanwhile.`,
     )
     .action(async (key: string, options: GetFileOptions) => (await files()).get(key, options));
 
-  withSpace(readOnlyCommand(commands, 'ls', 'List files, with their size, type and name.'))
+  listingCommand(commands, 'ls', 'List files, with their size, type and name.')
     .argument('[prefix]', 'list only the keys that start with this text', '')
     .option('-n, --limit <files>', 'print at most this many files; default: 100', parseCount(1, 1_000_000_000))
     .option('--all', 'print all files, fetching them page by page')

@@ -6,7 +6,7 @@ import type { DiffOptions } from '../commands/diff.ts';
 import type { ExplainOptions } from '../commands/explain.ts';
 import type { FindOptions } from '../commands/find.ts';
 import type { PendingOptions } from '../commands/pending.ts';
-import { atOption, examples, readOnlyCommand, nodeCommand, TYPES, withSpace } from './common.ts';
+import { atOption, examples, listingCommand, nodeCommand, readOnlyCommand, TYPES, withSpace } from './common.ts';
 
 const COUNT_MAX = 1_000_000_000;
 
@@ -109,7 +109,7 @@ member, or is given as a directory, writes outside its prefixes may be listed.`,
     .action(async (options: ClockOptions) => (await import('../commands/clock.ts')).clock(options));
 
   withCursor(
-    withSpace(readOnlyCommand(program, 'find', 'Find records that have concurrent values, are large, or expire soon.')),
+    listingCommand(program, 'find', 'Find records that have concurrent values, are large, or expire soon.'),
     'records',
   )
     .addArgument(new Argument('[what]').choices(['conflicts', 'large', 'expiring']).default('conflicts'))

@@ -9,7 +9,7 @@ import type { ExportOptions } from '../commands/export.ts';
 import type { ImportOptions } from '../commands/import.ts';
 import type { VerifyOptions } from '../commands/verify.ts';
 import type { NodeOptions } from '../access/source.ts';
-import { atOption, examples, readOnlyCommand, nodeCommand, withSpace } from './common.ts';
+import { atOption, examples, listingCommand, nodeCommand, readOnlyCommand, withSpace } from './common.ts';
 import { defineRestore } from './restore.ts';
 
 export function defineMaintenance(program: Command): void {
@@ -45,7 +45,7 @@ restore from a backup. That is a warning, and does not change the exit code.`,
     .addHelpText('after', examples('hearsay verify', 'hearsay verify --repair', 'hearsay verify --dir ./.hearsay'))
     .action(async (options: VerifyOptions) => (await import('../commands/verify.ts')).verify(options));
 
-  withSpace(readOnlyCommand(program, 'backup', "Write a snapshot of the node's data to a file."))
+  listingCommand(program, 'backup', "Write a snapshot of the node's data to a file.")
     .argument('<file>', 'the file to write; - is standard output')
     .option('--since <file>', 'write only the changes since this backup')
     .option('--allow-empty', 'keep no copy of the earlier file if the node or space has no keys')
@@ -114,7 +114,7 @@ See docs/lan/BACKUP.md.`,
 
   defineRestore(program);
 
-  withSpace(readOnlyCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.'))
+  listingCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.')
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
     .option('-o, --out <file>', 'write to this file')
     .option('--collection <name>', 'export the rows of this collection as the app shows them')

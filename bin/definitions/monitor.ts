@@ -6,7 +6,7 @@ import type { ListOptions } from '../commands/data.ts';
 import type { HealthOptions } from '../commands/health.ts';
 import type { TopOptions } from '../commands/top.ts';
 import type { WatchOptions } from '../commands/watch.ts';
-import { atOption, examples, readOnlyCommand, nodeCommand, withPages, withSpace } from './common.ts';
+import { atOption, examples, listingCommand, nodeCommand, readOnlyCommand, withPages, withSpace } from './common.ts';
 
 export function defineMonitor(program: Command): void {
   readOnlyCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
@@ -29,7 +29,7 @@ export function defineMonitor(program: Command): void {
     .action(async (options: TopOptions) => (await import('../commands/top.ts')).top(options));
 
   withPages(
-    withSpace(readOnlyCommand(program, 'ls', 'List the keys that start with a prefix, with their types and values.')),
+    listingCommand(program, 'ls', 'List the keys that start with a prefix, with their types and values.'),
     'keys',
   )
     .argument('[prefix]', 'default: all keys', '')

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { parseCount, parseTimeout } from '../input/arguments.ts';
 import type { PlaceOptions } from '../commands/data.ts';
 import type { ChangeOptions, ListOptions, ReclaimOptions } from '../commands/stock.ts';
-import { examples, nodeCommand, placeCommand, readOnlyCommand, withDir, withSpace, withW } from './common.ts';
+import { examples, listingCommand, nodeCommand, placeCommand, withDir, withSpace, withW } from './common.ts';
 
 const stock = () => import('../commands/stock.ts');
 
@@ -61,7 +61,7 @@ later lowers the amount, even if it was made before the count.`,
     .addHelpText('after', examples('hearsay stock shares teapot'))
     .action(async (key: string, options: PlaceOptions) => (await stock()).shares(key, options));
 
-  withSpace(readOnlyCommand(commands, 'ls', 'List stocks, with their amounts and shares.'))
+  listingCommand(commands, 'ls', 'List stocks, with their amounts and shares.')
     .argument('[prefix]', 'list only the keys that start with this text', '')
     .option('--problems', 'only stocks with an overdraft, a shortfall, or a share out of reach')
     .option('-n, --limit <stocks>', 'print at most this many stocks; default: 100', parseCount(1, 1_000_000_000))

@@ -1,7 +1,7 @@
 /** Definitions of the commands for the trash of a collection. */
 import type { Command } from 'commander';
 import type { NodeOptions } from '../access/source.ts';
-import { examples, nodeCommand, readOnlyCommand, withSpace } from './common.ts';
+import { examples, listingCommand, nodeCommand, withSpace } from './common.ts';
 
 const trash = () => import('../commands/trash.ts');
 
@@ -14,7 +14,7 @@ export function defineTrash(program: Command): void {
     .addHelpText('after', '\n"hearsay del --cascade" moves a row to the trash.')
     .addHelpText('after', examples('hearsay trash ls projects', 'hearsay trash restore projects/7'));
 
-  withSpace(readOnlyCommand(commands, 'ls', 'List the rows in the trash, by key, with the time of each delete.'))
+  listingCommand(commands, 'ls', 'List the rows in the trash, by key, with the time of each delete.')
     .argument('<collection>', 'its name, with any prefix, as in user:7/projects')
     .addHelpText('after', examples('hearsay trash ls projects'))
     .action(async (name: string, options: NodeOptions) => (await trash()).list(name, options));

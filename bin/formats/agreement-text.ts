@@ -1,6 +1,6 @@
 /** The lines about agreement in `hearsay status` and `hearsay agreement status`. Empty while agreement is off. */
 import type { AgreementReport, Status } from '../../src/api/client/index.ts';
-import { checkAgreement } from '../../src/api/diagnosis/diagnosis.ts';
+import { checkAgreement, votersOffText } from '../../src/api/diagnosis/diagnosis.ts';
 import { TABLE_BYTES_MAX } from '../../src/api/diagnosis/warnings.ts';
 import { bytesText, namerOf } from './format.ts';
 import { oneLine } from '../output/output.ts';
@@ -10,7 +10,8 @@ export const agreementProblemsOf = (status: Status): string[] =>
   checkAgreement(status, oneLine).flatMap(({ text, todo }) => (todo === null ? [] : [`${text} ${todo}`]));
 
 /** Returns labels and their texts. */
-export function agreementFacts({ agreement, members, state: nodeState }: Status): (readonly [string, string])[] {
+export function agreementFacts(status: Status): (readonly [string, string])[] {
+  const { agreement, members, state: nodeState } = status;
   if (agreement === undefined) return [];
   const { state, leader, voters, trustDisks, revision, bytes } = agreement;
   const nameOf = namerOf(members);
@@ -19,9 +20,11 @@ export function agreementFacts({ agreement, members, state: nodeState }: Status)
   const leading = isSaved ? 'on' : `${state}, ${leader === null ? 'no leader' : `led by ${nameOf(leader)}`}`;
   const listed = voters.map((voter) => nameOf(voter.node) + (isSaved ? '' : ` (${voter.state})`));
   const size = `${bytesText(bytes)} of ${TABLE_BYTES_MAX / 2 ** 20} MiB`;
+  const offText = isSaved ? null : votersOffText(status, nameOf);
   return [
     ['agreement', `${leading}; revision ${revision}${trustDisks ? '; disks are trusted' : ''}`],
     ['voters', listed.join(', ')],
+    ...(offText === null ? [] : [['note', offText] as const]),
     ['table', `${tableText(agreement)}; ${size}`],
   ];
 }

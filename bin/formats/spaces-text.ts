@@ -6,8 +6,17 @@ import { oneLine } from '../output/output.ts';
 
 export { counted };
 
-export const spacesProblemLines = (status: Status): string[] =>
-  spacesProblemsOf(status, oneLine).map(({ text, todo }) => `${text} ${todo}`);
+/** With `isOffNormal`, it leaves out what is only due to absent members. */
+export const spacesProblemLines = (status: Status, isOffNormal = false): string[] =>
+  spacesProblemsOf(status, oneLine)
+    .filter(({ needsHolders }) => !(needsHolders && isOffNormal))
+    .map(({ text, todo }) => `${text} ${todo}`);
+
+/** What `spacesProblemLines` leaves out while the absent members are only switched off, as labels and their texts. */
+export const spacesOffFacts = (status: Status): (readonly [string, string])[] =>
+  spacesProblemsOf(status, oneLine)
+    .filter(({ needsHolders }) => needsHolders && status.freshness?.isRestSwitchedOff)
+    .map(({ text }) => ['note', text]);
 
 export const copiesText = (copies: number | 'all'): string =>
   copies === 'all' ? 'every member' : counted(copies, 'member');

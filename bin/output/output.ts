@@ -37,6 +37,11 @@ export function note(...lines: readonly string[]): void {
   process.stderr.write(`${paint(lines.map(harmlessLine).join('\n'), 'dim', process.stderr)}\n`);
 }
 
+/** Prints a warning on stderr. */
+export function warn(text: string): void {
+  process.stderr.write(`${paint('warning:', 'yellow', process.stderr)} ${oneLine(text)}\n`);
+}
+
 /** Returns the text, as a JSON string if stdout is a terminal and the text has control characters. */
 export function visible(text: string): string {
   return isTerminal && isSteering(text) ? jsonText(text) : text;

@@ -6,6 +6,7 @@
  */
 import type { AppServer } from '../types/app-servers.ts';
 import type { Status } from '../types/responses.ts';
+import { isSwitchedOff } from './freshness.ts';
 
 interface Found {
   readonly state: 'good' | 'warning' | 'bad' | 'skipped';
@@ -18,6 +19,7 @@ interface Server extends AppServer {
   readonly who: string;
   readonly page: URL;
   readonly isUp: boolean;
+  readonly isOff: boolean;
 }
 
 type Quote = (text: string) => string;
@@ -28,12 +30,21 @@ const warning = (text: string, todo: string): Found => ({ state: 'warning', text
 const GUIDE = 'See docs/lan/TABLETS.md.';
 
 /** Returns nothing if no member serves an app. */
-export function checkApp({ appServers = [], members }: Status, quote: Quote): Found[] {
+export function checkApp(status: Status, quote: Quote): Found[] {
+  const { appServers = [], members } = status;
   const all = appServers.flatMap((server): Server[] => {
     const member = members.find(({ node }) => node === server.node);
     if (member === undefined || server.url === null || !URL.canParse(server.url)) return [];
     const isUp = member.isSelf || (member.peer?.state !== 'down' && member.peer?.state !== 'suspect');
-    return [{ ...server, who: quote(member.name), page: new URL(server.url), isUp }];
+    return [
+      {
+        ...server,
+        who: quote(member.name),
+        page: new URL(server.url),
+        isUp,
+        isOff: isSwitchedOff(status, server.node),
+      },
+    ];
   });
   if (all.length === 0) return [];
   const servers = all.filter(({ page }) => !/^(localhost$|\[::1\]$|127\.)/.test(page.hostname));
@@ -60,6 +71,7 @@ function checkCount(servers: readonly Server[]): Found[] {
     const text = `Only ${namesOf(servers)} serves the app. Without that machine, no device can load it.`;
     return [warning(text, `Start another member with the same --serve, --port and --mdns-name. ${GUIDE}`)];
   }
+  if (up.length === 1 && servers.every(({ isUp, isOff }) => isUp || isOff)) return [];
   const text = `Of the ${servers.length} members that serve the app, ${up.length === 0 ? 'none' : `only ${namesOf(up)}`} is up.`;
   return [warning(text, `Start ${namesOf(servers.filter(({ isUp }) => !isUp))}.`)];
 }

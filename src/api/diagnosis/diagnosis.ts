@@ -11,6 +11,7 @@ import type { AgreementReport } from '../../runtime/coordination/operator.ts';
 import type { Status } from '../types/responses.ts';
 import { checkApp } from './app.ts';
 import { backupsText, spanText } from './backups.ts';
+import { isSwitchedOff, lackText, secondText } from './freshness.ts';
 import { admittedText, RECOVERY_RISK, returnsText } from './recovery.ts';
 import { counted } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
@@ -61,7 +62,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     tokens: [],
     node: status === null ? [] : checkNode(status, quote),
     clocks: [...checkOwnClock(status), checkClocks(status)],
-    members: status === null ? [] : checkMemberVersions(status),
+    members: status === null ? [] : [...checkFreshness(status, quote), ...checkMemberVersions(status)],
     agreement: linked === null ? [] : checkAgreement(linked, quote),
     spaces: linked === null ? [] : checkSpaces(linked, quote),
     backups: [
@@ -179,6 +180,7 @@ const REASONS_MAX = 3;
  */
 export function syncText(status: Status, quote: Quote = asIs): string {
   const { sync, role, links, progress } = status;
+  if (sync === 'cut off' && status.freshness?.isRestSwitchedOff) return 'alone: the other members are switched off';
   if (sync === 'cut off') return 'cut off: no member is connected';
   if (sync !== 'catching up') return sync ?? 'unknown';
   if (progress !== undefined) {
@@ -192,9 +194,11 @@ export function syncText(status: Status, quote: Quote = asIs): string {
     const link = connected.find((each) => each.node === node);
     if (link !== undefined) return (link.eventsToSend ?? 0) > 0 ? [`${quote(name)} is behind`] : [];
     // A leaf needs only one link, and no node waits for a member that is down.
-    return role === 'leaf' || peer?.state === 'down' ? [] : [`${quote(name)} is not connected`];
+    return role === 'leaf' || peer?.state === 'down' || isSwitchedOff(status, node)
+      ? []
+      : [`${quote(name)} is not connected`];
   });
-  if (reasons.length === 0) return sync;
+  if (reasons.length === 0) return status.freshness?.isRestSwitchedOff ? 'up to date with connected members' : sync;
   const more = reasons.length > REASONS_MAX ? `, and ${reasons.length - REASONS_MAX} more` : '';
   return `up to date with connected members; ${reasons.slice(0, REASONS_MAX).join(', ')}${more}`;
 }
@@ -226,6 +230,8 @@ export function problemsOf(status: Status, quote: Quote = asIs): string[] {
   for (const { node, name, peer, isCurrent } of members) {
     // A removed node receives no heartbeats, so it cannot tell which members are down.
     if (isRemoved || hasClosedLinks(status) || !isCurrent || peer?.state !== 'down') continue;
+    // A member that was shut down weeks ago is among the warnings.
+    if (peer.seenAs === 'stopped' || isSwitchedOff(status, node)) continue;
     const why = peer.reason === null ? '' : ` (${quote(peer.reason)})`;
     found.push(`${quote(name)} is down${why}. If it is permanently gone: hearsay members remove ${node.slice(0, 8)}`);
   }
@@ -269,6 +275,12 @@ export function clockTroubleOf({ clockTrouble }: Status): string[] {
   }
 }
 
+/** Members that are down have findings of their own, so this one is never an alarm. */
+function checkFreshness({ freshness }: Status, quote: Quote): Found[] {
+  if (freshness === undefined || freshness.state === 'current') return [];
+  return [skipped(`This node ${lackText(freshness, { quote, timeText: secondText })}.`)];
+}
+
 function checkMemberVersions({ counts }: Status): Found[] {
   const newer = counts['ignored: unknown type of message'] ?? 0;
   if (newer === 0) return [];
@@ -286,7 +298,9 @@ function checkDiscovery({ peers: { discovery } }: Status, quote: Quote): Found[]
 
 /** Returns nothing until spaces are enabled. */
 function checkSpaces(status: Status, quote: Quote): Found[] {
-  const problems = spacesProblemsOf(status, quote);
+  const problems = spacesProblemsOf(status, quote).map(({ needsHolders, ...found }) =>
+    needsHolders && status.freshness?.isRestSwitchedOff ? skipped(found.text) : found,
+  );
   if (status.spaces === undefined || problems.length > 0) return problems;
   const moveCount = status.spaces.moves.reduce((sum, { slots }) => sum + slots, 0);
   const moves = moveCount === 0 ? 'is on its owners' : `is available, with ${counted(moveCount, 'move')} left`;
@@ -308,7 +322,7 @@ export function checkAgreement(status: Status, quote: Quote = asIs): Found[] {
     return [bad(text, 'Fix the cause and restart the node.')];
   }
   // A directory has no connections, so it would report every voter as absent.
-  const found = status.state === 'read-only' ? [] : [checkLeader(agreement, nameOf), ...checkVoters(agreement, nameOf)];
+  const found = status.state === 'read-only' ? [] : checkVoting(status, agreement, nameOf);
   if (jobCounts.dead > 0) {
     const names = queues.filter(({ dead }) => dead > 0).map(({ name }) => quote(name));
     const where =
@@ -317,6 +331,34 @@ export function checkAgreement(status: Status, quote: Quote = asIs): Found[] {
     found.push(warning(text, 'See: hearsay queue list QUEUE --state dead. Then requeue or discard each job.'));
   }
   return found;
+}
+
+function checkVoting(status: Status, agreement: AgreementReport, nameOf: (id: string) => string): Found[] {
+  const offText = votersOffText(status, nameOf);
+  if (offText === null) return [checkLeader(agreement, nameOf), ...checkVoters(agreement, nameOf)];
+  return [...(agreement.state === 'available' ? [checkLeader(agreement, nameOf)] : []), skipped(offText)];
+}
+
+/** Says what follows from voters that are only switched off. Null if there are none, or something else needs attention. */
+export function votersOffText(status: Status, nameOf: (id: string) => string): string | null {
+  const { agreement, freshness } = status;
+  if (agreement === undefined || !freshness?.isRestSwitchedOff) return null;
+  const off = agreement.voters.filter(({ node }) => isSwitchedOff(status, node)).map(({ node }) => nameOf(node));
+  if (off.length === 0 || agreement.state === 'conflict' || agreement.isChangingVoters) return null;
+  const effect =
+    agreement.state === 'available'
+      ? restartRiskOf(agreement)
+      : 'Agreed keys, leases and queues are unavailable meanwhile.';
+  return `Voters are switched off: ${off.join(', ')}.${effect === null ? '' : ` ${effect}`}`;
+}
+
+/** Null unless one more restart would leave no majority of named runs. */
+function restartRiskOf({ state, voters, trustDisks }: AgreementReport): string | null {
+  const named = voters.filter((voter) => voter.state === 'named').length;
+  if (state !== 'available' || named === voters.length || 2 * (named - 1) > voters.length) return null;
+  const isMissing = voters.some((voter) => voter.state !== 'named' && voter.state !== 'restarted');
+  const until = trustDisks || !isMissing ? 'during the restart' : 'until every voter is back, or until a recovery';
+  return `Do not restart another voter now: agreement would stop ${until}.`;
 }
 
 function checkLeader({ state, leader, voters }: AgreementReport, nameOf: (id: string) => string): Found {
@@ -337,7 +379,7 @@ function checkLeader({ state, leader, voters }: AgreementReport, nameOf: (id: st
 }
 
 function checkVoters(agreement: AgreementReport, nameOf: (id: string) => string): Found[] {
-  const { state, voters, trustDisks, isChangingVoters } = agreement;
+  const { voters, isChangingVoters } = agreement;
   const replace = 'hearsay agreement voters NODE…';
   const found = voters.flatMap((voter) => {
     const who = `The voter ${nameOf(voter.node)}`;
@@ -347,14 +389,8 @@ function checkVoters(agreement: AgreementReport, nameOf: (id: string) => string)
     const todo = 'The leader names it within seconds, unless a copy of the node is still running. Stop any copy.';
     return [warning(`${who} has restarted and is not named yet.`, todo)];
   });
-  const named = voters.filter((voter) => voter.state === 'named').length;
-  // One more restart would leave no majority of named runs.
-  if (state === 'available' && named < voters.length && 2 * (named - 1) <= voters.length) {
-    const isMissing = voters.some((voter) => voter.state !== 'named' && voter.state !== 'restarted');
-    const until = trustDisks || !isMissing ? 'during the restart' : 'until every voter is back, or until a recovery';
-    const todo = 'Wait until "hearsay agreement status" shows every voter as named.';
-    found.push(warning(`Do not restart another voter now: agreement would stop ${until}.`, todo));
-  }
+  const risk = restartRiskOf(agreement);
+  if (risk !== null) found.push(warning(risk, 'Wait until "hearsay agreement status" shows every voter as named.'));
   if (isChangingVoters) {
     const text =
       'The voters are being changed. Until that ends, a majority of both the old and the new ones is needed.';

@@ -6,6 +6,8 @@ interface Problem {
   readonly state: 'warning' | 'bad';
   readonly text: string;
   readonly todo: string;
+  /** Set if it ends when the absent members are switched on. */
+  readonly needsHolders?: true;
 }
 
 /** The most members that one sentence names. */
@@ -28,17 +30,19 @@ export function spacesProblemsOf(
     return names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ' and more' : '');
   };
   const problems: Problem[] = [];
-  const add = (text: string, todo: string, state: Problem['state'] = 'warning'): void =>
-    void problems.push({ state, text, todo });
+  const add = (text: string, todo: string): void => void problems.push({ state: 'warning', text, todo });
   const absent = spaces.members.filter(({ isReachable }) => !isReachable);
   const start = 'Start or reconnect them. Remove only those that are permanently gone: hearsay members remove NODE';
 
-  if (unknownSlots > 0)
-    add(`The holders of ${counted(unknownSlots, 'slot')} are not known yet.`, 'Connect this node to another member.');
+  if (unknownSlots > 0) {
+    const text = `The holders of ${counted(unknownSlots, 'slot')} are not known yet.`;
+    problems.push({ state: 'warning', text, todo: 'Connect this node to another member.', needsHolders: true });
+  }
   if (unavailableSlots > unknownSlots) {
     const holders = namesOf(absent.filter(({ ready, pending, draining }) => ready + pending + draining > 0));
     const slots = counted(unavailableSlots - unknownSlots, 'slot');
-    add(`Quorum requests fail in ${slots}, because of unreachable holders: ${holders}.`, start, 'bad');
+    const text = `Quorum requests fail in ${slots}, because of unreachable holders: ${holders}.`;
+    problems.push({ state: 'bad', text, todo: start, needsHolders: true });
   }
   const stuckCount = moves.reduce((sum, { stuckSlots }) => sum + stuckSlots, 0);
   if (stuckCount > 0) {

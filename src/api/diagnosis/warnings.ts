@@ -12,6 +12,7 @@ import type { PortFacts, TlsFacts, Warning } from '../types/warnings.ts';
 import { checkApp } from './app.ts';
 import { backupsProblemOf, spanText } from './backups.ts';
 import { duplicateWarnings, SEARCH_LOGS } from './duplicates.ts';
+import { isSwitchedOff } from './freshness.ts';
 import { bytesText, counted } from './text.ts';
 
 /** Each kind of warning, and the check of `doctor` that lists it. */
@@ -260,22 +261,26 @@ function lateBackups({ status }: WarningFacts): Found[] {
   return problem === undefined ? [] : [bad(...problem)];
 }
 
-/** Longer than a reboot. Silence counts from this node's start, so a day would never pass in a shop that closes at night. */
+/** Longer than a reboot. */
 const AWAY_MS = 3_600_000;
 
-function longAway({ members, isRemoved }: Status): Status['members'] {
+function longAway(status: Status, nowMs: number): Status['members'] {
   // A removed node receives no heartbeats.
-  if (isRemoved) return [];
-  return members.filter((member) => member.isCurrent && member.peer?.state === 'down' && silenceOf(member) >= AWAY_MS);
+  if (status.isRemoved) return [];
+  return status.members
+    .filter(({ node, isCurrent, peer }) => isCurrent && peer?.state === 'down' && !isSwitchedOff(status, node))
+    .filter((member) => silenceOf(member, nowMs) >= AWAY_MS);
 }
 
-const silenceOf = ({ peer }: Status['members'][number]): number => 1_000 * (peer?.silenceS ?? 0);
+/** The failure detector counts only this node's run. */
+const silenceOf = ({ peer }: Status['members'][number], nowMs: number): number =>
+  Math.max(1_000 * (peer?.silenceS ?? 0), nowMs - (peer?.seenMs ?? nowMs));
 
-function absentMembers({ status }: WarningFacts): Found[] {
+function absentMembers({ status, nowMs }: WarningFacts): Found[] {
   if (status === null) return [];
-  return longAway(status).map((member) =>
+  return longAway(status, nowMs).map((member) =>
     warning(
-      `${member.name} has been away for ${spanText(silenceOf(member))} or more. New data has one copy fewer, and tombstones pile up.`,
+      `${member.name} has been away for ${spanText(silenceOf(member, nowMs))} or more. New data has one copy fewer, and tombstones pile up.`,
       'Start it, or replace it. See docs/lan/RECOVERY.md.',
       member.node,
     ),
@@ -293,9 +298,9 @@ function waitingPurges({ purgesWaitingSinceMs = [], nowMs }: WarningFacts): Foun
   return [warning(text, 'Start or remove that member, or set its clock. The purge is retried every 15 minutes.')];
 }
 
-function missingVoters({ status }: WarningFacts): Found[] {
+function missingVoters({ status, nowMs }: WarningFacts): Found[] {
   if (status?.agreement === undefined || status.state === 'read-only') return [];
-  const away = new Set(longAway(status).map(({ node }) => node));
+  const away = new Set(longAway(status, nowMs).map(({ node }) => node));
   const replace = 'hearsay agreement voters NODE…';
   return status.agreement.voters.flatMap(({ node, state }) => {
     const who = `The voter ${nameOf(status, node)}`;

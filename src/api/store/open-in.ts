@@ -202,8 +202,10 @@ export async function openIn(environment: Environment, options: OpenOptions): Pr
       }),
     backup: ({ since, signal }) => {
       const earlier = since === undefined ? null : decodeSince(since);
-      return (snapshot) => backupOf(snapshot, earlier, signal, undefined, keyring?.ids ?? []);
+      const unheard = platform.unheard?.();
+      return (snapshot) => backupOf(snapshot, earlier, signal, undefined, { keys: keyring?.ids ?? [], unheard });
     },
+    unheard: () => defaultSpace?.unheard(),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
   };
 

@@ -17,6 +17,7 @@ import type { ApiStore } from '../types/api-store.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Observable } from './observation.ts';
 import type { IndexesFeature } from './features/feature.ts';
+import type { UnheardMember } from '../../core/replica/members/freshness.ts';
 import type { IndexedSpace } from './space/context.ts';
 import type { Inspector, InspectorHost } from './space/inspector.ts';
 import type { PortRefusal } from '../types/status.ts';
@@ -36,6 +37,8 @@ export interface Platform extends Required<Pick<ReplicaOptions, 'hash' | 'random
    * Validates the options, then returns a function that backs up a snapshot. That function does not close the snapshot.
    */
   readonly backup: (options: BackupOptions) => (snapshot: Snapshot) => AsyncGenerator<Uint8Array, void>;
+  /** Members only: those whose writes this node may lack, for the header of a backup. */
+  readonly unheard?: () => readonly UnheardMember[] | undefined;
   /** Called if the space fails and the app has no `error` listener. */
   readonly warn: (error: Error & { readonly code: string }) => void;
 }

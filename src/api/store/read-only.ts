@@ -39,6 +39,7 @@ import { now } from '../../runtime/node/node.ts';
 import type { Fetch } from '../client/http.ts';
 import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
+import { storedFreshnessOf } from '../../core/replica/members/freshness.ts';
 import { roleInNode } from '../../core/replica/roles.ts';
 import { Replica } from '../../core/replica/replica.ts';
 import type { ExportOptions } from './space/calls.ts';
@@ -151,9 +152,11 @@ export class ReadOnlyStore extends Handles<never> {
   /** Like `Store.status`, with the state `read-only`. Fields that only a running node knows are empty. */
   status(): StoreStatus {
     const { identity } = this.#replica;
-    const status = this.#replica.status(now());
+    const { freshness: _, ...status } = this.#replica.status(now());
+    const freshness = this.#freshness();
     return {
       ...status,
+      ...(freshness && { freshness }),
       name: identity.self.name,
       state: 'read-only',
       sync: null,
@@ -165,6 +168,23 @@ export class ReadOnlyStore extends Handles<never> {
       refused: {},
       ...(this.#device && { device: this.#device.status(this.#replica) }),
     };
+  }
+
+  /** A space has the freshness of its member. */
+  #freshness(): StoreStatus['freshness'] {
+    const replica = this.#inSpace === undefined ? this.#replica : replicaOver(this.#dir, this.#inSpace.member);
+    const { horizon } = replica;
+    if (horizon === undefined) return undefined;
+    // `peer` is null in a replica that has never run.
+    const others = replica
+      .status(now())
+      .members.filter(({ isCurrent, isSelf }) => isCurrent && !isSelf)
+      .map(({ node, name }) => ({
+        node,
+        name,
+        peer: { link: null, eventsToReceive: null, ...horizon.reportOf(node) },
+      }));
+    return storedFreshnessOf(others, Date.now());
   }
 
   /** Lists the tokens that were created, oldest first, without their secrets. */
@@ -195,7 +215,8 @@ export class ReadOnlyStore extends Handles<never> {
   /** Backs up the snapshot. See `Store.backup`. */
   async *backup({ since, signal }: BackupOptions = {}): AsyncGenerator<Uint8Array, void> {
     const earlier = since === undefined ? null : decodeSince(since);
-    yield* backupOf(this.#inSpace?.member ?? this.#snapshot, earlier, signal, this.#inSpace?.name);
+    const facts = { unheard: this.#freshness()?.unheard };
+    yield* backupOf(this.#inSpace?.member ?? this.#snapshot, earlier, signal, this.#inSpace?.name, facts);
   }
 
   /** Exports the snapshot. See `Store.export`. */

@@ -135,11 +135,11 @@ function checked(options: ClusterRestoreOptions): ClusterKey | undefined {
 
 const NAMES = ['dir', 'from', 'key', 'skipsKeyCheck', 'allowsIncomplete', 'recovery', 'plan', 'onProgress', 'signal'];
 
-function incomplete({ damaged, spaces, createdMs }: ClusterRestorePlan): HearsayError {
+function incomplete({ damaged, spaces, createdMs, asOfMs }: ClusterRestorePlan): HearsayError {
   const missingSlotCount = spaces?.missingSlotCount ?? 0;
   const why =
     damaged[0]?.reason ??
     `The spaces of ${missingSlotCount} of ${spaces?.slots} slots are in none of these backups. Add those of the other members.`;
-  const text = `${why} Nothing was changed. What can be restored is as of ${new Date(createdMs).toISOString()}.`;
+  const text = `${why} Nothing was changed. What can be restored is as of ${new Date(asOfMs ?? createdMs).toISOString()}.`;
   return new HearsayError('BackupIncomplete', text, { files: damaged.map(({ file }) => file), missingSlotCount });
 }

@@ -25,7 +25,7 @@ export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, Spac
   readonly failure: StoreFailure | null;
   readonly storage: { readonly kind: string; readonly dir: string | null; readonly pendingBytes: number };
   readonly listening: { readonly host: string; readonly port: number } | null;
-  /** True if the node is standalone or has compared clocks with a member since it started. See `Store.isReady`. */
+  /** See `Store.isReady`. */
   readonly isReady: boolean;
   /** The nodes that this node connects to, and the state of discovery. */
   readonly peers: PeersStatus;

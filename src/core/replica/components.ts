@@ -357,6 +357,7 @@ export class Components extends Inputs {
     requests: this.requests,
     liveness: this.liveness,
     wallClock: this.roleHooks.wallClock,
+    contacts: this.roleHooks.contacts,
     stock: () => this.stocks.status,
     isLinked: (node) => this.links.to(node).length > 0,
   });

@@ -59,6 +59,7 @@ import type { AuthorWait } from '../sync/author-wait.ts';
 import type { Outcomes } from './outcomes/outcomes.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
 import type { Removals } from './data/removals.ts';
+import type { Freshness } from './members/freshness.ts';
 import type { Rules } from './rules/rules.ts';
 import type { ClockTrouble, WallClock } from './checks/wall-clock.ts';
 import type { Duplicates } from './retries/duplicates.ts';
@@ -151,6 +152,8 @@ export interface ReplicaStatus {
   /** Ids of the members that block tombstone collection, as of the last sweep. */
   readonly blockedBy: readonly string[];
   readonly sync: SyncState;
+  /** Whether this node's data is current, and if not, as of when. Absent on a leaf and in a named space. */
+  readonly freshness?: Freshness;
   /** Present while a connected member has events that this node lacks, as during a first sync. */
   readonly progress?: SyncProgress;
   /** Members only. Present while a stock of this space is overdrawn or short, or has a share that no take can reach. */
@@ -365,6 +368,8 @@ export interface ReplicaReports {
   /** All nodes that were ever members, including this one. In a space: its holders. */
   members(): readonly MemberEntry[];
   status(now: Now): ReplicaStatus;
+  /** `status().freshness`, at a cost that does not grow with the number of leaves. */
+  freshness(now: Now): Freshness | undefined;
   measures(): ReplicaMeasures;
   /** The current state, for the queries in src/core/inspect. */
   subject(now: Now): Subject;

@@ -59,6 +59,7 @@ import { TableFetch } from './members/table-fetch.ts';
 import { TrashNotes } from './data/trash-notes.ts';
 import { DeviceNaming } from './leaves/device-naming.ts';
 import { Vouching } from './leaves/vouching.ts';
+import { Contacts } from './members/contacts.ts';
 import { WallClock } from './checks/wall-clock.ts';
 import { WriterIds } from './leaves/writer-ids.ts';
 
@@ -78,6 +79,7 @@ export class MemberRole implements RoleHooks {
   readonly writerIds: WriterIds;
   readonly tokens: Tokens;
   readonly leaves: Leaves;
+  readonly contacts: Contacts;
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #authors: Authors;
@@ -146,6 +148,7 @@ export class MemberRole implements RoleHooks {
     this.#leafQuorums = new LeafQuorums(parts);
     this.writerIds = new WriterIds(core);
     this.leaves = new Leaves(parts);
+    this.contacts = new Contacts(core, now());
     this.tokens = new Tokens(core.engine);
     this.#comparison = parts.contents.comparison = new Comparison(parts);
     parts.contents.guard.audits = this.#comparison.audits;
@@ -220,6 +223,7 @@ export class MemberRole implements RoleHooks {
     this.recovery.ready(link);
     this.horizon.ready(link);
     this.#naming.store(link);
+    this.contacts.ready(link);
   }
 
   handle(peer: Peer, message: RoleMessage, now: Now): void {
@@ -277,6 +281,7 @@ export class MemberRole implements RoleHooks {
   }
 
   closed(link: Link): void {
+    this.contacts.closed(link, this.#parts.now());
     this.founding.closed(link);
     this.horizon.closed(link);
     this.#stable.closed(link);
@@ -327,6 +332,7 @@ export class MemberRole implements RoleHooks {
   sweep(now: Now): void {
     this.horizon.sweep(now);
     this.rules.sweep(now);
+    this.contacts.sweep(now);
     this.duplicates.sweep(now);
     this.keyExpiry.sweep(now);
     this.#baseMaker.advance(now);

@@ -398,6 +398,10 @@ export class Replica implements ReplicaCore {
     return this.#parts.status.members();
   }
 
+  freshness(now: Now): ReplicaStatus['freshness'] {
+    return this.#parts.status.freshness(now);
+  }
+
   status(now: Now): ReplicaStatus {
     return this.#parts.status.status(now);
   }

@@ -39,6 +39,7 @@ import type { Roster } from './members/roster.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
 import type { MemberStocks, ShareKeeper } from './stock/keeper.ts';
 import type { Shares } from './stock/shares.ts';
+import type { Contacts } from './members/contacts.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 import type { WriterIds } from './leaves/writer-ids.ts';
 import type { Writing } from './writing.ts';
@@ -102,6 +103,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly stocks?: MemberStocks;
   /** Members only. */
   readonly recovery?: Recovery;
+  /** Members only. */
+  readonly contacts?: Contacts;
   /** Only on a leaf with a history. */
   readonly returns?: Returns | undefined;
   /** Null on a member. */

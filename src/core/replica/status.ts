@@ -21,6 +21,8 @@ import type { Counts } from './counts.ts';
 import type { OwnEvents } from './checks/own-events.ts';
 import type { PendingRemovals } from './data/pending-removals.ts';
 import { ShownRecords } from './data/shown-records.ts';
+import type { Contacts } from './members/contacts.ts';
+import type { Freshness } from './members/freshness.ts';
 import type { Liveness } from './members/liveness.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 
@@ -39,6 +41,7 @@ export interface StatusParts {
   readonly requests: Requests;
   readonly liveness: Liveness;
   readonly wallClock: WallClock | null;
+  readonly contacts: Contacts | undefined;
   readonly stock: () => ReplicaStatus['stock'];
   readonly isLinked: (node: string) => boolean;
 }
@@ -57,6 +60,8 @@ export class Status {
     const { contents, counts, tombstones, name, ownEvents, liveness } = this.#parts;
     const links = this.#links();
     const stock = this.#parts.stock();
+    const members = this.#memberReports(links, now);
+    const freshness = this.#freshnessOf(members, now);
     return {
       cluster: identity.cluster,
       node: identity.node,
@@ -72,13 +77,25 @@ export class Status {
       isReturning: this.#core.isSilent(),
       isRemoved: identity.isRemoved,
       blockedBy: tombstones.blockedBy,
-      members: this.#memberReports(links, now),
+      members,
       sync: liveness.sync(links, now),
+      ...(freshness && { freshness }),
       ...this.#progress(links),
       ...(stock && { stock }),
       links,
       counts: counts.all,
     };
+  }
+
+  /** Like `status().freshness`, but it visits no leaf. */
+  freshness(now: Now): Freshness | undefined {
+    const links = Array.from(this.#core.memberLinks, (link) => this.#statusOf(link));
+    return this.#freshnessOf(this.#memberReports(links, now), now);
+  }
+
+  #freshnessOf(members: readonly MemberReport[], now: Now): Freshness | undefined {
+    const { contacts, liveness } = this.#parts;
+    return this.#core.space ? undefined : contacts?.freshness(members, (node) => liveness.isAbsent(node), now);
   }
 
   #progress(links: readonly LinkStatus[]): Pick<ReplicaStatus, 'progress'> {

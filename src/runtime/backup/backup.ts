@@ -12,7 +12,7 @@ import { decodeUtf8 } from '../../../crdts/encoding/bytes.ts';
 import { hasSpaces } from '../../core/spaces/keys.ts';
 import type { Snapshot } from '../../platform/storage/contract.ts';
 import { sha256 } from '../../platform/system/hash.ts';
-import { type BackupPiece, type BackupSince, BackupWriter } from './format.ts';
+import { type BackupHeader, type BackupPiece, type BackupSince, BackupWriter } from './format.ts';
 import { piecesOf } from './pieces.ts';
 
 /** Pieces are sent together until they reach this size, or this much time has passed. A small space takes 400 bytes. */
@@ -28,11 +28,12 @@ export interface BackupOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** What a header has besides what is in the snapshot. */
+export type HeaderFacts = Pick<BackupHeader, 'keys' | 'unheard'>;
+
 /**
  * Yields the bytes of a backup of `snapshot`, and leaves the snapshot open. With `space`, it covers only that space.
- * `keys` goes into the header.
- * Throws `RecordDamaged` if a record is
- * unreadable or the records do not match the fingerprint, and `BackupAhead` if the store lacks events that the earlier
+ * Throws `RecordDamaged` if a record is unreadable or the records do not match the fingerprint, and `BackupAhead` if the store lacks events that the earlier
  * backup has. If the signal is aborted, throws its reason.
  */
 export async function* backupOf(
@@ -40,9 +41,9 @@ export async function* backupOf(
   since: BackupSince | null,
   signal: AbortSignal | undefined,
   space?: string,
-  keys?: readonly string[],
+  facts?: HeaderFacts,
 ): AsyncGenerator<Uint8Array> {
-  const out = new Streaming(signal, keys);
+  const out = new Streaming(signal, facts);
   const bound = snapshot.get(LEAF_SPACE_KEY);
   if (bound === undefined && space === undefined && !hasSpaces(snapshot))
     return yield* out.write(piecesOf(snapshot, since, sha256));
@@ -57,11 +58,11 @@ export async function* backupOf(
 export class Streaming {
   readonly #writer = new BackupWriter();
   readonly #signal: AbortSignal | undefined;
-  readonly #keys: readonly string[] | undefined;
+  readonly #facts: HeaderFacts;
 
-  constructor(signal: AbortSignal | undefined, keys?: readonly string[]) {
+  constructor(signal: AbortSignal | undefined, { keys, unheard }: HeaderFacts = {}) {
     this.#signal = signal;
-    this.#keys = keys;
+    this.#facts = { keys, unheard: unheard?.length ? unheard : undefined };
   }
 
   async *write(pieces: Iterable<BackupPiece | null>): AsyncGenerator<Uint8Array, void> {
@@ -72,7 +73,7 @@ export class Streaming {
       this.#signal?.throwIfAborted();
       if (piece !== null) {
         const bytes = this.#writer.bytesOf(
-          piece.type === 'header' ? { ...piece, header: { ...piece.header, keys: this.#keys } } : piece,
+          piece.type === 'header' ? { ...piece, header: { ...piece.header, ...this.#facts } } : piece,
         );
         chunk.push(bytes);
         byteCount += bytes.length;

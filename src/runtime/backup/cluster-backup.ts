@@ -14,7 +14,7 @@ import type { ClusterSource } from '../spaces/contract.ts';
 import type { BorrowedCopy, QuorumRow } from '../../core/spaces/quorum-reads.ts';
 import { StoredSpaces } from '../../core/spaces/stored.ts';
 import { sha256 } from '../../platform/system/hash.ts';
-import { Streaming } from './backup.ts';
+import { type HeaderFacts, Streaming } from './backup.ts';
 import { piecesOf } from './pieces.ts';
 import type { BackupPiece } from './format.ts';
 import { deletionPiece, piecesOfRow } from './spaces-backup.ts';
@@ -25,8 +25,9 @@ const BORROWED_MAX = 8;
 export async function* clusterBackupOf(
   source: ClusterSource,
   signal: AbortSignal | undefined,
+  facts?: HeaderFacts,
 ): AsyncGenerator<Uint8Array, void> {
-  const out = new Streaming(signal);
+  const out = new Streaming(signal, facts);
   async function* fromSnapshot(
     read: (spaces: StoredSpaces) => Iterable<BackupPiece | null>,
   ): AsyncGenerator<Uint8Array> {

@@ -1,6 +1,7 @@
 /** Works out what the restore of a lost cluster would do (src/api/store/restore-cluster.ts). It changes nothing. */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isCurrent, type MemberEntry, mergeEntries } from '../../core/cluster/membership.ts';
+import type { UnheardMember } from '../../core/replica/members/freshness.ts';
 import type { ClusterKey } from '../../platform/auth/key.ts';
 import type { Catalog, Chain, DamagedBackup } from './catalog.ts';
 
@@ -9,6 +10,10 @@ export interface ClusterRestorePlan {
   readonly cluster: string | null;
   /** When the newest backup was taken. */
   readonly createdMs: number;
+  /** The time up to which the backups together have every member's writes. Null if it is unknown. */
+  readonly asOfMs: number | null;
+  /** The members whose writes the backups may lack from before `createdMs`, the least recently heard first. */
+  readonly unheard: readonly UnheardMember[];
   /** The backups that are merged, newest first. */
   readonly chains: readonly PlannedChain[];
   /** The members that the restored one replaces. Devices know them by these addresses. */
@@ -52,10 +57,13 @@ export function planOf(catalog: Catalog, key: ClusterKey | undefined, skipsKeyCh
   for (const entry of chains.flatMap(({ members }) => members))
     entries.set(entry.node, mergeEntries(entries.get(entry.node) ?? entry, entry));
   const spaces = spacesOf(chains);
+  const unheard = unheardOf(chains);
   const isMatch = !skipsKeyCheck && checkKey(chains[0], key);
   return {
     cluster: chains.map(({ header }) => header.cluster).find((cluster) => cluster !== null) ?? null,
     createdMs: chains[0].header.createdMs,
+    asOfMs: unheard[0] === undefined ? chains[0].header.createdMs : unheard[0].heardMs,
+    unheard,
     chains: chains.map(({ header: { node, name, createdMs }, files, bytes }) => ({
       node,
       name,
@@ -71,6 +79,20 @@ export function planOf(catalog: Catalog, key: ClusterKey | undefined, skipsKeyCh
     key: key === undefined ? 'none' : isMatch ? 'matches' : 'unchecked',
     isComplete: damaged.length === 0 && (spaces?.missingSlotCount ?? 0) === 0,
   };
+}
+
+/** An older backup may have more of a member than the newest has, above all the member's own. */
+function unheardOf([newest, ...older]: Catalog['chains']): UnheardMember[] {
+  const bestOf = (member: UnheardMember): UnheardMember =>
+    older.reduce((best, { header, members }) => {
+      const listed = header.unheard?.find(({ node }) => node === member.node);
+      // A backup without a list may be of an earlier release, which vouches only for its own node.
+      const isCovered =
+        header.unheard === undefined ? header.node === member.node : members.some(({ node }) => node === member.node);
+      const other = listed ?? { ...member, reason: 'absent', heardMs: isCovered ? header.createdMs : null };
+      return (other.heardMs ?? 0) > (best.heardMs ?? 0) ? other : best;
+    }, member);
+  return (newest.header.unheard ?? []).map(bestOf).sort((a, b) => (a.heardMs ?? 0) - (b.heardMs ?? 0));
 }
 
 function spacesOf(chains: readonly Chain[]): PlannedSpaces | undefined {

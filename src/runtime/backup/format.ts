@@ -27,6 +27,7 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
 import { readRecords, type SentRecord, writeRecords } from '../../../crdts/records/record.ts';
 import type { Key } from '../../../crdts/ordered/store.ts';
+import type { UnheardMember } from '../../core/replica/members/freshness.ts';
 import { SLOTS } from '../../core/protocol/spaces.ts';
 import { isSpaceName } from '../../core/cluster/space-name.ts';
 
@@ -92,6 +93,8 @@ export interface BackupHeader extends BackupClocks {
   readonly spacesLeftOut?: number | undefined;
   /** The ids of the cluster keys that the node accepted, which are not secret. Absent if the writer did not know them. */
   readonly keys?: readonly string[] | undefined;
+  /** The members whose writes the node may have lacked. Absent if it was current, or the writer did not know. */
+  readonly unheard?: readonly UnheardMember[] | undefined;
 }
 
 export const HOLDING_KEYS: readonly Key[] = ['h\0\0', 'w\0\0', 'h\0\0E'];
@@ -312,6 +315,7 @@ const isHeader = ({
   spaces,
   spacesLeftOut = 0,
   keys = [],
+  unheard = [],
 }: BackupHeader): boolean =>
   [id, node].every(isId) &&
   [cluster, since].every((each) => each === null || isId(each)) &&
@@ -323,7 +327,12 @@ const isHeader = ({
   (spaces === undefined || isSpaces(spaces)) &&
   Number.isSafeInteger(spacesLeftOut) &&
   isTexts(keys) &&
+  Array.isArray(unheard) &&
+  unheard.every(isUnheard) &&
   Number.isFinite(createdMs);
+
+const isUnheard = (each: UnheardMember | null): boolean =>
+  typeof each?.name === 'string' && isId(each.node) && (each.heardMs === null || Number.isFinite(each.heardMs));
 
 const isClocks = ({ bases, removals }: BackupClocks): boolean =>
   (bases === undefined || typeof bases === 'string') && (removals === undefined || isTexts(removals));

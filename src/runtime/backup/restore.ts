@@ -13,6 +13,7 @@
  *
  * Restored spaces are guest copies (spaces-restore.ts).
  */
+import type { UnheardMember } from '../../core/replica/members/freshness.ts';
 import { hex } from '../../core/protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
 import { stat } from 'node:fs/promises';
@@ -80,6 +81,8 @@ export interface Restored {
   readonly of: { readonly node: string; readonly name: string };
   /** When the last backup was made. */
   readonly createdMs: number;
+  /** The members whose writes it may lack, each with the time up to which it has them. Absent if none is known. */
+  readonly unheard?: readonly UnheardMember[];
   /** The number of events in the store. */
   readonly dots: number;
   readonly fingerprint: string;
@@ -108,6 +111,8 @@ export interface BackupInfo {
   readonly of: { readonly node: string; readonly name: string };
   readonly createdMs: number;
   readonly isIncremental: boolean;
+  /** The members whose writes it may lack, each with the time up to which it has them. Absent if none is known. */
+  readonly unheard?: readonly UnheardMember[];
   /** Absent if the store had no spaces. */
   readonly spaces?: BackupSpaces;
   /** Set for a leaf that had this many named spaces. Each needs its own backup. */
@@ -186,11 +191,12 @@ export async function backupSince(file: string): Promise<string> {
 
 /** Describes the backup in `file`. It checks and throws like `backupSince`. */
 export async function backupInfo(file: string): Promise<BackupInfo> {
-  const { node, name, createdMs, since, spaces, spacesLeftOut } = await headerIn(file);
+  const { node, name, createdMs, since, spaces, spacesLeftOut, unheard } = await headerIn(file);
   return {
     of: { node, name },
     createdMs,
     isIncremental: since !== null,
+    ...(unheard && { unheard }),
     ...(spaces && { spaces: withoutSums(spaces) }),
     ...(spacesLeftOut !== undefined && { spacesLeftOut }),
   };
@@ -320,13 +326,14 @@ export class Building {
     // Without its name, a leaf would sync the space's data into the default space.
     const space = role === 'leaf' ? header.spaces?.name : undefined;
     if (space !== undefined) this.#store.put(LEAF_SPACE_KEY, Buffer.from(space));
-    const { spacesLeftOut } = header;
+    const { spacesLeftOut, unheard } = header;
     const restored = {
       node,
       cluster,
       role,
       of,
       createdMs,
+      ...(unheard && { unheard }),
       dots,
       fingerprint,
       ...(space !== undefined && { space }),

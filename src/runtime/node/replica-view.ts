@@ -60,6 +60,11 @@ export class ReplicaView {
     return this.#replica.hasMember;
   }
 
+  /** See `ReplicaStatus.freshness`. */
+  freshness(): ReturnType<ReplicaCore['freshness']> {
+    return this.#replica.freshness(this.#now());
+  }
+
   /** The replica's state for the queries in src/core/inspect. */
   subject(): Subject {
     return this.#replica.subject(this.#now());

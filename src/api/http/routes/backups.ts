@@ -8,11 +8,24 @@ import { VALUE } from '../data/values.ts';
 import { toJson } from '../json.ts';
 import { invalidRequest } from '../request.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
-import { BOOLEAN, COUNT, ID, list, NUMBER, object, orNull, TEXT } from '../schema.ts';
+import { BOOLEAN, COUNT, ID, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
 import { checkMode } from '../server/callers.ts';
 
+export const UNHEARD = object(
+  { node: ID, name: TEXT, reason: oneOf('sending', 'connecting', 'stopped', 'absent'), heardMs: orNull(NUMBER) },
+  { title: 'UnheardMember', description: 'A member whose writes after `heardMs` may be missing.' },
+);
+
 const BACKUP = object(
-  { id: ID, file: TEXT, member: TEXT, createdMs: NUMBER, bytes: COUNT, isIncremental: BOOLEAN },
+  {
+    id: ID,
+    file: TEXT,
+    member: TEXT,
+    createdMs: NUMBER,
+    bytes: COUNT,
+    isIncremental: BOOLEAN,
+    'unheard?': list(UNHEARD),
+  },
   { title: 'KeptBackup' },
 );
 

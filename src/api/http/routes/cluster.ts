@@ -2,7 +2,7 @@
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { parseToken, TOKEN_MODES, type TokenMode } from '../../../platform/auth/token.ts';
 import { REPORT, statusOf } from '../agreement/report.ts';
-import { BACKUPS_STATUS } from './backups.ts';
+import { BACKUPS_STATUS, UNHEARD } from './backups.ts';
 import { FEED_STATUS } from '../feeds/shapes.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import {
@@ -39,10 +39,17 @@ const PEER = object(
     eventsToSend: orNull(COUNT),
     eventsToReceive: orNull(COUNT),
     secondsSinceEqual: orNull(NUMBER),
+    'heardMs?': orNull(NUMBER),
+    'seenMs?': orNull(NUMBER),
+    'seenAs?': orNull(oneOf('running', 'stopped', 'vanished')),
     bytesSent: COUNT,
     bytesReceived: COUNT,
   },
-  { title: 'Peer', description: 'Another member, as seen from this node.' },
+  {
+    title: 'Peer',
+    description:
+      'Another member, as seen from this node. `heardMs`: the time up to which this node has its writes. `seenMs` and `seenAs`: when any member last saw it, and its state then.',
+  },
 );
 
 const MEMBER = object(
@@ -94,6 +101,21 @@ const WARNING = object(
   { title: 'Warning', description: 'Something that will stop the node or its cluster. User tokens do not see it.' },
 );
 
+const FRESHNESS = object(
+  {
+    state: oneOf('current', 'unconfirmed', 'catching up', 'stale'),
+    asOfMs: orNull(NUMBER),
+    unheard: list(UNHEARD),
+    switchedOff: list(ID),
+    isRestSwitchedOff: BOOLEAN,
+  },
+  {
+    title: 'Freshness',
+    description:
+      "Present on a member. `asOfMs`: the time up to which it has every member's writes; null if it is current or the time is unknown. `unheard`: the members whose writes may be missing. `switchedOff`: the absent members that need no attention.",
+  },
+);
+
 const STATUS: Schema = object(
   {
     cluster: orNull(ID),
@@ -112,6 +134,7 @@ const STATUS: Schema = object(
     isRemoved: BOOLEAN,
     blockedBy: list(ID),
     sync: orNull(oneOf('in sync', 'catching up', 'cut off')),
+    'freshness?': FRESHNESS,
     'progress?': object(
       { events: COUNT, eventsTotal: COUNT, percent: COUNT },
       { description: 'Present while a connected member has events that this node lacks, as during a first sync.' },

@@ -34,7 +34,8 @@ export const NODE_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/readyz',
-    summary: 'Check that the node is ready for requests: it is open, and is alone or has compared clocks with a member',
+    summary:
+      'Check that the node is ready for requests: it is open, and is alone or has caught up with the members that are on',
     needs: 'nobody',
     answer: json(object({ status: oneOf('ready') })),
     codes: ['NotReady'],
@@ -103,7 +104,7 @@ function readiness({ store, context: { isClosing } }: Call): Answer {
   if (state !== 'open' && state !== 'read-only')
     throw notReady(state === 'failed' ? 'it has failed' : `it is ${state}`);
   if (failure?.isRetrying) throw notReady('its disk is full');
-  if (state === 'open' && !isReady) throw notReady('it has not compared clocks with another member yet');
+  if (state === 'open' && !isReady) throw notReady('it has not caught up with another member yet');
   if (isRemoved) throw notReady('it was removed from its cluster and does not sync');
   return { json: { status: 'ready' } };
 }

@@ -162,11 +162,12 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       inspector: (host) => new Inspector({ ...host, findMissingFiles }),
       backup: ({ since, signal }) => {
         const earlier = since === undefined ? null : decodeSince(since);
+        const unheard = platform.unheard?.();
         // The copy's own snapshot lacks the directory and the member's identity.
         return async function* () {
           const snapshot = driver.storage.snapshot();
           try {
-            yield* backupOf(snapshot, earlier, signal, name);
+            yield* backupOf(snapshot, earlier, signal, name, { unheard });
           } finally {
             snapshot.close();
           }

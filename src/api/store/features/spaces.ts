@@ -137,8 +137,9 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
     logger: config.logger,
     limits,
     rights: parts.rights,
-    async *backup(...values) {
-      yield* (await import('../../../runtime/backup/cluster-backup.ts')).clusterBackupOf(...values);
+    async *backup(source, signal) {
+      const facts = { unheard: node.freshness()?.unheard };
+      yield* (await import('../../../runtime/backup/cluster-backup.ts')).clusterBackupOf(source, signal, facts);
     },
     runtime,
     importRuntime: async () => (runtime = (await importRuntime())(setting)),

@@ -4,20 +4,21 @@
  *
  * The wait has limits, because a member must also serve while it is cut off. Once it is over, it does not begin again.
  */
+import { CATCH_UP_MS } from '../space/readiness.ts';
 import { RedisError } from './replies.ts';
 
-/** How long a member looks for another one, and how long catching up may take. A million records take half a minute. */
+/** How long a member looks for another one. */
 const SEARCH_MS = 5_000;
-const CATCH_UP_MS = 120_000;
 
 /** Clients and health checks know this kind from a Redis that reads its data at the start. */
 export const loadingError = (): RedisError =>
   new RedisError('LOADING This member is catching up with the others. Retry, or use another one');
 
 export interface LoadingParts {
-  /** True if the member was started alone, or has met another one. */
+  /** True if the member was started alone, or has caught up with those that are on. */
   readonly isReady: () => boolean;
   readonly isConnected: () => boolean;
+  /** True while it has met only members that are as new as itself. */
   readonly isBehind: () => boolean;
 }
 
@@ -31,7 +32,7 @@ export function watchLoading({ isReady, isConnected, isBehind }: LoadingParts): 
     const nowMs = performance.now();
     // A link that drops while the member catches up starts another search.
     if (isConnected()) connectedMs = nowMs;
-    isLoading = isBehind() && nowMs - connectedMs < SEARCH_MS && nowMs - beginMs < CATCH_UP_MS;
+    isLoading = (!isReady() || isBehind()) && nowMs - connectedMs < SEARCH_MS && nowMs - beginMs < CATCH_UP_MS;
     return isLoading;
   };
 }

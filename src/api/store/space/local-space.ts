@@ -37,6 +37,7 @@ import { Sessions } from './sessions.ts';
 import { StoreHost } from './store-host.ts';
 import { adoptLineages, adoptStoredLineages } from './undo-lineage.ts';
 import { checkWait } from '../../../platform/system/checks.ts';
+import type { UnheardMember } from '../../../core/replica/members/freshness.ts';
 import type { Watch } from './watch.ts';
 import type { WatchOptions } from '../../types/data.ts';
 import { type Held, Watches } from './watches.ts';
@@ -79,6 +80,7 @@ export class LocalSpace implements SpaceBackend {
   readonly context: SpaceContext;
   readonly host: StoreHost;
   readonly readiness: Readiness;
+  #lastUnheard: readonly UnheardMember[] | undefined;
   readonly emitter = new Emitter<BackendEvents>();
   readonly closing = new Closing(
     () => this.#announceClosing(),
@@ -282,6 +284,11 @@ export class LocalSpace implements SpaceBackend {
     return this.#backup(options, () => this.#snapshot());
   }
 
+  /** The members whose writes may be missing. It stays as it was when the store began to close its links. */
+  unheard(): readonly UnheardMember[] | undefined {
+    return this.#lastUnheard ?? this.node.freshness()?.unheard;
+  }
+
   /** Like `backup`, for the hook `closed`. */
   finalBackup(options: BackupOptions): AsyncGenerator<Uint8Array, void> {
     return this.#backup(options, () => this.storage.snapshot());
@@ -410,6 +417,7 @@ export class LocalSpace implements SpaceBackend {
   }
 
   #announceClosing(): void {
+    this.#lastUnheard = this.unheard();
     this.node.liftOverloadLimit();
     this.emitter.emitSafely('closing');
   }

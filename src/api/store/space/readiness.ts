@@ -2,12 +2,14 @@
  * Tracks whether a store is ready and whether it is in sync with its peers, and wakes the callers that wait for either.
  *
  * A store is *ready* if it is standalone or has compared clocks with a member since it started. Until then, it can
- * serve only the data that it had when it was last closed. Once ready, it stays ready even if its peers disconnect.
+ * serve only the data that it had when it was last closed. A member also waits while it is catching up
+ * (core/replica/members/freshness.ts), for at most `CATCH_UP_MS`. Once ready, a store stays ready even if its peers
+ * disconnect.
  *
  * Invariant: checking the state of the links has a small cost, so it is done only while a caller is waiting or
  * listening.
  */
-import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { isCurrent } from '../../../core/cluster/membership.ts';
 import type { Config } from '../../../runtime/options/options.ts';
 import type { Node } from '../../../runtime/node/node.ts';
@@ -25,6 +27,9 @@ export interface LeafMemory {
 /** Long enough for a laptop's Wi-Fi to reconnect and for a busy disk. */
 const LEAVE_TIMEOUT_MS = 30_000;
 
+/** A member must serve even if a peer never finishes. A million records take half a minute. */
+export const CATCH_UP_MS = 120_000;
+
 export class Readiness {
   readonly #node: Node;
   readonly #memory: LeafMemory | undefined;
@@ -33,7 +38,8 @@ export class Readiness {
   /** When the store was opened, if it already belonged to a cluster. It stands in for a contact that 0.3.0 has not stored. */
   readonly #reopenedMs: number | undefined;
   readonly #areFeaturesReady: () => boolean;
-  #hasReachedMember = false;
+  /** The monotonic time at which a member was first reached. */
+  #reachedMs: number | undefined;
   #isReady = false;
   #end: HearsayError | undefined;
   readonly #readyWaiters = new Waiters<symbol>();
@@ -73,7 +79,16 @@ export class Readiness {
   }
 
   get isReady(): boolean {
-    return (this.#isReady ||= this.isAlone || (this.#hasReachedMember && this.#areFeaturesReady()));
+    return (this.#isReady ||= this.isAlone || (this.#canServe && !this.#isCatchingUp));
+  }
+
+  get #canServe(): boolean {
+    return this.#reachedMs !== undefined && this.#areFeaturesReady();
+  }
+
+  get #isCatchingUp(): boolean {
+    const isInTime = performance.now() - (this.#reachedMs ?? 0) < CATCH_UP_MS;
+    return isInTime && this.#node.freshness()?.state === 'catching up';
   }
 
   /**
@@ -96,7 +111,7 @@ export class Readiness {
    * sync state or its percentage has changed.
    */
   moved(isWatched: boolean): boolean {
-    this.#hasReachedMember ||= !this.isAlone && this.#node.hasMember;
+    if (this.#reachedMs === undefined && !this.isAlone && this.#node.hasMember) this.#reachedMs = performance.now();
     // Features and a subclass have further conditions, which may be met later.
     if (this.isReady) this.#readyWaiters.resolveAll();
     for (const mark of this.#syncWaiters.keys()) if (mark.isReached()) this.#syncWaiters.resolve(mark);
@@ -105,10 +120,11 @@ export class Readiness {
     return isWatched && this.#seen !== before;
   }
 
-  #summaryOf({ links, members, role, sync, progress, stock }: ReplicaStatus): string {
+  #summaryOf({ links, members, role, sync, progress, stock, freshness }: ReplicaStatus): string {
     return [
       stock && Object.values(stock).join(),
       sync,
+      freshness && `${freshness.state} ${this.isReady}`,
       hasMember(links) && this.#node.hasPendingRemoval,
       progress?.percent,
       role === 'leaf' && Object.values(this.leaf()).join(),
@@ -123,10 +139,17 @@ export class Readiness {
   async ready({ timeoutMs, signal }: WaitOptions): Promise<void> {
     if (this.isReady) return;
     if (this.#end) throw this.#end;
-    await this.#readyWaiters.wait(Symbol('ready'), { timeoutMs, signal }, () => {
-      const text = `No member was reached in ${timeoutMs} ms. Check status().peers, or open the store with alone: true.`;
-      return new HearsayError('Timeout', text, { timeoutMs });
-    });
+    try {
+      await this.#readyWaiters.wait(Symbol('ready'), { timeoutMs, signal }, () => {
+        const text = `No member was reached in ${timeoutMs} ms. Check status().peers, or open the store with alone: true.`;
+        return new HearsayError('Timeout', text, { timeoutMs });
+      });
+    } catch (error) {
+      // A deadline only shortens the wait for the catch-up. It fails the call if no member was reached.
+      if (!isTimeout(error) || !this.#canServe) throw error;
+      this.#isReady = true;
+      this.#readyWaiters.resolveAll();
+    }
   }
 
   /** See `Store.synced`. Call `moved` next, because the store may already be in sync. */
@@ -162,6 +185,10 @@ export class Readiness {
     this.#readyWaiters.rejectAll(error);
   }
 }
+
+/** `TimeoutError` is the reason of `AbortSignal.timeout`. */
+const isTimeout = (error: unknown): boolean =>
+  hasCode(error, ['Timeout']) || (error instanceof Error && error.name === 'TimeoutError');
 
 function isAlone({ alone, join, discovery, swarm, cluster }: Config, node: Node): boolean {
   if (alone !== undefined) return alone;

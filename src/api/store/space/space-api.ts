@@ -294,14 +294,17 @@ export class SpaceApi extends Handles<Write> {
     return this.#backend.synced(options);
   }
 
-  /** True if the node is standalone or has compared clocks with a member since it started. Once true, it stays true. */
+  /**
+   * True if the node is standalone or has compared clocks with a member since it started. A member must also have
+   * received what the members that are on had, unless that takes over 2 minutes. Once true, it stays true.
+   */
   get isReady(): boolean {
     return this.#backend.isReady;
   }
 
   /**
-   * Resolves when `isReady` is true: the node is standalone or has compared clocks with a member. Throws `Timeout`,
-   * `StorageClosed`, or the signal's reason.
+   * Resolves when `isReady` is true. A timeout ends a member's wait for the catch-up without an error: see
+   * `status().freshness`. Throws `Timeout` if no member was reached, `StorageClosed`, or the signal's reason.
    */
   ready(options: SyncedOptions = {}): Promise<void> {
     return this.#backend.ready(options);

@@ -190,6 +190,11 @@ export class Liveness {
     return now.monoMs - link.lastReceivedMs > SILENT_HEARTBEATS * 1_000 * this.#parts.options.heartbeatS;
   }
 
+  /** Whether the member has never connected in this run, and dialling all its addresses has failed. */
+  isAbsent(node: string): boolean {
+    return this.#memberStates.get(node)?.isAbsent === true;
+  }
+
   /** The members that are suspect or down. */
   get suspects(): readonly string[] {
     return this.#detector?.suspects() ?? [];

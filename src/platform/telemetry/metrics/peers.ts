@@ -66,6 +66,26 @@ export const PEERS: readonly Metric[] = [
     },
   ),
   gauge(
+    'peer_switched_off',
+    '1 if the member is absent because it was switched off, less than 14 days ago. 0 if it has vanished.',
+    perPeer((_, node, { status }) => Number(status.freshness?.switchedOff.includes(node) === true)),
+    { labels: PEER },
+  ),
+  gauge(
+    'others_switched_off',
+    '1 if some members are switched off, and all others are connected.',
+    ({ status }) => status.freshness?.isRestSwitchedOff === true,
+  ),
+  gauge(
+    'freshness',
+    "1 for whether this member has every member's writes. Absent on a leaf.",
+    ({ status: { freshness } }) =>
+      freshness === undefined
+        ? []
+        : oneOf('state', ['current', 'unconfirmed', 'catching_up', 'stale'], freshness.state.replace(' ', '_')),
+    { labels: ['state'] },
+  ),
+  gauge(
     'peer_phi',
     'Suspicion level (phi) of the failure detector for the member. At 8, the member becomes suspect.',
     perPeer(({ phi }) => phi),

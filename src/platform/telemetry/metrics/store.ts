@@ -13,7 +13,7 @@ export const IDENTITY: readonly Metric[] = [
   ),
   gauge(
     'ready',
-    '1 if the node is alone or has compared clocks with a member since it started.',
+    '1 if the node is alone, or has reached a member since it started and has caught up.',
     (o) => o.store.isReady,
   ),
   gauge(

@@ -1,5 +1,6 @@
 /** What a member reports about the backups that it takes by itself, and about what they bring back. */
 import type { Value } from '../../../../crdts/encoding/value.ts';
+import type { UnheardMember } from '../../../core/replica/members/freshness.ts';
 
 export interface KeptBackup {
   /** 32 hexadecimal digits. */
@@ -12,6 +13,8 @@ export interface KeptBackup {
   readonly bytes: number;
   /** An incremental backup needs those before it, back to the last full one. */
   readonly isIncremental: boolean;
+  /** The members whose writes it may lack, each with the time up to which it has them. Absent if none is known. */
+  readonly unheard?: readonly UnheardMember[];
 }
 
 export interface BackupsStatus {
@@ -23,7 +26,10 @@ export interface BackupsStatus {
   readonly oldestMs: number | null;
   /** The age of the last good backup. Null if there is none. */
   readonly ageMs: number | null;
-  /** Whether the last good backup, or else the start of the node, is more than two intervals and a minute ago. */
+  /**
+   * Whether the last good backup, or else the start of the node, is more than two intervals and a minute ago. A node
+   * that has just started gets 2 minutes to take one.
+   */
   readonly isOverdue: boolean;
   /** Whether the latest attempt has failed. */
   readonly isFailing: boolean;

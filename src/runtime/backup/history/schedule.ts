@@ -225,11 +225,16 @@ export class Schedule implements BackupsOperator {
       bytes: bytesOf(files),
       oldestMs: files[0]?.backup.createdMs ?? null,
       ageMs,
-      isOverdue: (ageMs ?? upMs) > 2 * everyMs + OVERDUE_SLACK_MS,
+      // After a night, the last backup is old until the member has had time to take one.
+      isOverdue: (ageMs ?? upMs) > 2 * everyMs + OVERDUE_SLACK_MS && !this.#isStarting(upMs),
       isFailing: this.#failedMs !== undefined,
       failure: this.#failure,
       isOnDataDisk: this.#disk.state === 'data-disk',
     };
+  }
+
+  #isStarting(upMs: number): boolean {
+    return this.#taken === undefined && this.#failedMs === undefined && upMs < READY_WAIT_MS + OVERDUE_SLACK_MS;
   }
 
   list(): Promise<KeptBackup[]> {

@@ -116,8 +116,16 @@ export class Shelf {
     if (known.get(path)?.stamp === stamp) return known.get(path);
     const header = await headerIn(path);
     if (header.node !== this.#node() || !header.id.startsWith(id)) return undefined;
-    const { name: member, createdMs, since } = header;
-    const backup = { id: header.id, file, member, createdMs, bytes, isIncremental: since !== null };
+    const { name: member, createdMs, since, unheard } = header;
+    const backup = {
+      id: header.id,
+      file,
+      member,
+      createdMs,
+      bytes,
+      isIncremental: since !== null,
+      ...(unheard && { unheard }),
+    };
     return { backup, path, number, since, stamp, state: 'unread' };
   }
 

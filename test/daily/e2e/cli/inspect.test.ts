@@ -244,7 +244,8 @@ describe('the directory of a running node', () => {
 
   test('diff compares it with a node', async () => {
     const { code, err } = await hearsay(['diff', join(scratch, 'kitchen'), cellar.url]);
-    expect([code, err]).toEqual([0, 'kitchen and cellar are equal.\n']);
+    expect(code).toBe(0);
+    expect(err).toMatch(/^warning: kitchen may lack writes .*\nkitchen and cellar are equal\.\n$/s);
   });
 });
 

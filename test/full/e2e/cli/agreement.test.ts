@@ -106,8 +106,10 @@ test('an operator founds agreement, is warned of a missing voter, and recovers',
     at(ann, 'doctor'),
     at(ann, 'backup', file),
   ]);
-  for (const { out } of [status, own, doctor])
-    expect(out).toMatch(/cem is not connected.*Do not restart another voter/s);
+  for (const { out } of [status, own, doctor]) {
+    expect(out).toContain('switched off: cem. Do not restart another voter');
+    expect(out).not.toContain('permanently gone');
+  }
   expect(own.out).toMatch(/^mail +1 +0 +0 +0$/m);
   expect(backup.err).toContain('1 queue (1 ready)');
   expect(tableText({ ...ann.agreement.status(), queues: [], queueCount: 0 })).toContain(', queues in spaces (1 ready)');

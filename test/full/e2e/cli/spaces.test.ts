@@ -92,7 +92,7 @@ test('a stuck hand-over is reported and cancelled, and finishes once the lost me
   expect(stuck.err).toMatch(/made no progress for 0\.5 s\. The node stays a member\..*\n.*unreachable holders: m2/);
   expect(stuck.err).toContain(`No other reachable member holds ${lost} slots of m2.`);
   expect(stuck.err).toContain('needs confirmation. Nothing was changed.');
-  expect(stuck.out).toContain(`! Quorum requests fail in ${lost} slots, because of unreachable holders: m2.`);
+  expect(stuck.out).toContain(`note      Quorum requests fail in ${lost} slots, because of unreachable holders: m2.`);
   expect(await bob.metrics()).toContain(`\nhearsay_placement_unavailable_slots ${lost}\n`);
 
   const left = await script(ann, ['members remove m2 --force --yes', 'placement --wait', 'leave']);

@@ -118,6 +118,18 @@ test('a nearly full disk fails the backup without costing history, and status, d
   expect(store.backups.status()).toMatchObject({ count: 3, isFailing: false, isOverdue: false });
 });
 
+test('after a night, the last backup is overdue only once the member has had time to take one', async () => {
+  const [backups, dir] = [{ dir: temporaryDir(), everyMs: HOUR_MS }, temporaryDir()];
+  await (await member(backups, dir)).close();
+  vi.useFakeTimers({ toFake: ['Date', 'performance'], now: Date.now() + 14 * HOUR_MS });
+  // A member that is not ready postpones its first backup.
+  const store = await openStore({ dir, backups, alone: false });
+  await store.backups.list();
+  expect(store.backups.status()).toMatchObject({ ageMs: expect.toSatisfy((ms) => ms > HOUR_MS), isOverdue: false });
+  vi.advanceTimersByTime(121_000);
+  expect(store.backups.status().isOverdue).toBe(true);
+});
+
 test('a restart removes what a kill has left, and continues no chain that is corrupt or incomplete', async () => {
   const [dir, data] = [temporaryDir(), temporaryDir()];
   const before = await member({ dir }, data);

@@ -1,0 +1,33 @@
+/** Tells the user of a command that reads many keys if the node may lack some member's writes. */
+import type { Status } from '../../src/api/client/index.ts';
+import { lackText, secondText } from '../../src/api/diagnosis/freshness.ts';
+import { WORDING } from '../formats/freshness-text.ts';
+import { EXIT, Failure } from '../output/failure.ts';
+import { oneLine, warn } from '../output/output.ts';
+import type { Source, SourceOptions } from './source.ts';
+
+/** Warns on stderr, or throws `NotReady` with `--require-current`. */
+export async function checkFreshness({ client }: Source, { at, requireCurrent }: SourceOptions): Promise<void> {
+  // A backup has been named with its time.
+  if (at !== undefined) return;
+  // The token may not allow the request.
+  const status = await (requireCurrent ? client.status() : client.status().catch(() => undefined));
+  if (status === undefined) return;
+  const lack = lackOf(status);
+  const text = `${oneLine(status.name)} ${lack ?? 'runs a release that does not tell whether it is current'}.`;
+  if (requireCurrent && (lack !== null || (status.role === 'member' && status.freshness === undefined))) {
+    const hint = 'Start the other members and wait until "hearsay status" shows current, or omit --require-current.';
+    throw new Failure(EXIT.failed, 'NotReady', text, { hint });
+  }
+  if (lack !== null) warn(text);
+}
+
+/** Returns null if nothing is known to be missing. A leaf knows only whether it is in step with a member. */
+function lackOf({ freshness, role, leaf, sync, progress }: Status): string | null {
+  if (freshness !== undefined) return freshness.state === 'current' ? null : lackText(freshness, WORDING);
+  if (role === 'member') return null;
+  if (progress !== undefined) return 'is catching up with a member';
+  if (sync !== null && sync !== 'cut off') return null;
+  const sinceMs = leaf?.offlineSinceMs ?? null;
+  return `is connected to no member, and may lack writes${sinceMs === null ? '' : ` after ${secondText(sinceMs)}`}`;
+}
