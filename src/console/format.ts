@@ -49,3 +49,6 @@ export function formatAgo(ms: number, nowMs = Date.now()): string {
   if (Math.abs(passedMs) < 2_000) return 'just now';
   return passedMs > 0 ? `${formatDuration(passedMs)} ago` : `in ${formatDuration(-passedMs)}`;
 }
+
+/** For the texts of api/diagnosis/freshness.ts. */
+export const WORDING = { quote: (name: string): string => name, timeText: formatTime };

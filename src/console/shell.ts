@@ -7,7 +7,7 @@ import { PAGES } from './pages.ts';
 import { usePoll } from './poll.ts';
 import { hrefOf, useRoute } from './router.ts';
 import { useSession } from './session.ts';
-import { Warnings } from './warnings.ts';
+import { FreshnessNotice, Warnings } from './warnings.ts';
 
 /** Warnings change slowly, and the status of a node with many leaves is large. */
 const STATUS_MS = 15_000;
@@ -54,6 +54,7 @@ export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode 
     </header>
     <main id="main" tabindex="-1" aria-label=${page.title} ref=${main}>
       ${page.name !== 'health' && html`<${Warnings} warnings=${status?.warnings ?? []} />`}
+      <${FreshnessNotice} status=${status} />
       ${page.name !== 'devices' && html`<${RecoveryNotice} recovery=${status?.recovery} />`}
       <${Boundary} key=${page.name}><${page.component} params=${route.params} /><//>
     </main>`;

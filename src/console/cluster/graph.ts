@@ -5,12 +5,13 @@
  * about the rest: from one side of a cut, a member that is down looks the same as one that runs on the other side.
  */
 import type { Member, Status, Topology } from '../../api/client/index.ts';
+import { isSwitchedOff } from '../../api/diagnosis/freshness.ts';
 
 /**
  * How this node reaches a member. `indirect`: only through another member. `unreachable`: neither it nor any member
- * that it hears does. `unknown`: it has no link, and no reports to judge by.
+ * that it hears does. `off`: it is only switched off. `unknown`: it has no link, and no reports to judge by.
  */
-export type Reach = 'self' | 'direct' | 'indirect' | 'unreachable' | 'unknown';
+export type Reach = 'self' | 'direct' | 'indirect' | 'unreachable' | 'off' | 'unknown';
 
 export interface Vertex {
   readonly node: string;
@@ -47,6 +48,7 @@ export function graphOf(status: Status, topology: Topology): Graph {
   );
   const reachOf = (member: Member): Reach => {
     if (isConnected(member)) return 'direct';
+    if (isSwitchedOff(status, member.node)) return 'off';
     if ([...reports.values()].some((unreachable) => !unreachable.has(member.node))) return 'indirect';
     return reports.size < connected.length ? 'unknown' : 'unreachable';
   };
@@ -67,7 +69,7 @@ export function graphOf(status: Status, topology: Topology): Graph {
   };
 }
 
-const isFar = ({ reach }: Vertex): boolean => reach === 'unreachable' || reach === 'unknown';
+const isFar = ({ reach }: Vertex): boolean => reach === 'unreachable' || reach === 'off' || reach === 'unknown';
 
 /** Lists up to three names, and counts the rest. */
 export function namesOf(vertices: readonly Pick<Vertex, 'name'>[]): string {

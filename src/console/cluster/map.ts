@@ -12,16 +12,20 @@ export function stateOf({ reach, peer }: Vertex): readonly [tone: string, label:
   if (reach === 'self') return ['info', 'this node'];
   if (reach === 'direct') return ['good', peer?.link === 'equal' ? 'in sync' : 'syncing'];
   if (reach === 'indirect') return ['warn', 'via others'];
+  if (reach === 'off') return ['', 'switched off'];
   return reach === 'unknown' ? ['', 'not connected'] : ['bad', 'unreachable'];
 }
 
 export function ClusterMap({ graph }: { readonly graph: Graph }): VNode {
   const { near, far, vertices } = graph;
   const isSplit = far.length > 0;
+  const isOff = far.every(({ reach }) => reach === 'off');
   // A leaf connects to only a few members, so the others may be healthy.
   const [title, remark] = far.some(({ reach }) => reach === 'unreachable')
     ? ['Down or cut off', 'This node cannot tell which.']
-    : ['Not connected', 'Their state is unknown here.'];
+    : isOff
+      ? ['Switched off', 'They catch up when they start.']
+      : ['Not connected', 'Their state is unknown here.'];
   return html`<div class="map">
       <figure>
         <${Group} graph=${graph} group=${near} label=${`Connected: ${namesOf(near)}`} />
@@ -29,7 +33,7 @@ export function ClusterMap({ graph }: { readonly graph: Graph }): VNode {
       </figure>
       ${
         isSplit &&
-        html`<div class="map-cut"><span class="badge bad">no link</span></div>
+        html`<div class="map-cut"><span class="badge ${isOff ? '' : 'bad'}">no link</span></div>
           <figure class="map-far">
             <${Group} graph=${graph} group=${far} label=${`Not connected: ${namesOf(far)}`} />
             <figcaption><strong>${title}</strong>${remark}</figcaption>

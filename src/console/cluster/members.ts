@@ -1,7 +1,7 @@
 /** The table of members: each one's state and links as text, and its φ, lag and traffic. */
 import type { VNode } from 'preact';
 import type { Peer } from '../../api/client/index.ts';
-import { formatBytes, formatCount, formatDuration } from '../format.ts';
+import { formatBytes, formatCount, formatDuration, formatTime } from '../format.ts';
 import { html } from '../html.ts';
 import type { Graph, Vertex } from './graph.ts';
 import { type History, rateOf, type Reading, READINGS_MAX } from './history.ts';
@@ -24,7 +24,7 @@ export function Members({ graph, history }: { readonly graph: Graph; readonly hi
           return html`<tr key=${node}>
             <th scope="row">${name}<small class="mono" title=${node}>${node.slice(0, 8)}</small></th>
             <td><span class="badge ${tone}">${state}</span><small>${linksOf(graph, vertex)}</small></td>
-            <td title=${peer?.reason}>${peer && phiOf(peer, readings)}</td>
+            <td title=${peer?.reason}>${peer && (vertex.reach === 'off' ? offText(peer) : phiOf(peer, readings))}</td>
             <td>${peer && lagOf(peer, vertex.reach === 'direct')}</td>
             <td>${peer && trafficOf(readings)}</td>
           </tr>`;
@@ -46,6 +46,9 @@ function linksOf(graph: Graph, vertex: Vertex): string {
   ];
   return parts.filter(Boolean).join('; ') || (others.length > 0 ? 'linked to all' : '');
 }
+
+const offText = ({ seenAs, seenMs }: Peer): string =>
+  `${seenAs === 'stopped' ? 'shut down' : 'last seen running'} ${formatTime(seenMs ?? 0)}`;
 
 /** The scale is logarithmic, because φ is near 0 for a healthy member and grows without limit for a silent one. */
 const heightOf = (phi: number): number => 24 - 22 * Math.min(1, Math.log1p(phi) / Math.log1p(100));

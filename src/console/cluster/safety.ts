@@ -80,6 +80,13 @@ function safetyOfMember({ vertices, far }: Graph): Safety {
       : `${writes}${isInTransit ? ', except those in transit,' : ''} are on ${share} ${vertices.length} members`;
   const are = (some: readonly Vertex[]): string => `${namesOf(some)} ${some.length === 1 ? 'is' : 'are'}`;
 
+  if (far.length > 0 && far.every(({ reach }) => reach === 'off')) {
+    return {
+      level: 'busy',
+      sentence: `${copies('All writes known here')}; ${are(far)} switched off.`,
+      advice: 'Members exchange what they have missed when they are on at the same time.',
+    };
+  }
   if (far.length > 0) {
     const [it, them] = far.length === 1 ? ['It', 'it'] : ['They', 'them'];
     return {

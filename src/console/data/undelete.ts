@@ -3,7 +3,8 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { KeptBackup, KeyCount, Undeleted } from '../../api/client/index.ts';
 import { Dialog } from '../dialog.ts';
-import { formatAgo, formatCount, plural } from '../format.ts';
+import { unheardText } from '../../api/diagnosis/freshness.ts';
+import { WORDING, formatAgo, formatCount, plural } from '../format.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
 import { useSession } from '../session.ts';
@@ -14,8 +15,8 @@ import { Name } from './parts.ts';
 /** The node sends nothing while it unpacks a backup. */
 const waitMs = 3_600_000;
 
-const takenText = ({ createdMs }: KeptBackup): string =>
-  `${new Date(createdMs).toLocaleString()} (${formatAgo(createdMs)})`;
+const takenText = ({ createdMs, unheard }: KeptBackup): string =>
+  `${new Date(createdMs).toLocaleString()} (${formatAgo(createdMs)}${unheard ? `; may lack ${unheardText(unheard, WORDING)}` : ''})`;
 
 export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; readonly onClose: () => void }): VNode {
   const { space } = useSession();

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { consoleBrowser, hasChromium, openNode, PHONE } from '../../../support/console.ts';
 import { openDemo } from '../../../support/demo.ts';
+import { temporaryDir, until } from '../../../support/stores.ts';
 
 const browser = consoleBrowser();
 
@@ -51,6 +52,26 @@ test.skipIf(!hasChromium)(
     await shows('All writes are on all 3 members.');
   },
   90_000,
+);
+
+test.skipIf(!hasChromium)(
+  'a member that was shut down is no alarm, but may have writes',
+  { timeout: 60_000 },
+  async () => {
+    const own = { name: 'ann', dir: temporaryDir() };
+    const ann = await openNode(own);
+    const bob = await openNode({ name: 'bob', join: [ann.address ?? ''] });
+    await until(() => ann.status().members.some(({ peer }) => peer?.link === 'equal' && peer.heardMs));
+    await ann.close();
+    await bob.close();
+    const page = await browser.open(await openNode(own));
+    await page.getByText('bob is switched off').waitFor();
+    await page
+      .getByRole('region', { name: 'Freshness' })
+      .getByText('This node may lack writes of the member bob')
+      .waitFor();
+    expect(await page.locator('.badge.bad').count()).toBe(0);
+  },
 );
 
 test.skipIf(!hasChromium)('a single node fits a phone, and has no demo panel', { timeout: 60_000 }, async () => {
