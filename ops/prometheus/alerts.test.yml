@@ -314,3 +314,68 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: ann }
             exp_annotations: { summary: "The certificate of ann has less than two days left" }
+
+  # A night: cem is shut down at minute 5, bob at 10 and ann at 30. Only cem comes on at 60.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="hearsay", instance="ann"}', values: "1x29 0x60" }
+      - { series: 'up{job="hearsay", instance="bob"}', values: "1x9 0x80" }
+      - { series: 'up{job="hearsay", instance="cem"}', values: "1x4 0x54 1x30" }
+      - { series: 'hearsay_info{job="hearsay", instance="ann", node="a"}', values: "1x29 stale" }
+      - { series: 'hearsay_info{job="hearsay", instance="bob", node="b"}', values: "1x9 stale" }
+      - { series: 'hearsay_info{job="hearsay", instance="cem", node="c"}', values: "1x4 stale _x53 1x30" }
+      - { series: 'hearsay_peer_switched_off{instance="ann", peer="b"}', values: "0x9 1x19 stale" }
+      - { series: 'hearsay_peer_switched_off{instance="ann", peer="c"}', values: "0x4 1x24 stale" }
+      - { series: 'hearsay_peer_switched_off{instance="cem", peer="a"}', values: "0x4 stale _x53 1x30" }
+      - { series: 'hearsay_peer_switched_off{instance="cem", peer="b"}', values: "0x4 stale _x53 1x30" }
+      - { series: 'hearsay_others_switched_off{job="hearsay", instance="ann"}', values: "0x4 1x24 stale" }
+      - { series: 'hearsay_others_switched_off{job="hearsay", instance="cem"}', values: "0x4 stale _x53 1x30" }
+      - { series: 'hearsay_peer_state{instance="ann", peer="c", name="cem", state="down"}', values: "0x4 1x24 stale" }
+      - { series: 'hearsay_peer_state{instance="cem", peer="a", name="ann", state="down"}', values: "_x60 1x30" }
+      - { series: 'hearsay_sync_state{instance="ann", state="cut_off"}', values: "0x9 1x19 stale" }
+      - { series: 'hearsay_sync_state{instance="cem", state="cut_off"}', values: "_x60 1x30" }
+      - { series: 'hearsay_ready{instance="cem"}', values: "_x60 0x30" }
+      - { series: 'hearsay_agreement_state{instance="cem", state="unavailable"}', values: "_x60 1x30" }
+      - { series: 'hearsay_placement_unavailable_slots{instance="cem"}', values: "_x60 1024x30" }
+      - { series: 'hearsay_backup_overdue{instance="cem"}', values: "_x60 0 0 1x28" }
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[90m]))
+        eval_time: 90m
+        exp_samples:
+          - { labels: '{alertname="HearsayBackupOverdue"}', value: 1 }
+
+  # bob is shut down, and cem vanishes or has been off for weeks.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="hearsay", instance="ann"}', values: "1x20" }
+      - { series: 'up{job="hearsay", instance="bob"}', values: "1 0x19" }
+      - { series: 'up{job="hearsay", instance="cem"}', values: "1 0x19" }
+      - { series: 'hearsay_info{job="hearsay", instance="bob", node="b"}', values: "1 stale" }
+      - { series: 'hearsay_info{job="hearsay", instance="cem", node="c"}', values: "1 stale" }
+      - { series: 'hearsay_peer_switched_off{instance="ann", peer="b"}', values: "0 1x19" }
+      - { series: 'hearsay_peer_switched_off{instance="ann", peer="c"}', values: "0x20" }
+      - { series: 'hearsay_peer_state{instance="ann", peer="b", name="bob", state="down"}', values: "0 1x19" }
+      - { series: 'hearsay_peer_state{instance="ann", peer="c", name="cem", state="down"}', values: "0 1x19" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: HearsayNodeDown
+        exp_alerts:
+          - exp_labels: { severity: page, job: hearsay, instance: cem }
+            exp_annotations: { summary: cem is not responding }
+      - eval_time: 15m
+        alertname: HearsayMemberDown
+        exp_alerts:
+          - exp_labels: { severity: ticket, peer: c, name: cem }
+            exp_annotations: { summary: "cem is marked down by other members" }
+
+  # A power cut takes all machines at once.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="hearsay", instance="ann"}', values: "1x4 0x10" }
+      - { series: 'hearsay_others_switched_off{job="hearsay", instance="ann"}', values: "1 1 0x2 stale" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HearsayNodeDown
+        exp_alerts:
+          - exp_labels: { severity: page, job: hearsay, instance: ann }
+            exp_annotations: { summary: ann is not responding }

@@ -1,11 +1,23 @@
 # Severity `page` needs attention now, and `ticket` on the next working day. docs/reference/ALERTS.md gives the meaning
 # and remedy of each alert. docs/reference/METRICS.md describes the metrics.
+#
+# Members that are switched off raise no alert. For servers that must always run, see prometheus.yml.
 
 groups:
   - name: hearsay
     rules:
       - alert: HearsayNodeDown
-        expr: up{job="hearsay"} == 0
+        # Not if the running members say that it is switched off. Nobody sees the last machine stop, so not either if
+        # all are off and some were shut down earlier.
+        expr: |
+          up{job="hearsay"} == 0
+          unless on (instance) (
+            last_over_time(hearsay_info[14d])
+            and on (node) label_replace(min by (peer) (hearsay_peer_switched_off) == 1, "node", "$1", "peer", "(.*)")
+          )
+          unless on (job) (
+            max by (job) (up) == 0 and max by (job) (last_over_time(hearsay_others_switched_off[14d])) == 1
+          )
         for: 2m
         labels: { severity: page }
         annotations:
@@ -34,19 +46,19 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} has less than two days left"
       - alert: HearsayNotReady
-        expr: hearsay_ready == 0 or hearsay_returning == 1
+        expr: (hearsay_ready == 0 unless on (instance) hearsay_others_switched_off == 1) or hearsay_returning == 1
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has not caught up with any member since it started"
       - alert: HearsayCutOff
-        expr: hearsay_sync_state{state="cut_off"} == 1
+        expr: hearsay_sync_state{state="cut_off"} == 1 unless on (instance) hearsay_others_switched_off == 1
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has no link to any other member"
       - alert: HearsayMemberDown
-        expr: max by (peer, name) (hearsay_peer_state{state="down"}) == 1
+        expr: max by (peer, name) (hearsay_peer_state{state="down"}) == 1 unless on (peer) min by (peer) (hearsay_peer_switched_off) == 1
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -131,13 +143,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps restarting"
       - alert: HearsayAgreementUnavailable
-        expr: hearsay_agreement_state{state!="available"} == 1
+        expr: hearsay_agreement_state{state="conflict"} == 1 or (hearsay_agreement_state{state!="available"} == 1 unless on (instance) hearsay_others_switched_off == 1)
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} cannot serve agreed keys, leases or queues: {{ $labels.state }}"
       - alert: HearsayVoterMissing
-        expr: sum by (instance) (hearsay_agreement_voters{state!="named"}) > 0 and on (instance) hearsay_agreement_leading == 1
+        expr: sum by (instance) (hearsay_agreement_voters{state!="named"}) > 0 and on (instance) hearsay_agreement_leading == 1 unless on (instance) hearsay_others_switched_off == 1
         for: 5m
         labels: { severity: page }
         annotations:
@@ -160,7 +172,7 @@ groups:
         annotations:
           summary: "{{ $value }} jobs have failed their last attempt"
       - alert: HearsaySlotsUnavailable
-        expr: hearsay_placement_unavailable_slots > 0
+        expr: hearsay_placement_unavailable_slots > 0 unless on (instance) hearsay_others_switched_off == 1
         for: 2m
         labels: { severity: page }
         annotations:

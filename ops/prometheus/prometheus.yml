@@ -16,6 +16,9 @@ scrape_configs:
     # tls_config: { ca_file: /etc/prometheus/rootCA.pem, server_name: shop.local }
     authorization:
       credentials_file: /etc/prometheus/hearsay-token
+    # For servers that must always run, so that a clean stop raises alerts too:
+    # metric_relabel_configs:
+    #   - { source_labels: [__name__], regex: hearsay_.*_switched_off, action: drop }
     static_configs:
       - targets:
           - ann.lan:7717
