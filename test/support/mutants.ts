@@ -747,7 +747,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'down-grounds',
     without: 'heartbeats are heard',
-    failure: 'StillSuspect',
+    failure: 'WronglyDown',
     patches: [patch('src/core/replica/members/monitor.ts', '    this.detector.heartbeat(node, now.monoMs);\n', '')],
     profile: 'verdicts',
   },
