@@ -141,6 +141,10 @@ test.skipIf(browserPath === undefined || !hasRelease('0.4.0'))(
     const cem = await member(['--dir', 'cem', '--join', dan.url], { HEARSAY_KEY: key });
     await eventually(async () => expect(await exported(cem)).toEqual(all));
     await must(dan, ...close);
+    // That ends the till's link. It has one cup, which it can give only once it is back.
+    await must(dan, 'set', 'server/closed', '7');
+    await until(() => till.register('server/closed').get() === 7);
+    await till.synced();
     await must(cem, 'stock', 'take', 'cups', '7');
     await eventually(async () => expect(JSON.parse(await must(dan, 'status', '--json'))).not.toHaveProperty('stock'));
   },
