@@ -80,18 +80,19 @@ function safetyOfMember({ vertices, far }: Graph): Safety {
       : `${writes}${isInTransit ? ', except those in transit,' : ''} are on ${share} ${vertices.length} members`;
   const are = (some: readonly Vertex[]): string => `${namesOf(some)} ${some.length === 1 ? 'is' : 'are'}`;
 
-  if (far.length > 0 && far.every(({ reach }) => reach === 'off')) {
+  const vanished = far.filter(({ reach }) => reach !== 'off');
+  if (far.length > 0 && vanished.length === 0) {
     return {
       level: 'busy',
       sentence: `${copies('All writes known here')}; ${are(far)} switched off.`,
       advice: 'Members exchange what they have missed when they are on at the same time.',
     };
   }
-  if (far.length > 0) {
-    const [it, them] = far.length === 1 ? ['It', 'it'] : ['They', 'them'];
+  if (vanished.length > 0) {
+    const [it, them] = vanished.length === 1 ? ['It', 'it'] : ['They', 'them'];
     return {
       level: holders.length === 0 ? 'bad' : 'warn',
-      sentence: `${copies('All writes known here')}${holders.length === 0 ? ':' : ', but'} ${are(far)} unreachable.`,
+      sentence: `${copies('All writes known here')}${holders.length === 0 ? ':' : ', but'} ${are(vanished)} unreachable.`,
       advice: `${it} may be down, or cut off and taking other writes. Start ${them} or repair the network, and the writes merge. Remove a member that is gone for good with "hearsay members remove".`,
     };
   }

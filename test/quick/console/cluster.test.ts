@@ -5,6 +5,7 @@ import { type Graph, graphOf, type Vertex } from '../../../src/console/cluster/g
 import { type History, rateOf, READINGS_MAX, recorded } from '../../../src/console/cluster/history.ts';
 import { layoutOf } from '../../../src/console/cluster/layout.ts';
 import { type Safety, safetyOf } from '../../../src/console/cluster/safety.ts';
+import type { Freshness } from '../../../src/core/replica/members/freshness.ts';
 
 const SYNCED: Peer = {
   state: 'alive',
@@ -143,6 +144,19 @@ describe('the safety sentence', () => {
     expect(level).toBe(expectedLevel);
     expect(sentence).toContain(expectedSentence);
     expect(advice).toEqual(expectedAdvice && expect.stringContaining(expectedAdvice));
+  });
+
+  test('a member that is switched off is not called unreachable', () => {
+    const safetyWith = (switchedOff: readonly string[]): Safety => {
+      const status = statusOf({ b: DOWN, c: DOWN }, { freshness: { switchedOff } as Freshness });
+      return safetyOf(status, graphOf(status, { items: [] }));
+    };
+    expect(safetyWith(['b']).sentence).toMatch(/: c is unreachable\.$/);
+    expect(safetyWith(['b', 'c'])).toMatchObject({
+      level: 'busy',
+      sentence: expect.stringContaining('b and c are switched off'),
+      advice: expect.not.stringContaining('remove'),
+    });
   });
 
   test('many names are counted', () => {
