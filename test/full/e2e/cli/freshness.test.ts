@@ -29,6 +29,7 @@ test('a stale member warns in each listing, and its backups have the time of the
   const { cwd, start, stores } = await shop('ann', 'bob');
   await stores[0].register('sales/a').set(1);
   await stores[0].close();
+  await until(() => stores[1].status().freshness?.isRestSwitchedOff === true);
   await stores[1].register('sales/b').set(2);
   const writtenMs = Date.now();
   expect((await script(stores[1], cwd, 'export --require-current', 'ls')).err).toBe('');
