@@ -67,8 +67,8 @@ export type ErrorCode =
   /** The store is closed. Remedy: Reopen it. */
   | 'StorageClosed'
   /**
-   * The disk is full, or the store reached its limit. Committed data is safe.
-   * Remedy: Free space. Reopen the store only if its state is `failed`. With `facts.isRetrying`, do not repeat the write.
+   * The disk has no free space or inodes, or a quota or the store's limit is reached. Committed data is safe.
+   * Remedy: Free what the message names. Reopen the store only if its state is `failed`. With `facts.isRetrying`, do not repeat the write.
    */
   | 'StorageFull'
   /** The store's files were deleted, or the user or the browser cleared its data. Remedy: Reopen it to start empty. */
