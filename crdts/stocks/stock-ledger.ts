@@ -120,6 +120,8 @@ export class Ledger {
   readonly #sums = new Map<string, bigint>();
   /** By holder: the paths of the lines by which others have raised its share. */
   readonly #gifts = new Map<string, Set<Path>>();
+  /** The paths of the lines that allow a shortfall, in any generation. */
+  readonly allowancePaths: Path[] = [];
   /** The cached result of `#computeCharges`. Undefined after a change. */
   #charges: Map<string, bigint> | undefined;
 
@@ -160,6 +162,7 @@ export class Ledger {
     const known = { line, amount: 0n };
     this.#lines.set(path, known);
     const { writer, sign, other } = line;
+    if (isAllowance(line)) this.allowancePaths.push(path);
     const raisesOther = other !== '' && other !== writer && sign !== '<';
     if (raisesOther) {
       const paths = this.#gifts.get(other) ?? new Set<Path>();

@@ -1087,7 +1087,9 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'the rest of a batch that another member has refused waits',
     failure: 'RefusedSeen',
     ruled: 439,
-    patches: [patch('src/core/replica/rules/held-records.ts', '= this.#waitForRefusalsElsewhere();', '= () => false;')],
+    patches: [
+      patch('src/core/replica/rules/held-records.ts', '= this.#waitForRefusalsElsewhere(isWhole);', '= () => false;'),
+    ],
   },
   {
     rule: 'refusal-once',

@@ -152,6 +152,8 @@ export class Link {
   // sender.ts
   /** On a leaf: the events of others that this member has declined (author-wait.ts). */
   declined: Clock | null = null;
+  /** On a leaf: the events of others that this member cannot judge until another member answers. */
+  deferred: Clock | null = null;
 
   // src/core/replica/recovery
   /** The recovery window that admits the leaf of this link. */

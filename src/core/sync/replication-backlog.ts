@@ -5,7 +5,7 @@
  * Some events in a leaf's clock can therefore reach the peer only from a member: membership records, writes to keys
  * outside the leaf's rights, notices, and events that were overwritten before they reached the leaf. Those are not in the
  * leaf's backlog, so a leaf counts as in sync with a member that lacks only such events. The same holds for the events
- * that a member has declined (author-wait.ts), but `backlogOf` counts those.
+ * that are deferred (sender.ts), and for those that a member has declined (author-wait.ts), but `backlogOf` counts the latter.
  */
 import { Clock, dotCountOf } from '../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../crdts/causality/dot.ts';
@@ -49,7 +49,11 @@ export class ReplicationBacklog {
   /** The number of events in the backlog. Events that have not been examined yet are included. */
   backlogOf(peer: PeerClock): number {
     const notOurs = this.#notOurs.get(peer);
-    return dotCountOf(notOurs === undefined ? peer.behind : peer.behind.minus(notOurs));
+    if (notOurs === undefined) return dotCountOf(peer.behind);
+    const backlog = peer.behind.minus(notOurs);
+    for (const link of this.#core.memberLinks)
+      if (link.peer === peer && link.deferred) backlog.removeAll(link.deferred);
+    return dotCountOf(backlog);
   }
 
   #areNoneOurs(link: Link, lacking: Clock): boolean {
@@ -58,6 +62,7 @@ export class ReplicationBacklog {
     this.#notOurs.set(link.peer, notOurs);
     const rest = lacking.minus(notOurs);
     if (link.declined !== null) rest.removeAll(link.declined);
+    if (link.deferred !== null) rest.removeAll(link.deferred);
     // Check other writers' events first, so that they are classified even while local writes are in flight.
     for (const isOwn of [false, true]) {
       const held = new Clock();

@@ -19,6 +19,9 @@
  * leaf's prefixes. Its live values wait until that context is gone (src/app/live/cause-wait.ts). So a *prompt* round follows
  * such a push at once, and waits for no other node.
  *
+ * ⚑ defer-forwards: a leaf also forwards the events of others. Its member may postpone those until another member answers,
+ * which may be off for weeks. They are then *deferred*: only their own retries carry them, so that they hold up no other round.
+ *
  * A round is *overrun* if more records change during it than it can track. It is *withheld* if this replica is a leaf
  * whose current token does not allow it to send one of its own writes.
  */
@@ -50,6 +53,8 @@ const CHANGED_PATHS_MAX = 128_000;
 const REFUSALS_MAX = 8;
 /** The same while the member postpones a verdict, and awaits no other member. Such waits are short. With LAN pacing: 2.4 s. */
 const POSTPONEMENTS_MAX = 4;
+/** Forwarded events are deferred once the member has awaited others for this long. One that is running answers sooner. */
+const DEFER_AFTER_MS = 1_000;
 /** The most dots that a prompt round delivers. A peer that lacks more is catching up. */
 const PROMPT_DOTS_MAX = 4_096;
 /** For a member: the most of those dots that other nodes are expected to deliver. Their records may arrive twice. */
@@ -101,6 +106,12 @@ export class Sender {
   #refusals = 0;
   /** The member's `postponed` when it last refused a round. */
   #postponed: Link['postponed'] = null;
+  /** Since when the member has postponed this leaf's rounds for other members. Infinite if it does not. */
+  #awaitingMs = Number.POSITIVE_INFINITY;
+  /** When the deferred events are offered again. Infinite unless rounds leave them out. */
+  #offerMs = Number.POSITIVE_INFINITY;
+  /** Rounds in a row that the peer refused and that had the deferred events. */
+  #deferrals = 0;
   /** The peer may have causal context that a prompt round would remove. */
   #isPromptDue = false;
   /** The running round is prompt, large or past its walk, so a prompt one does not replace it. */
@@ -178,7 +189,8 @@ export class Sender {
     if (this.#isUploading) return;
     this.#push(now);
     if (this.#isPromptDue) this.#beginPromptly(now);
-    if (this.#reviews?.isDue) this.learned(now);
+    if (this.#round === null && now.monoMs >= this.#offerMs) this.#offerDeferred(now);
+    if (this.#isReviewDue) this.learned(now);
     if (this.#round === null && now.monoMs >= this.#roundMs) this.#begin(now);
     this.#sendRemovals(now);
     const phase = this.#removals.length > 0 ? 'walking' : this.#round?.advance(now);
@@ -194,7 +206,7 @@ export class Sender {
     if (this.#isUploading) return (this.#upload as Upload).dueMs;
     if (this.#round !== null) return this.#round.nextMs();
     if (this.#link.isReturning) return this.#returns?.mayBegin(this.#link) ? this.#roundMs : Number.POSITIVE_INFINITY;
-    return this.#isMissingSomething() ? this.#roundMs : Number.POSITIVE_INFINITY;
+    return Math.min(this.#offerMs, this.#isMissingSomething() ? this.#roundMs : Number.POSITIVE_INFINITY);
   }
 
   #push(now: Now): void {
@@ -235,10 +247,15 @@ export class Sender {
 
   // ---------------------------------------------------------------- rounds
 
+  /** A review offers the deferred events too, so it waits for their turn. */
+  get #isReviewDue(): boolean {
+    return this.#reviews?.isDue === true && this.#offerMs === Number.POSITIVE_INFINITY;
+  }
+
   /** Whether a round would have something to send. */
   #isMissingSomething(): boolean {
     const { behind } = this.#link.peer;
-    if (this.#reviews?.isDue) return true;
+    if (this.#isReviewDue) return true;
     if (this.#link.isChannel && !this.#link.unadvertisedWatermarks.isEmpty) return true;
     // A push to a leaf or an upload may be acknowledged late, and a round for each would triple the messages.
     if ((this.#link.rights !== null || this.#upload?.isOn) && this.#outbox.dots.contains(behind)) return false;
@@ -276,7 +293,7 @@ export class Sender {
     const mayLack = mayLackDelete(core, this.#link);
     if (mayLack && canCatchUp(core)) return this.learned(now);
     this.#removals = mayLack ? core.engine.pathsKeptForContext().filter((path) => this.#link.wants(path)) : [];
-    const isReview = this.#reviews?.isDue === true;
+    const isReview = this.#isReviewDue;
     if (isReview) this.#walked.clear();
     const target = this.#link.peer.behind.minus(this.#walked);
     if (isReview) this.#reviews?.begun(target);
@@ -376,6 +393,7 @@ export class Sender {
     if (this.#link.isReturning) this.#returns?.completed(this.#link, this.#returnedCount);
     this.#reviews?.completed(target);
     this.#core.count('round: completed');
+    this.#endDeferral();
     this.#refusals = 0;
     this.#changedMax = CHANGED_PATHS;
     this.#round = null;
@@ -398,10 +416,51 @@ export class Sender {
     this.#round = null;
     const { postponed } = this.#link;
     const isShortWait = postponed !== this.#postponed && postponed?.members.size === 0;
+    const awaitsMember = postponed !== this.#postponed && !isShortWait;
     this.#postponed = postponed;
+    if (awaitsMember) this.#awaitingMs = Math.min(this.#awaitingMs, now.monoMs);
+    else this.#endDeferral();
+    if (awaitsMember && now.monoMs - this.#awaitingMs >= DEFER_AFTER_MS && this.#deferForwarded(now)) return;
     const retries = Math.min(this.#refusals, isShortWait ? POSTPONEMENTS_MAX : REFUSALS_MAX);
     this.#roundMs = now.monoMs + backoffMs(retries, this.#later(now) - now.monoMs);
     this.#refusals++;
+  }
+
+  /** ⚑ defer-forwards: returns false if no event of another node is left to defer. */
+  #deferForwarded(now: Now): boolean {
+    const link = this.#link;
+    const { identity } = this.#core;
+    const forwarded = new Clock();
+    link.peer.behind.minus(this.#walked).forEach((actor, from, to) => {
+      // A disowned actor may still have unsent writes of this leaf.
+      if (!identity.isOwn(actor) && identity.nodeOf(actor) !== identity.node) forwarded.add(actor, from, to);
+    });
+    if (forwarded.isEmpty || link.isReturning) return false;
+    this.#core.count('round: forwarded events deferred');
+    this.#walked.addAll(forwarded);
+    (link.deferred ??= new Clock()).addAll(forwarded);
+    this.#roundMs = this.#later(now);
+    // The backoff passes to the deferred events.
+    this.#deferrals += this.#refusals + 1;
+    this.#refusals = 0;
+    const pauseMs = backoffMs(Math.min(this.#deferrals - 1, REFUSALS_MAX), this.#roundMs - now.monoMs);
+    this.#offerMs = Math.min(this.#offerMs, now.monoMs + pauseMs);
+    return true;
+  }
+
+  /** The awaited members may have answered that they lack the events. Then only this leaf can deliver them. */
+  #offerDeferred({ monoMs }: Now): void {
+    if (this.#link.deferred !== null) this.#walked.removeAll(this.#link.deferred);
+    this.#offerMs = Number.POSITIVE_INFINITY;
+    this.#roundMs = monoMs;
+  }
+
+  /** Call when a round has ended without awaiting a member. That says nothing about events that it has left out. */
+  #endDeferral(): void {
+    if (this.#offerMs !== Number.POSITIVE_INFINITY) return;
+    this.#link.deferred = null;
+    this.#awaitingMs = Number.POSITIVE_INFINITY;
+    this.#deferrals = 0;
   }
 
   /** The peer has named dots that it holds and that the round did not account for. */

@@ -213,7 +213,7 @@ export class Cluster {
     if (this.#dialAtMs <= atMs && this.#dialAtMs <= endMs) {
       this.#passTo(this.#dialAtMs);
       this.#dialAtMs = this.nowMs + (this.#options.dialMs ?? Number.POSITIVE_INFINITY);
-      this.#dialAll();
+      this.dialMembers();
       return true;
     }
     const redial = this.#redials[0];
@@ -379,7 +379,7 @@ export class Cluster {
   }
 
   /** Every member dials every other that it has no link with, or that it suspects. */
-  #dialAll(): void {
+  dialMembers(): void {
     const { membership, processes, directions } = this;
     const isUp = (node: SimulatedNode): boolean => node.core !== null && !processes.isPaused(node);
     const members = membership.currentMembers().filter(isUp);

@@ -23,6 +23,8 @@ export interface Profile {
    * other leaves stay connected and are mostly idle.
    */
   readonly visitors?: { readonly count: number; readonly runs: number };
+  /** The schedule is this many days of a shop (nights.ts), each with `steps` pieces of work. It uses no weights. */
+  readonly days?: readonly [number, number];
   readonly steps: readonly [number, number];
   /** The minimum number of writes and of faults, regardless of the weights. */
   readonly writesMin?: number;
@@ -73,6 +75,9 @@ export const FAST_DETECTOR: Pick<Setup, 'detector' | 'dialMs' | 'pace' | 'redial
   detector: { heartbeatS: 0.1, deviationMinS: 0.025, pauseS: 0.2, downAfterS: 1, sleepS: 0.5, wakeGraceS: 0.5 },
   dialMs: 100,
 };
+
+/** The timings of a store on a LAN, except for the scrub, which would only take time. */
+export const LAN: Pick<Setup, 'detector' | 'pace'> = { pace: { scrubMs: 60_000 }, detector: { heartbeatS: 1 } };
 
 const EVERYTHING: Weights<OperationName> = {
   set: 4,
@@ -529,6 +534,18 @@ export const PROFILES = {
     leaves: [0, 0],
     does: { ...STOCKS.does, backup: 6, restore: 10, clone: 0.5 },
   },
+  /** Members that are off at night and on many days, and tills that change a prefix each day. */
+  nights: {
+    members: [2, 5],
+    leaves: [1, 3],
+    days: [4, 10],
+    steps: [2, 12],
+    keys: ['p-1', 'p-2'],
+    latencies: [0, 2, 10],
+    operations: {},
+    does: {},
+    waits: [0, 5, 50, 400, 1_500],
+  },
   /** Thousands of short leaf runs beside hundreds of idle leaves. */
   aged: { ...AGED, leaves: [220, 220], visitors: { count: 20, runs: 2_000 }, steps: [800, 800] },
   /** The same at a size that takes a few seconds. */
@@ -569,6 +586,7 @@ export const SHARES: Record<ProfileName, number> = {
   rights: 0,
   stocks: 0,
   overdrafts: 0,
+  nights: 0,
   aged: 0,
   'aged-small': 0,
 };

@@ -3,6 +3,7 @@
  * to reproduce it.
  */
 import { HISTORY_BYTES_MAX } from '../../core/sync/upload/history.ts';
+import { heldOn, Nights } from './nights.ts';
 import type { Operation } from './operations.ts';
 import {
   PACES,
@@ -11,6 +12,7 @@ import {
   PROFILES,
   SHARES,
   FAST_DETECTOR,
+  LAN,
   SLOW_PACE,
   VISITS,
 } from './profiles.ts';
@@ -69,7 +71,7 @@ class Generator {
     this.#name = name;
     this.#profile = PROFILES[name];
     this.#random = random;
-    const setup = this.#withVisitors(this.#drawSetup());
+    const setup = this.#withTills(this.#withVisitors(this.#drawSetup()));
     this.#setup = members === undefined ? setup : { ...setup, members, leaves: [] };
     this.#nodeCount = this.#setup.members + this.#setup.leaves.length;
   }
@@ -113,12 +115,26 @@ class Generator {
     return { ...setup, leaves, links: 'mesh', redialMs: 50, pace: SLOW_PACE };
   }
 
+  /** Gives a profile with days the leaves, the links and the timings of a real shop. */
+  #withTills(setup: Setup): Setup {
+    if (this.#profile.days === undefined) return setup;
+    const leaves = setup.leaves.map(() => heldOn(0));
+    return { ...setup, leaves, links: 'mesh', redialMs: 50, historyBytes: HISTORY_BYTES_MAX, ...LAN };
+  }
+
   /** 0 if the caller has asked for a cluster without leaves. */
   get #visitorCount(): number {
     return Math.min(this.#profile.visitors?.count ?? 0, this.#setup.leaves.length);
   }
 
   schedule(): Schedule {
+    const { days } = this.#profile;
+    const random = this.#random;
+    const steps = days ? new Nights(this.#profile, this.#setup, random).steps(random.between(...days)) : this.#steps();
+    return { format: 1, seed: this.#seed, profile: this.#name, setup: this.#setup, steps };
+  }
+
+  #steps(): Step[] {
     const { steps, writesMin = 0, faultsMin = 0, does } = this.#profile;
     const isWithoutVisitors = this.#profile.visitors !== undefined && this.#visitorCount === 0;
     const count = isWithoutVisitors ? STEPS_WITHOUT_VISITORS : this.#random.between(...steps);
@@ -128,20 +144,14 @@ class Generator {
       if (((i + (count >> 4)) * faultsMin) % count < faultsMin) return this.#random.pick(FAULT_STEPS);
       return this.#random.weighted(does);
     });
-    return {
-      format: 1,
-      seed: this.#seed,
-      profile: this.#name,
-      setup: this.#setup,
-      steps: [
-        ...(this.#profile.opening ?? []),
-        ...drawn.flatMap((name, i) => {
-          if (this.#visitorCount > 0) return [...this.#shortRuns(i, count), ...this.#withRecovery(this.#step(name))];
-          if (does.stock !== undefined) return this.#withRecovery(this.#step(name), this.#random.pick([20, 100, 600]));
-          return name === 'start' && this.#profile.areVisits === true ? this.#visit() : [this.#step(name)];
-        }),
-      ],
-    };
+    return [
+      ...(this.#profile.opening ?? []),
+      ...drawn.flatMap((name, i) => {
+        if (this.#visitorCount > 0) return [...this.#shortRuns(i, count), ...this.#withRecovery(this.#step(name))];
+        if (does.stock !== undefined) return this.#withRecovery(this.#step(name), this.#random.pick([20, 100, 600]));
+        return name === 'start' && this.#profile.areVisits === true ? this.#visit() : [this.#step(name)];
+      }),
+    ];
   }
 
   #node(): number {
@@ -341,7 +351,11 @@ class Generator {
       case 'depart':
       case 'watch':
         return { do: name, node: this.#node() };
+      case 'blocked-at-most':
+        throw new RangeError('Only a profile with days knows the amount of this step.');
       case 'heal':
+      case 'dial':
+      case 'progress':
       case 'check':
         return { do: name };
     }

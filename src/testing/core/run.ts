@@ -17,6 +17,7 @@ import type { Direction } from './network.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { describeOperation, editsOf, isHeld, keyOfPlace, type Operation, prefixOf } from './operations.ts';
 import type { ReplicaMaker } from './processes.ts';
+import { checkBlocked, checkProgress, dial } from './progress.ts';
 import { createReplica } from './replica-maker.ts';
 import type { MessageType, Schedule, Step, StockCall } from './schedule.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -166,6 +167,13 @@ function take(cluster: Cluster, step: Step): boolean {
     case 'check':
       checkMidway(cluster);
       return true;
+    case 'dial':
+      dial(cluster);
+      return true;
+    case 'progress':
+      return checkProgress(cluster);
+    case 'blocked-at-most':
+      return checkBlocked(cluster, step.at, step.amount);
     case 'quorum-write': {
       const node = nodeAt(cluster, step.node);
       const edits = heldEdits(cluster, node, step.ops);
@@ -432,6 +440,12 @@ export function describeStep(cluster: Cluster, step: Step): string {
       return `a session moves from ${name(step.from)} to ${name(step.to)}`;
     case 'remove':
       return `an operator on ${name(step.by)} removes ${name(step.node)}`;
+    case 'dial':
+      return 'the running nodes connect';
+    case 'progress':
+      return 'the running nodes connect, and must get in sync';
+    case 'blocked-at-most':
+      return `a majority must reach all but ${step.amount} of ${step.at}`;
     case 'check':
       return 'the invariants are checked';
     case 'move':

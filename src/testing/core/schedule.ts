@@ -160,6 +160,12 @@ export type Step =
   | ({ readonly do: 'prefixes'; readonly prefixes: readonly string[] | null } & OfNode)
   /** Gives a leaf a token that may write under the `write` prefixes, and only read under the `read` prefixes. */
   | ({ readonly do: 'regrant'; readonly write: readonly string[]; readonly read: readonly string[] } & OfNode)
+  /** The running members connect to each other, and each running leaf to three of them. */
+  | { readonly do: 'dial' }
+  /** Like `dial`. Time then passes until the running nodes are in sync, which must happen although others are off. */
+  | { readonly do: 'progress' }
+  /** If a majority of the members runs, the others must not hold more than `amount` of the stock `at`. */
+  | { readonly do: 'blocked-at-most'; readonly at: string; readonly amount: number }
   /** Checks the invariants now, in addition to the periodic checks. */
   | { readonly do: 'check' };
 
@@ -232,6 +238,9 @@ export const STEP_NAMES = Object.keys({
   'quorum-write': 0,
   'quorum-read': 0,
   session: 0,
+  dial: 0,
+  progress: 0,
+  'blocked-at-most': 0,
   check: 0,
 } satisfies Record<StepName, 0>) as StepName[];
 

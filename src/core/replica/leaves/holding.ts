@@ -261,7 +261,17 @@ export class Holding {
   /** ⚑ narrow-safe: whether the member has everything durably. */
   #hasAll(link: Link): boolean {
     const isCaughtUp = link.isReady && link.info?.role === 'member' && this.#hasCaughtUp(link);
-    return isCaughtUp && this.#parts.replicationBacklog.isDelivered(link);
+    return isCaughtUp && this.#parts.replicationBacklog.isDelivered(link) && !this.#wouldEvictDeferred(link);
+  }
+
+  /** Deferred events count as delivered (sender.ts), but the member lacks them, and their writer may never return. */
+  #wouldEvictDeferred({ deferred, peer }: Link): boolean {
+    const lacking = deferred?.intersect(peer.behind);
+    while (lacking?.isEmpty === false) {
+      const held = this.#core.engine.walk(lacking, SLICE_RECORDS);
+      if (held.some(({ path }) => !path.startsWith(SYSTEM) && !this.isWanted(path))) return true;
+    }
+    return false;
   }
 
   #narrow(): void {

@@ -149,8 +149,10 @@ export class Outcomes {
   /** The ids of the members that must answer before the next batch can be judged. */
   get awaitedMembers(): string[] {
     const { memberLinks, holders } = this.#core;
-    const awaited = [...memberLinks].flatMap(({ postponed, peer }) =>
-      postponed === null || peer.hasAll(postponed.dots) ? [] : [...postponed.members],
+    const awaited = [...memberLinks].flatMap(({ postponed, peer, deferred }) =>
+      postponed === null || peer.hasAll(postponed.dots) || deferred?.contains(postponed.dots)
+        ? []
+        : [...postponed.members],
     );
     return [...new Set(awaited)].filter((member) => holders.listed().has(member)).sort();
   }

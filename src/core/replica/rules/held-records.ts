@@ -250,7 +250,11 @@ export class HeldRecords {
     const later = this.#outstandingEvents().minus(target);
     // A whole round has brought the leaf's node record. So an unknown actor is another node's, whose events may never come.
     const isOpen = !(isWhole ? (this.#link.rights?.ownOf(later) ?? later) : later).isEmpty;
-    const isLate = ({ event }: Held): boolean => event !== undefined && !target.has(event.actor, event.n);
+    // A forwarded event does not wait for the leaf's own. Those of a disowned actor may only come from a member that is off.
+    const mayWait = ({ actor }: Entry): boolean =>
+      !isWhole || this.#core.identity.nodeOf(actor) === this.#link.info?.node;
+    const isLate = ({ event }: Held): boolean =>
+      event !== undefined && !target.has(event.actor, event.n) && mayWait(event);
     this.#release((batch) => isOpen && batch.some(isLate), isWhole && !isOpen);
     for (const arrival of this.#held) this.#stopHolding(arrival, 'postponed');
     this.#held = [];
@@ -262,7 +266,7 @@ export class HeldRecords {
   #release(isKept: (batch: readonly Held[]) => boolean, isWhole = this.#outstandingEvents().isEmpty): void {
     assignBatchTimes(this.#held);
     const batches = batchesOf(this.#held);
-    const awaitsRefusalElsewhere = this.#waitForRefusalsElsewhere();
+    const awaitsRefusalElsewhere = this.#waitForRefusalsElsewhere(isWhole);
     const uncheckedCountBefore = this.#judge.uncheckedCount;
     // Once the rules could not judge a batch, all later batches are postponed, because they may depend on that batch.
     const hasUncheckedBatch = (): boolean => this.#judge.uncheckedCount > uncheckedCountBefore;
@@ -322,9 +326,11 @@ export class HeldRecords {
    * the leaf. So if the leaf forwards corrections, a batch that borders on a missing event waits for that member.
    * Advances that wait, and returns a test for the batches that must be postponed.
    */
-  #waitForRefusalsElsewhere(): (batch: readonly Held[]) => boolean {
+  #waitForRefusalsElsewhere(isWhole: boolean): (batch: readonly Held[]) => boolean {
     const { engine } = this.#core;
-    const missing = this.#outstandingEvents();
+    const outstanding = this.#outstandingEvents();
+    // The leaf's node record has arrived by then, so an unknown actor is another node's.
+    const missing = isWhole ? (this.#link.rights?.ownOf(outstanding) ?? outstanding) : outstanding;
     const isCorrection = ({ record: { path, entries } }: Held): boolean => {
       const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
       return this.#judge.mayBeCorrection({ before: engine.read(path).entries, added });

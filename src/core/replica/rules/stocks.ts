@@ -11,8 +11,9 @@
  *     A<B, A!B                 never: only members reclaim shares and pay debts
  *
  * Known limit: a leaf also forwards the lines of other holders, and a member cannot tell those from forged ones. It checks
- * only that they grow and that their events belong to their writers. Refusing more could cancel a real sale.
+ * only that they grow and that their events may belong to their writers. Refusing more could cancel a real sale.
  */
+import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { endOfPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
@@ -93,7 +94,7 @@ function checkStock(core: Core, leaf: string, map: Path, ofStock: readonly Stock
     if (line === null) continue;
     const { path, added } = change;
     if (isLowering(change)) return refusalOf(path, LOWERED);
-    if (added.some(({ actor }) => core.identity.nodeOf(actor) !== line.writer)) return refusalOf(path, FOREIGN);
+    if (!added.every(({ actor }) => mayBeOfWriter(core, leaf, line, actor))) return refusalOf(path, FOREIGN);
     if (line.writer !== leaf || line.sign === '+') continue;
     const isForMembers = line.sign === '!' || (line.sign === '<' && !isAllowance(line));
     if (isForMembers) return refusalOf(path, RECLAIMED);
@@ -113,6 +114,24 @@ function checkStock(core: Core, leaf: string, map: Path, ofStock: readonly Stock
   };
   return checkOwnLines(map, own, ledgers, { storedAt, proposedAt });
 }
+
+/**
+ * A leaf cannot forward the node record that names an actor. So a member that was off does not know the actors that others
+ * have used meanwhile, and the leaf's own take may depend on a gift by one of them. Such an actor passes only while a member
+ * that could know it is away, and never in a line of the leaf or of a member that is connected.
+ */
+function mayBeOfWriter(core: Core, leaf: string, { writer }: Line, actor: Actor): boolean {
+  const node = core.identity.nodeOf(actor);
+  if (node !== null) return node === writer;
+  if (writer === leaf || isConnected(core, writer)) return false;
+  return [...core.holders.listed()].some((member) => !isConnected(core, member));
+}
+
+/** Whether the node is this member, or one that it reaches. The holders of an idle space have no links in that space. */
+const isConnected = ({ identity, memberLinks, space }: Core, node: string): boolean =>
+  node === identity.node ||
+  [...memberLinks].some((link) => link.isReady && link.info?.node === node) ||
+  space?.isReachable(node) === true;
 
 function checkOwnLines(map: Path, own: readonly LineChange[], ledgers: Ledgers, records: Records): Refusal | null {
   const { stored, changedAfter } = ledgers;

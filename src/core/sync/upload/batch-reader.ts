@@ -26,7 +26,7 @@ import { omitted, type Outbox } from '../outbox.ts';
 import { isBelow } from '../watermarks.ts';
 import type { Batch } from './format.ts';
 import { type History, type Replaced, WITHHELD_PATH } from './history.ts';
-import { isLedgerPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { isHappened, isLedgerPath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 
 /** Events read for one message, unless a single batch has more: about 20 ms. */
 const EVENTS_MAX = 4_096;
@@ -114,15 +114,23 @@ export class BatchReader {
       records.push(record);
     }
     for (const map of new Set([...byPath.keys()].flatMap((path) => stockRecordAt(path)?.map ?? [])))
-      for (const gift of this.#giftsIn(map)) if (!byPath.has(gift.path)) records.push(gift);
+      for (const cover of this.#coversIn(map, byPath.keys())) if (!byPath.has(cover.path)) records.push(cover);
     this.position = { actor, n: to + 1 };
     return { actor, from, to, isSplit, records };
   }
 
-  /** The lines that gave this leaf its share, if the peer lacks them. A take must not wait for a giver that is cut off. */
-  *#giftsIn(map: Path): Generator<SentRecord> {
+  /**
+   * The lines that gave this leaf its share, or that allow a take among `written` without one, if the peer lacks them. A
+   * take must not wait for a member that is off.
+   */
+  *#coversIn(map: Path, written: Iterable<Path>): Generator<SentRecord> {
     const { engine, identity } = this.#core;
-    for (const path of this.#core.ledgerOf(map).giftsTo(identity.node)) {
+    const ledger = this.#core.ledgerOf(map);
+    const records = Array.from(written, (path) => stockRecordAt(path));
+    const hasHappened = records.some(
+      (record) => record?.map === map && record.line !== null && isHappened(record.line),
+    );
+    for (const path of [...ledger.giftsTo(identity.node), ...(hasHappened ? ledger.allowancePaths : [])]) {
       const { entries } = engine.read(path);
       const record = entries.some((entry) => !this.#link.peer.has(entry.actor, entry.n)) && this.#recordOf(path, []);
       if (record && record.entries.some(({ kind }) => kind !== 'omitted')) yield record;

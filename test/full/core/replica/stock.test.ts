@@ -1,5 +1,6 @@
 /** The keeper of stocks on real replicas with a manual clock: single situations, and a seeded simulation. */
 import { describe, expect, test } from 'vitest';
+import { Clock } from '../../../../crdts/causality/clock.ts';
 import { MemoryStore } from '../../../../crdts/ordered/memory.ts';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { linePath } from '../../../../crdts/stocks/stock-path.ts';
@@ -475,6 +476,30 @@ describe.each([
       expect([...node.data.keys()]).toEqual(['after', 'before', 'teapot']);
       expect(stockOf(node).shares()).toEqual({ [member.replica.node]: 6, [leaf.replica.node]: 2 });
     }
+  });
+
+  test.each([
+    ['this member', 0, true],
+    ['a connected member', 1, true],
+    ['another device, while all members are connected', 3, false],
+  ])('does not store a gift by an unknown actor in the name of %s', (_name, at, isOneAway) => {
+    const shop = new Shop().stocked(9);
+    const giver = [...shop.members, shop.leaf(shop.at(0))][at] as WireNode;
+    const leaf = shop.leaf(shop.at(0), options);
+    if (isOneAway) shop.isolate(shop.at(2));
+    shop.isolate(leaf);
+    const stranger = shop.node('stranger');
+    const path = line(giver.replica.node, '>', leaf.replica.node);
+    stranger.replica.write([addToCounter(path, 2)], shop.now());
+    const gift = { path, entries: stranger.replica.engine.read(path).entries, causalContext: null };
+    leaf.replica.withStocks(shop.now(), () => leaf.replica.engine.receive([gift], new Clock(), new Clock()));
+    leaf.replica.write([addToCounter(line(leaf.replica.node, '-'), 2)], shop.now());
+    shop.link(leaf, shop.at(0));
+    shop.run(20_000);
+    expect(leaf.replica.stocks.ledgerOf(TEAPOT).givenBy(giver.replica.node, leaf.replica.node)).toBe(
+      isOneAway ? 2n : 0n,
+    );
+    expect([stockOf(shop.at(0)).get(), shop.shares]).toEqual([9, [3, 3, 3]]);
   });
 
   const offline = (write: (leaf: WireNode, shop: Shop) => void): WireNode => {
