@@ -6,7 +6,7 @@ import { dayOf, HELD_DAYS, parseCents, pricesPaid, sell } from '../app/shop.js';
 
 const daysAgo = (count) => new Date(2030, 0, 3 - count, 12);
 
-test('the known prices are those of the sales in the held days, the latest first', async (t) => {
+await test('the known prices are those of the sales in the held days, the latest first', async (t) => {
   const store = await open({ storage: 'memory' });
   t.after(() => store.close());
   const cup = { product: 'cup', name: 'Cup', isStrict: false };
@@ -28,7 +28,7 @@ test('the known prices are those of the sales in the held days, the latest first
   assert.deepEqual(paid({ product: 'teapot', name: 'Teapot' }), []);
 });
 
-test('an amount has a comma or a point, and at most two decimals', () => {
+await test('an amount has a comma or a point, and at most two decimals', () => {
   const amounts = { '6,50': 650, 6.5: 650, ' 6 ': 600, '6,': 600, '.5': 50, 1.15: 115, 0: 0 };
   for (const [text, cents] of Object.entries(amounts)) assert.equal(parseCents(text), cents);
   for (const text of ['', '.', '-1', '1.234', '1,234.50', '6 50', '1e3', 'six', '96385074'])
