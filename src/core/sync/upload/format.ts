@@ -7,6 +7,7 @@
  *
  * A path that an earlier record of the message has is written as the byte 0xff and that record's distance. The payload of
  * the first dot is then a difference from the first payload of that record. A keystroke thus takes about 30 bytes.
+ * An omitted first dot has no payload, and so no difference. Members up to 0.4.0 expect one, so such a record keeps its path.
  */
 import { fromByteString, Reader, refuseUnless, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { type Actor, NUMBERS_END } from '../../../../crdts/causality/dot.ts';
@@ -87,7 +88,7 @@ export class BatchWriter {
 
   #shortened(record: SentRecord, index: number): SentRecord {
     const earlier = this.#last.get(record.path);
-    if (earlier === undefined) return record;
+    if (earlier === undefined || record.entries[0]?.kind === 'omitted') return record;
     const distance = new Writer();
     distance.varint(index - earlier.index);
     return withFirstPayload(record, REPEATED + distance.finishString(), (payload) => diff(earlier.payload, payload));
@@ -159,6 +160,8 @@ const sum = (records: readonly SentRecord[]): number => records.reduce((bytes, r
 const firstPayloadOf = ({ entries }: SentRecord): Uint8Array => entries[0]?.body ?? NO_BYTES;
 
 function withFirstPayload(record: SentRecord, path: Path, change: (payload: Uint8Array) => Uint8Array): SentRecord {
-  const entries = record.entries.map((entry, at) => (at === 0 ? { ...entry, body: change(entry.body) } : entry));
+  const entries = record.entries.map((entry, at) =>
+    at === 0 && entry.kind !== 'omitted' ? { ...entry, body: change(entry.body) } : entry,
+  );
   return { ...record, path, entries };
 }

@@ -431,6 +431,25 @@ describe('the format', () => {
     fc.assert(fc.property(written, check), { seed: 1 });
   });
 
+  describe('a repeated record that begins with an omitted dot', () => {
+    const omitted: Entry = { ...entryOf(actor, 9, new Uint8Array()), kind: 'omitted', time: 0 };
+    const batches = [1, 2].map((n): Batch => {
+      const batch = batchOf(actor, n, pathOf('k'), Uint8Array.of(n));
+      return { ...batch, records: batch.records.map((each) => ({ ...each, entries: [omitted, ...each.entries] })) };
+    });
+
+    test('keeps its path, which members of 0.4.0 need', () => {
+      const read = readBatches(packed(batches));
+      expect([read.batches, read.shortened.size]).toEqual([batches, 0]);
+    });
+
+    test('is read if a leaf of 0.4.0 has shortened it', () => {
+      const [first, second] = batches as [Batch, Batch];
+      const shortened = { ...second, records: second.records.map((each) => ({ ...each, path: '\xff\x01' })) };
+      expect(readBatches(packed([first, shortened])).batches).toEqual(batches);
+    });
+  });
+
   test('any other bytes are read or refused as malformed', () => {
     const { heads, records } = packed([1, 2, 3].map((n) => batchOf(actor, n, pathOf('k'), Uint8Array.of(1, 2, n))));
     const changed = (original: Uint8Array) =>
