@@ -358,6 +358,7 @@ export class Components extends Inputs {
     liveness: this.liveness,
     wallClock: this.roleHooks.wallClock,
     contacts: this.roleHooks.contacts,
+    horizon: this.roleHooks.horizon,
     stock: () => this.stocks.status,
     isLinked: (node) => this.links.to(node).length > 0,
   });

@@ -12,7 +12,7 @@ import type { Subject } from '../inspect/subject.ts';
 import type { Requests } from '../quorum/requests.ts';
 import type { Core } from '../sync/core.ts';
 import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
-import type { Tombstones, Other } from '../sync/tombstones.ts';
+import type { Other, Tombstones, Wait } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
 import { hashBytes } from '../../../crdts/causality/hashed-clock.ts';
 import type { Contents } from './checks/contents.ts';
@@ -23,6 +23,7 @@ import type { PendingRemovals } from './data/pending-removals.ts';
 import { ShownRecords } from './data/shown-records.ts';
 import type { Contacts } from './members/contacts.ts';
 import type { Freshness } from './members/freshness.ts';
+import type { Horizon } from './members/horizon.ts';
 import type { Liveness } from './members/liveness.ts';
 import type { WallClock } from './checks/wall-clock.ts';
 
@@ -42,6 +43,7 @@ export interface StatusParts {
   readonly liveness: Liveness;
   readonly wallClock: WallClock | null;
   readonly contacts: Contacts | undefined;
+  readonly horizon: Horizon | undefined;
   readonly stock: () => ReplicaStatus['stock'];
   readonly isLinked: (node: string) => boolean;
 }
@@ -173,7 +175,7 @@ export class Status {
   /** The current state, for the queries in src/core/inspect. */
   subject(now: Now): Subject {
     const { engine, identity } = this.#core;
-    const { tombstones, hash, journal, removalNotes, liveness } = this.#parts;
+    const { tombstones, hash, journal, removalNotes, liveness, horizon } = this.#parts;
     // Computed once, because queries cover many dots.
     let links: readonly LinkStatus[] | undefined;
     let others: readonly Other[] | undefined;
@@ -189,7 +191,10 @@ export class Status {
       nowMs: now.wallMs,
       advertised: {
         clockOf: (node) => tombstones.clockOf(node),
-        waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
+        waitsOf: (tombstone) => {
+          const query = (): Wait[] => tombstones.waitsOf(tombstone, (others ??= tombstones.others()));
+          return horizon?.inspecting(query) ?? query();
+        },
         reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),
         memberOf: (node) => this.#core.space?.memberOf(node),
         isReachable: (node) => this.#isReachable(node),

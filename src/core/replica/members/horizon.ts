@@ -88,6 +88,11 @@ export class Horizon {
     return this.#stable.has(dot);
   }
 
+  /** See `StableClock.inspecting`. */
+  inspecting<Result>(query: () => Result): Result {
+    return this.#stable.inspecting(query);
+  }
+
   #least(field: 'heardMs' | 'ackMs'): number {
     if (!this.#followHolders() || this.#core.holders.copies() === null) return 0;
     const leastMs = Math.min(this.#wallMs, ...Array.from(this.#rows.keys(), (node) => this.#rowOf(node)[field]));

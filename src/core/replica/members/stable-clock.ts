@@ -49,6 +49,16 @@ export class StableClock {
     return isStable;
   }
 
+  /** Runs a query for a report. What that asks about causes no checkpoint, because inspecting must change nothing. */
+  inspecting<Result>(query: () => Result): Result {
+    const wasWanted = this.#isWanted;
+    try {
+      return query();
+    } finally {
+      this.#isWanted = wasWanted;
+    }
+  }
+
   /** Whether `advance` may have work. */
   get isBusy(): boolean {
     return this.#isWanted || this.#pending !== null;
