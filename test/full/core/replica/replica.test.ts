@@ -35,6 +35,9 @@ function loseRecord({ replica: { engine } }: WireNode, key: string): void {
   engine.removeDead(lost, new Clock());
 }
 
+/** For two members: the hellos, the clocks' hashes, and about 140 bytes for their horizons. */
+const RECONNECT_BYTES = 400;
+
 describe('two replicas', () => {
   it('[SYNC] converge, whatever each wrote before they met', () => {
     const world = new World();
@@ -78,7 +81,7 @@ describe('two replicas', () => {
     expect(b.data.register('x').get()).toBe(1);
   });
 
-  it('[AE6] an idle pair exchanges at most 64 bytes per check, and at most 300 to reconnect in sync', () => {
+  it('[AE6] an idle pair exchanges at most 64 bytes per check, and at most 400 to reconnect in sync', () => {
     const world = new World();
     const [a, b] = [world.node('anna'), world.node('berta')];
     a.data.register('x').set(1);
@@ -91,7 +94,7 @@ describe('two replicas', () => {
     const before = world.bytes;
     world.connect(a, b);
     world.settle();
-    expect(world.bytes - before).toBeLessThanOrEqual(300);
+    expect(world.bytes - before).toBeLessThanOrEqual(RECONNECT_BYTES);
     expect(areEqual(world)).toBe(true);
   });
 
@@ -107,7 +110,7 @@ describe('two replicas', () => {
     link = world.connect(a, b);
     world.run(400);
     expect(b.data.register('key 7').get()).toBe('changed');
-    expect(world.bytes - before).toBeLessThan(500);
+    expect(world.bytes - before).toBeLessThan(RECONNECT_BYTES + 200);
   });
 
   it('[LIMITS] a record much larger than a frame is sent in parts, within the window, and its link stays alive', () => {
@@ -1061,7 +1064,7 @@ describe('ten thousand ended actors', () => {
     let before = world.bytes;
     link = world.connect(a, b);
     world.settle();
-    expect(world.bytes - before).toBeLessThanOrEqual(300);
+    expect(world.bytes - before).toBeLessThanOrEqual(RECONNECT_BYTES);
     world.cut(link);
     a.data.register('x').set(2);
     before = world.bytes;
