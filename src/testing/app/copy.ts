@@ -36,6 +36,7 @@ export interface CopyParts {
   readonly disk: () => { read(): Engine } | undefined;
   /** The tab that the user is in, or the process of a leaf in Node. */
   readonly tab: () => Process;
+  readonly isOffline: () => boolean;
   readonly note: (text: string | null, counted?: string) => void;
 }
 
@@ -82,7 +83,7 @@ export class Copy {
   constructor(parts: CopyParts) {
     this.#parts = parts;
     this.space = parts.space;
-    this.work = new Work(parts.who, parts.space.verdicts);
+    this.work = new Work(parts.who, parts.space.verdicts, parts.isOffline);
     this.forwarded = new Forwarded(parts.space.ledger, (batch, leader) => this.#applied(batch, leader));
   }
 

@@ -54,8 +54,7 @@ export const isRestoredWithRow = ({ batch, key }: Write): boolean =>
  */
 export function mayBeSavedBeforeDelete(ledger: Ledger, write: Write, parentKey: string, isOneMember: boolean): boolean {
   const ids = idsOf(ledger, parentKey).filter(({ batch }) => batch.isStored);
-  const deletes = ids.filter((id) => id.after === NOTHING && id.batch.isAccepted);
-  const inForce = deletes.filter((id) => !ids.some((other) => other.after !== NOTHING && other.seen.has(id)));
+  const inForce = deletesInForce(ids);
   // With several members, the order of the verdicts does not say what the device's member had.
   const mayFollow = (second: Write, first: Write): boolean =>
     !isOneMember || (second.batch.verdictNumber ?? 0) > (first.batch.verdictNumber ?? Infinity);
@@ -64,6 +63,24 @@ export function mayBeSavedBeforeDelete(ledger: Ledger, write: Write, parentKey: 
   const isHarmless = (id: Write): boolean => later.some((other) => other === id || mayFollow(id, other));
   return write.batch.isStored && ids.length > 0 && inForce.every(isHarmless);
 }
+
+/** Whether the reference was saved first, and its device was offline when each delete of the parent reached the members. */
+export function hasMissedDeletes(
+  ledger: Ledger,
+  write: Write,
+  parentKey: string,
+  isMissed: (batch: Batch) => boolean,
+): boolean {
+  const deletes = deletesInForce(idsOf(ledger, parentKey).filter(({ batch }) => batch.isStored));
+  const isLater = (batch: Batch): boolean => (batch.verdictNumber ?? 0) > (write.batch.verdictNumber ?? Infinity);
+  return deletes.length > 0 && deletes.every(({ batch }) => isLater(batch) && isMissed(batch));
+}
+
+/** `ids` are the stored writes of one row's id. Returns the accepted deletes that nobody has undone. */
+const deletesInForce = (ids: readonly Write[]): Write[] =>
+  ids
+    .filter((id) => id.after === NOTHING && id.batch.isAccepted)
+    .filter((id) => !ids.some((other) => other.after !== NOTHING && other.seen.has(id)));
 
 const idsOf = ({ batches }: Ledger, key: string): Write[] =>
   batches.flatMap(({ writes }) => writes.filter((write) => write.key === key && isRowId(write)));

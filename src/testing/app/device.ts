@@ -94,8 +94,9 @@ export class Device {
 
   constructor(parts: DeviceParts) {
     const { user, who, drive, spaces, note } = parts;
+    const isOffline = (): boolean => (this.line as Line | undefined)?.ends.size === 0;
     const [home, ...named] = spaces.map(
-      (space) => new Copy({ space, who, note, disk: () => this.#diskOf(space), tab: () => this.process }),
+      (space) => new Copy({ space, who, note, isOffline, disk: () => this.#diskOf(space), tab: () => this.process }),
     );
     this.#parts = parts;
     this.user = user;

@@ -1,4 +1,5 @@
 /** The laws that `testApp` checks. docs/internals/TESTING.md describes their oracles. */
+import type { FaultId } from '../kit/excuses.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 
 const LAWS = {
@@ -22,5 +23,5 @@ const LAWS = {
 export type Law = keyof typeof LAWS;
 
 /** Its code is `Law1` to `Law15`. */
-export const violation = (law: Law, text: string): SimulationFailure =>
-  new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`);
+export const violation = (law: Law, text: string, knownFault?: FaultId): SimulationFailure =>
+  Object.assign(new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`), { knownFault });

@@ -67,7 +67,7 @@ let queue: Promise<unknown> = Promise.resolve();
 /**
  * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
  * facts are `seed`, `replay` and `violation`: `Law1` to `Law15`, `Invariant`, `Threw`, `Stuck` or `Unrepeatable`. If code threw an error,
- * that is its `cause`.
+ * that is its `cause`. `knownFault` is the id of a known fault of hearsay, if the check has recognised one.
  */
 export async function testApp<
   D extends Definitions,
@@ -126,7 +126,8 @@ async function shrunk(newWorld: () => Player, failed: Failed): Promise<Failed> {
     const search = fewerSteps(best.story);
     for (let next = search.next(); next.done !== true && tries++ < TRIES_MAX; ) {
       const candidate = await play(newWorld(), next.value);
-      const isSame = candidate?.failure.code === failed.failure.code;
+      const isSame =
+        candidate?.failure.code === failed.failure.code && candidate.failure.knownFault === failed.failure.knownFault;
       if (isSame) best = candidate;
       next = search.next(isSame);
     }
@@ -137,6 +138,11 @@ async function shrunk(newWorld: () => Player, failed: Failed): Promise<Failed> {
 function errorOf(seed: number, { story, failure, lines }: Failed): HearsayError {
   const replay = story.map(({ number }) => number);
   const again = `To run this story again, pass { seed: ${seed}, runs: 1, replay: [${replay.join(', ')}] }.`;
-  const text = `${failure.message}\n\n${lines.join('\n')}\n\n${again}`;
-  return new HearsayError('InvariantViolated', text, { seed, replay, violation: failure.code }, failure.cause);
+  const { code, knownFault, message, cause } = failure;
+  const known = knownFault
+    ? ` The known fault ${knownFault} can explain this. See docs/reference/KNOWN-FAULTS.md.`
+    : '';
+  const text = `${message}${known}\n\n${lines.join('\n')}\n\n${again}`;
+  const facts = { seed, replay, violation: code, ...(knownFault && { knownFault }) };
+  return new HearsayError('InvariantViolated', text, facts, cause);
 }

@@ -39,6 +39,8 @@ export class Verdicts {
   /** Each change of rights, with the key prefixes that the user may certainly write after it. */
   readonly newRights: { readonly user: string; readonly write: readonly string[]; readonly read: readonly string[] }[] =
     [];
+  /** Each is called when a batch gets its first verdict. */
+  readonly listeners: ((batch: Batch) => void)[] = [];
   readonly #parts: VerdictsParts;
   readonly #ledger: Ledger;
   /** The latest replica of each member. */
@@ -171,6 +173,7 @@ export class Verdicts {
   }
 
   #number(batch: Batch): void {
+    if (batch.verdictNumber === undefined) for (const listener of this.listeners) listener(batch);
     batch.verdictNumber ??= ++this.#count;
     batch.verdictMs ??= Date.now();
   }

@@ -20,7 +20,13 @@ import { WITHHELD } from '../../core/replica/outcomes/withholding.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { keyOfId } from '../../api/store/space/withheld-items.ts';
-import { isHiddenByDelete, isRestoredWithRow, mayBeSavedBeforeDelete, mayLackRow } from './deleted-rows.ts';
+import {
+  hasMissedDeletes,
+  isHiddenByDelete,
+  isRestoredWithRow,
+  mayBeSavedBeforeDelete,
+  mayLackRow,
+} from './deleted-rows.ts';
 import { violation } from './laws.ts';
 import { type Batch, isRowId, type Ledger, type Write } from './ledger.ts';
 import type { IsKept } from './options.ts';
@@ -52,10 +58,13 @@ export class Work {
   readonly #items = new Map<Item, Dot>();
   readonly #withheldKeys = new Set<string>();
   #expectations: Expectation[] = [];
+  /** The batches that got their verdict while this device was offline. */
+  readonly #missed = new WeakSet<Batch>();
 
-  constructor(user: string, verdicts: Verdicts) {
+  constructor(user: string, verdicts: Verdicts, isOffline: () => boolean) {
     this.#user = user;
     this.#verdicts = verdicts;
+    verdicts.listeners.push((batch) => isOffline() && this.#missed.add(batch));
   }
 
   add(batch: Batch): void {
@@ -160,6 +169,7 @@ export class Work {
         throw violation(
           11,
           `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`,
+          hasMissedDeletes(ledger, write, parentKey, (batch) => this.#missed.has(batch)) ? 'F4' : undefined,
         );
       // The order of the verdicts makes this a lost row, but the device's member may have had another order.
       this.#verdicts.excuse('F4');

@@ -1,3 +1,6 @@
+/** The error with which a simulation reports a violation. */
+import type { FaultId } from './excuses.ts';
+
 /**
  * A violation that a simulation found. When shrink.ts shortens a failing schedule, a shorter one is accepted only if it
  * fails with the same `code`.
@@ -5,6 +8,8 @@
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';
   readonly code: string;
+  /** A known fault of hearsay that can explain it. */
+  knownFault: FaultId | undefined;
 
   /** `code` names the violation, in UpperCamelCase. `message` says which node failed, how, and what was expected. */
   constructor(code: string, message: string, cause?: unknown) {

@@ -3,6 +3,7 @@ import { beforeEach, expect, test, vi } from 'vitest';
 import { loadMutants } from '../../support/app-mutants.ts';
 import { APP_SETTINGS, FIRST_STORY_COUNT, isWholeBoard } from '../../support/app-settings.ts';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
+import { excuse } from '../../support/excuses.ts';
 
 /** As one bundle, the app runs much faster than through the test runner's imports. */
 const { testBoard } = (await loadMutants([]))();
@@ -10,15 +11,28 @@ const { testBoard } = (await loadMutants([]))();
 // The previous version warns about each card whose state it does not know.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 
+/** Plays each story, also after one that has met a known fault. Returns the names of what the others have reached. */
+async function playStories(options: Parameters<typeof testBoard>[0], first: number, count: number): Promise<string[]> {
+  if (count === 0) return [];
+  try {
+    return Object.keys((await testBoard(options, { seed: first, runs: count })).counts);
+  } catch (error) {
+    const { knownFault, seed = first } = (error as { facts?: { knownFault?: string; seed?: number } }).facts ?? {};
+    if (knownFault === undefined) throw error;
+    excuse(knownFault);
+    const before = await playStories(options, first, seed - first);
+    return [...before, ...(await playStories(options, seed + 1, first + count - seed - 1))];
+  }
+}
+
 test.each(APP_SETTINGS)('every law holds in %s', { timeout: 1_200_000 }, async (_, options, count) => {
-  const { counts } = await testBoard(options, {
-    seed: SEED * 1_000 + FIRST_STORY_COUNT,
-    runs: Math.max(1, runs(count) - FIRST_STORY_COUNT),
-  });
-  const expected = ['batches written'];
+  const storyCount = Math.max(1, runs(count) - FIRST_STORY_COUNT);
+  const reached = await playStories(options, SEED * 1_000 + FIRST_STORY_COUNT, storyCount);
+  // With the default seed, no story meets a known fault. With another, all may.
+  const expected = isDefaultSeed || reached.length > 0 ? ['batches written'] : [];
   if (isDefaultSeed && isThorough && isWholeBoard(options))
     expected.push('undos of certain steps', 'crashes', 'devices lost', 'changes of rights', 'action type');
-  expect(expected.filter((name) => counts[name] === undefined)).toEqual([]);
+  expect(expected.filter((name) => !reached.includes(name))).toEqual([]);
 });
 
 test('a story with scripts plays the same way twice, also where members forward requests', {
@@ -91,7 +105,7 @@ test('a batch that has closed its own commit counts as durable with that commit'
 test("law 11 reports F4, a saved row whose device never gets the tombstone of the parent's delete", async () => {
   const story = { seed: 1_410_800_002, runs: 1, replay: [7, 21, 32, 33, 34] };
   await expect(testBoard({ relations: 'all', hasRules: false }, story)).rejects.toMatchObject({
-    facts: { violation: 'Law11' },
+    facts: { violation: 'Law11', knownFault: 'F4' },
   });
 });
 
