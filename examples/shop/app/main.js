@@ -47,7 +47,8 @@ const withheld = withheldWrites(store);
 // A till has the name of its invitation, as its token does. Its id is the one under which it holds shares.
 const tillId = store.status().node;
 const tillName = store.register(`tills/${tillId}`);
-const nameOfTill = () => String(tillName.get() ?? `Till ${tillId.slice(0, 8)}`);
+const tillNameOf = (id) => store.register(`tills/${id}`).get();
+const nameOfTill = () => String(tillNameOf(tillId) ?? `Till ${tillId.slice(0, 8)}`);
 const link = new URLSearchParams(location.hash.slice(1));
 if (link.has('device') && !link.has('invite')) {
   tillName.set(link.get('device'));
@@ -180,7 +181,11 @@ async function act(action, success) {
   } catch (error) {
     // The store keeps such a write and retries it, so the user must not repeat it.
     const isKept = error.facts?.isRetrying === true;
-    show('notice', 'bad', isKept ? `${success} It is not saved yet: keep this page open.` : problemOf(error, nameAt));
+    show(
+      'notice',
+      'bad',
+      isKept ? `${success} It is not saved yet: keep this page open.` : problemOf(error, nameAt, tillNameOf),
+    );
     return isKept;
   } finally {
     element('till').disabled = false;

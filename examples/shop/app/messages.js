@@ -41,11 +41,13 @@ export function leftOf(left, isStrict) {
 
 export const shortageOf = (name, left) => (left === 0 ? `${name} is sold out.` : `${name}: only ${left} left.`);
 
-/** `nameAt` returns the name of the product under a key. */
-export function problemOf({ code, facts, message }, nameAt) {
+/** `nameAt` returns the name of the product under a key, and `tillNameOf` that of the till with an id, if it has one. */
+export function problemOf({ code, facts, message }, nameAt, tillNameOf) {
   if (code === 'SoldOut') return shortageOf(nameAt(facts.key), facts.left ?? 0);
   if (code !== 'ShareUnreachable') return message;
-  const holders = (facts.shares ?? []).map(({ name, share }) => `${name ?? 'another till'} (${share})`);
+  const holders = (facts.shares ?? []).map(
+    ({ holder, name, share }) => `${tillNameOf(holder) ?? name ?? 'another till'} (${share})`,
+  );
   if (holders.length === 0) return `${nameAt(facts.key)} is in stock, but not available here yet. Try again later.`;
   return `${nameAt(facts.key)} is in stock, but held by ${holders.join(', ')}, which this till cannot reach.`;
 }
