@@ -283,13 +283,14 @@ async function checkMembers(status: Status | null, diagnosed: readonly Found[]):
   if (status === null) return [];
   const others = status.members.filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
   const reached = await Promise.all(
-    others.map(async ({ node, name, addresses }) => {
+    others.map(async ({ node, name, addresses, peer }) => {
       if (addresses.length === 0)
         return skipped(`${oneLine(name)} advertises no address and only makes outgoing connections.`);
       const open = await Promise.all(addresses.map(canConnect));
       const at = addresses[open.indexOf(true)];
       if (at !== undefined) return good(`${oneLine(name)} accepts connections at ${oneLine(at)}.`);
-      if (isSwitchedOff(status, node)) return skipped(`${oneLine(name)} seems to be switched off.`);
+      if (isSwitchedOff(status, node) || peer?.seenAs === 'stopped')
+        return skipped(`${oneLine(name)} seems to be switched off.`);
       const text = `${oneLine(name)} is not reachable from here at ${addresses.map(oneLine).join(', ')}.`;
       return warning(
         text,

@@ -48,6 +48,9 @@ export function lackText({ state, unheard }: Pick<Freshness, 'state' | 'unheard'
 export const isSwitchedOff = ({ freshness }: Pick<Status, 'freshness'>, node: string): boolean =>
   freshness?.switchedOff.includes(node) === true;
 
-/** The failure detector's state, or `off` for a member that is only switched off. */
+/**
+ * The failure detector's state, or `off` for a member that is only switched off. The detector begins with `alive`, also for
+ * a member that was shut down weeks ago.
+ */
 export const healthText = (status: Pick<Status, 'freshness'>, { node, peer }: Status['members'][number]): string =>
-  isSwitchedOff(status, node) ? 'off' : (peer?.state ?? '');
+  isSwitchedOff(status, node) || (peer?.seenAs === 'stopped' && peer.state !== 'down') ? 'off' : (peer?.state ?? '');

@@ -166,7 +166,9 @@ export class MemberRole implements RoleHooks {
   }
 
   newMonitor(parts: MonitorParts): Monitor {
-    return (this.#monitor = new Monitor(parts));
+    const isOff = (node: string): boolean =>
+      this.contacts.isSwitchedOff(this.horizon.reportOf(node), this.#parts.now());
+    return (this.#monitor = new Monitor(parts, isOff));
   }
 
   newPeer(link: Link, receiveHooks: ReceiveHooks, nowMs: number): Peer {

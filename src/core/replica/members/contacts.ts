@@ -4,10 +4,10 @@
  * The goal for a link is fixed when it becomes ready. Waiting for equal clocks might never end under constant writing.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
-import type { Now } from '../../protocol/terms.ts';
+import type { Now, PeerReport } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
-import { type Freshness, type FreshnessFacts, freshnessOf, type Other } from './freshness.ts';
+import { type Freshness, type FreshnessFacts, freshnessOf, isSwitchedOff, type Other } from './freshness.ts';
 
 /**
  * How long a member's link is expected after this node's start, or after it broke during the catch-up. One side of a pair
@@ -73,6 +73,11 @@ export class Contacts {
       knowsMembers: this.#core.holders.copies() !== null,
       contactWith: (node) => linked.get(node) ?? (isExpected(node) ? 'expected' : 'none'),
     });
+  }
+
+  /** For a member that is not connected. */
+  isSwitchedOff(seen: Pick<PeerReport, 'seenAs' | 'seenMs'>, { wallMs }: Now): boolean {
+    return isSwitchedOff(seen, { nowMs: wallMs, awakeSinceMs: this.#awakeSinceMs });
   }
 
   #hasMetGoal(link: Link): boolean {

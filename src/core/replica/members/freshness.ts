@@ -128,7 +128,10 @@ function stateOf(reasons: ReadonlySet<UnheardMember['reason']>): Freshness['stat
 }
 
 /** Nobody sees the last machine of an evening stop. It was last seen running, before this node's start. */
-function isSwitchedOff({ seenAs, seenMs = null }: Heard, { nowMs, awakeSinceMs }: FreshnessFacts): boolean {
+export function isSwitchedOff(
+  { seenAs, seenMs = null }: Pick<PeerReport, 'seenAs' | 'seenMs'>,
+  { nowMs, awakeSinceMs }: Pick<FreshnessFacts, 'nowMs' | 'awakeSinceMs'>,
+): boolean {
   if (seenMs === null || nowMs - seenMs > SWITCHED_OFF_MS_MAX) return false;
   return seenAs === 'stopped' || (seenAs === 'running' && seenMs < awakeSinceMs);
 }

@@ -19,8 +19,11 @@ export class Monitor {
   readonly detector: FailureDetector;
   readonly #parts: MonitorParts;
   readonly #core: Core;
+  readonly #isSwitchedOff: (node: string) => boolean;
 
-  constructor(parts: MonitorParts) {
+  /** `isSwitchedOff` tells whether a member's absence needs no attention. */
+  constructor(parts: MonitorParts, isSwitchedOff: (node: string) => boolean = () => false) {
+    this.#isSwitchedOff = isSwitchedOff;
     this.#parts = parts;
     this.#core = parts.core;
     this.detector = new FailureDetector(parts.core.identity.node, parts.core.detector);
@@ -39,7 +42,8 @@ export class Monitor {
     for (const { peer: node, state, before, reason } of this.detector.tick(now)) {
       const name = this.#core.identity.nodes().get(node)?.entry.name;
       this.#core.count(`verdict: ${state}`);
-      this.#core.log(state === 'down' ? 'warn' : 'info', `member is ${state}`, { node, name, before, reason });
+      const level = state === 'down' && !this.#isSwitchedOff(node) ? 'warn' : 'info';
+      this.#core.log(level, `member is ${state}`, { node, name, before, reason });
       this.#parts.effect({ type: 'liveness', node, state, reason });
       if (state === 'down') this.#endLinks(node, reason, now);
     }
