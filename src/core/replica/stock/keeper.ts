@@ -251,7 +251,11 @@ export class ShareKeeper {
   get isWaiting(): boolean {
     if (!this.wants.isIdle || this.reclaims?.isIdle === false) return true;
     if (this.isResident) return false;
-    return this.isHandingOver || !this.reviews.isIdle || this.#parts.ofMember()?.balancer.isOwing === true;
+    return this.isHandingOver || !this.reviews.isIdle || this.#isOwing;
+  }
+
+  get #isOwing(): boolean {
+    return this.#parts.ofMember()?.balancer.isOwing === true;
   }
 
   // ---------------------------------------------------------------- events
@@ -311,7 +315,7 @@ export class ShareKeeper {
     this.stopping?.ready(link);
     if (link.info?.role !== 'member') return;
     const isUnchanged = this.#changeCountAtClose.get(nodeOf(link)) === this.#changeCount;
-    if (!isUnchanged) this.reviews.scheduleAll();
+    if (!isUnchanged || this.#isOwing) this.reviews.scheduleAll();
   }
 
   /**

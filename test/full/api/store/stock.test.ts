@@ -398,3 +398,21 @@ test('a member that is restored with its id sells from its spaces', async () => 
   await teapot.take(2);
   expect(teapot.share).toBe(3);
 });
+
+test('a member returns its shares in the spaces that move to new members', { timeout: 90_000 }, async () => {
+  const [first] = (await openCluster(1, { copies: 2 })) as [Store];
+  const names = Array.from({ length: 24 }, (_, i) => `shop:${i}`);
+  for (const name of names) {
+    await using space = await first.space(name);
+    await space.stock('jam').add(1);
+  }
+  const all = [first, await openMember({}, [first]), await openMember({}, [first])];
+  // A copy with a share in it is not erased, so this waits for the shares too.
+  await allSettled(all);
+  for (const name of names) {
+    await using space = await (all[2] as Store).space(name);
+    await space.synced();
+    await space.stock('jam').take(1);
+    expect(space.stock('jam').get()).toBe(0);
+  }
+});
