@@ -130,6 +130,7 @@ test('the offline time starts when a connection is lost, and not in the previous
   const node = {
     status: () => ({ links, members: [], sync: 'in sync' }),
     members: () => [],
+    freshness: () => undefined,
     get hasMember() {
       return links.length > 0;
     },
