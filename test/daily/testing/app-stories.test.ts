@@ -11,14 +11,14 @@ const { testBoard } = (await loadMutants([]))();
 // The previous version warns about each card whose state it does not know.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
 
-/** Plays each story, also after one that has met a known fault. Returns the names of what the others have reached. */
+/** Plays each story, also after a new one that has met a known fault. Returns the names of what the others have reached. */
 async function playStories(options: Parameters<typeof testBoard>[0], first: number, count: number): Promise<string[]> {
   if (count === 0) return [];
   try {
     return Object.keys((await testBoard(options, { seed: first, runs: count })).counts);
   } catch (error) {
     const { knownFault, seed = first } = (error as { facts?: { knownFault?: string; seed?: number } }).facts ?? {};
-    if (knownFault === undefined) throw error;
+    if (knownFault === undefined || isDefaultSeed) throw error;
     excuse(knownFault);
     const before = await playStories(options, first, seed - first);
     return [...before, ...(await playStories(options, seed + 1, first + count - seed - 1))];
@@ -28,7 +28,7 @@ async function playStories(options: Parameters<typeof testBoard>[0], first: numb
 test.each(APP_SETTINGS)('every law holds in %s', { timeout: 1_200_000 }, async (_, options, count) => {
   const storyCount = Math.max(1, runs(count) - FIRST_STORY_COUNT);
   const reached = await playStories(options, SEED * 1_000 + FIRST_STORY_COUNT, storyCount);
-  // With the default seed, no story meets a known fault. With another, all may.
+  // All of a new seed's few stories may meet a known fault.
   const expected = isDefaultSeed || reached.length > 0 ? ['batches written'] : [];
   if (isDefaultSeed && isThorough && isWholeBoard(options))
     expected.push('undos of certain steps', 'crashes', 'devices lost', 'changes of rights', 'action type');

@@ -292,6 +292,14 @@ describe('pending', () => {
 });
 
 test('[INSPECT] inspecting does not change the bytes that are sent', () => {
+  const withTombstoneForUnlinkedMember = [
+    { do: 'write', who: 0, key: 'a', what: 3, value: 0 },
+    { do: 'wait', ms: 1 },
+    { do: 'link', a: 0, b: 1 },
+    { do: 'link', a: 2, b: 0 },
+    { do: 'write', who: 0, key: 'a', what: 5, value: 0 },
+    { do: 'wait', ms: 1_500 },
+  ] as Parameters<typeof play>[0];
   fc.assert(
     fc.property(steps, (history) => {
       const sentOf = (look: (world: World) => void): string[] =>
@@ -311,7 +319,7 @@ test('[INSPECT] inspecting does not change the bytes that are sent', () => {
       });
       expect(looked).toEqual(sentOf(() => {}));
     }),
-    { numRuns: 20 },
+    { numRuns: 21, examples: [[[...withTombstoneForUnlinkedMember]]] },
   );
 });
 

@@ -1,6 +1,7 @@
 /** Whether a member is current, and which absent members need attention, as machines go on and off. */
 import { expect, test } from 'vitest';
 import { diagnose } from '../../../../../src/api/diagnosis/diagnosis.ts';
+import { healthText } from '../../../../../src/api/diagnosis/freshness.ts';
 import type { Status } from '../../../../../src/api/types/responses.ts';
 import { findWarnings } from '../../../../../src/api/diagnosis/warnings.ts';
 import type { Freshness } from '../../../../../src/core/replica/members/freshness.ts';
@@ -52,7 +53,32 @@ test('the machine that stopped last cannot confirm that the others stayed off', 
   expect(alarms(shifts, 'a')).toEqual([]);
 });
 
-test('neither can a machine that has slept', () => {
+test.each([
+  ['stop', []],
+  ['crash', ['member is down']],
+] as const)("after a member's %s, the log has the warnings %j", (how, warnings) => {
+  const shifts = new Shifts('ab');
+  shifts[how]('b');
+  giveUp(shifts, 'a');
+  expect(shifts.at('a').warnings).toEqual(warnings);
+});
+
+test('a member that was shut down weeks ago never shows as alive', () => {
+  const shifts = new Shifts('ab');
+  shifts.stop('ba');
+  shifts.world.monoMs += 16 * 24 * HOUR_MS;
+  shifts.start('a');
+  shifts.world.run(1_000);
+  const health = (): string[] => {
+    const status = shifts.at('a').replica.status(shifts.world.now()) as unknown as Status;
+    return status.members.filter(({ isSelf }) => !isSelf).map((member) => healthText(status, member));
+  };
+  expect(health()).toEqual(['off']);
+  giveUp(shifts, 'a');
+  expect(health()).toEqual(['down']);
+});
+
+test('a machine that has slept cannot confirm that the others stayed off', () => {
   const shifts = new Shifts('ab');
   shifts.stop('b');
   shifts.world.monoMs += HOUR_MS;
