@@ -44,7 +44,7 @@ async function* run({ isQuick }: Effort): AsyncGenerator<Row> {
         reference: { name: 'no dead actors', value: none['commitBytes'] ?? Number.NaN },
         limit: { atMost: 1.01 },
       },
-      { name: `reconnecting in sync, ${count} dead actors`, unit: 'bytes', ours: bytes, limit: { atMost: 400 } },
+      { name: `reconnecting in sync, ${count} dead actors`, unit: 'bytes', ours: bytes, limit: { atMost: 300 } },
     ];
     return rows;
   });

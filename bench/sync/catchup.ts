@@ -94,7 +94,7 @@ async function difference(
 async function inSync(nodes: Nodes): Promise<Row[]> {
   const { bytes, ms } = await meet(nodes, () => Promise.resolve());
   return [
-    { name: 'reconnecting in sync', unit: 'bytes', ours: bytes, limit: { atMost: 400 } },
+    { name: 'reconnecting in sync', unit: 'bytes', ours: bytes, limit: { atMost: 300 } },
     { name: 'reconnecting in sync, time', unit: 'ms', ours: ms },
   ];
 }
