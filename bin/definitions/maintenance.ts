@@ -191,7 +191,7 @@ records, except counters.`,
         'clear',
       ]),
     )
-    .option('--date <column>', 'collection: read this column of an untyped field as dates; repeatable', collect)
+    .option('--date <column>', 'collection: read this column as dates, also serial numbers; repeatable', collect)
     .addOption(new Option('--date-order <order>', 'collection: how to read 01/02/2027').choices(['dmy', 'mdy']))
     .option('--time-zone <name>', 'collection: the zone of dates that have none, such as Europe/Berlin')
     .option('--skip <lines>', 'export: skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))

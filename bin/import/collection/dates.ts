@@ -3,6 +3,9 @@
  *
  * `01.02.2027` has the day first wherever it is used. `01/02/2027` needs `--date-order`, or another cell that allows only
  * one order. A time of day needs a zone. A day alone is its midnight in UTC, as for `new Date('2027-02-01')`.
+ *
+ * A spreadsheet saves a date without a format as its *serial number*, the days since 1899-12-30, such as 46095. That could
+ * be any number, so it needs `--date`.
  */
 import { usageFailure } from '../../output/failure.ts';
 import { CellError, quoted } from '../table.ts';
@@ -18,6 +21,15 @@ const DAY_MS = 86_400_000;
 
 const invalid = (): CellError =>
   new CellError('is not a date', 'Write it as 2027-02-01 or 2027-02-01T09:30:00Z, with all four digits of the year.');
+
+/** Five digits cover 1927 to 2173, and exclude a year, 20270201 and a Unix time. A fraction is the time of day. */
+export const isSerialDate = (cell: string): boolean => /^[1-9]\d{4}(?:[.,]\d+)?$/.test(cell);
+
+/** Returns a serial number as an ISO date without a zone. A spreadsheet saves too few digits for milliseconds. */
+export function serialDateText(cell: string): string {
+  const seconds = Math.round((Number(cell.replace(',', '.')) * DAY_MS) / 1_000);
+  return new Date(Date.UTC(1899, 11, 30, 0, 0, seconds)).toJSON().slice(0, 19);
+}
 
 const padded = (number: string | number): string => String(number).padStart(2, '0');
 

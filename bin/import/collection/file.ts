@@ -10,6 +10,7 @@ import { jsonTable } from '../json.ts';
 import { detectedKey, idOf, withoutSlashes } from '../keys.ts';
 import { layoutOf } from '../layout.ts';
 import { type Cell, CellError, listOf, quoted, refusal, type Row, SLASH_HINT, type Table } from '../table.ts';
+import { Doubts } from './doubts.ts';
 import { type Cells, isListed, type ValueOptions, ValueReader } from './values.ts';
 
 export interface FileOptions extends ValueOptions {
@@ -26,7 +27,7 @@ interface RawTable extends Omit<Table, 'rows'> {
   }>;
 }
 
-/** Each cell of the result has the name of a `FileColumn` as its field. An empty one has no value. */
+/** Each cell of the result has the name of a `FileColumn` as its field. An empty one has no value. `warnings` is complete once the rows have been read. */
 export function collectionTable(
   text: string,
   format: string,
@@ -38,11 +39,12 @@ export function collectionTable(
   const raw = format === 'csv' ? rawCsv(text, options) : rawJson(text, options, format === 'jsonl');
   const matches = matchHeaders(raw, columns, options);
   const cellOf = ({ line, key }: Pick<Row, 'line' | 'key'>, header: string, cell: Value): Cell[] => {
-    const { column, reader } = matches.get(header) ?? {};
+    const { column, reader, doubts } = matches.get(header) ?? {};
     if (column === undefined || reader === undefined) return [];
     try {
       const read = format === 'csv' ? reader.fromCsv(cell as string) : reader.fromJson(cell);
       const value = column.reference && typeof read === 'string' ? withoutSlashes(read, options) : read;
+      doubts?.note(line, cell, value);
       return [{ fields: [column.name], type: 'register', value }];
     } catch (error) {
       if (!(error instanceof CellError)) throw error;
@@ -56,7 +58,9 @@ export function collectionTable(
   const types = Array.from(matches.values(), ({ column }) => ({ name: column.name, type: typeNameOf(column) }));
   return {
     detected: { ...raw.detected, columns: types },
-    warnings: raw.warnings ?? [],
+    get warnings() {
+      return [...(raw.warnings ?? []), ...[...matches.values()].flatMap(({ doubts }) => doubts.warnings)];
+    },
     *rows() {
       for (const row of raw.rows()) {
         const { line, key } = row;
@@ -142,6 +146,7 @@ function rawJson(text: string, options: FileOptions, isLines: boolean): RawTable
 interface Match {
   readonly column: FileColumn;
   readonly reader: ValueReader;
+  readonly doubts: Doubts;
 }
 
 /** By header. Throws for a column that the collection lacks, unless it is ignored or is part of the key. */
@@ -177,7 +182,11 @@ function matchHeaders(
         `${place} has both ${quoted(twin)} and ${quoted(header)} for the field ${quoted(column.name)}.`,
         `Leave one out, such as with --ignore ${shellQuote(header)}`,
       );
-    matches.set(header, { column, reader: new ValueReader(column, source, options) });
+    matches.set(header, {
+      column,
+      reader: new ValueReader(column, source, options),
+      doubts: new Doubts(column, source, options),
+    });
   }
   if (unknown.length === 0) return matches;
   const flags = unknown.slice(0, 50).map((header) => `--ignore ${shellQuote(header.slice(0, 200))}`);

@@ -105,13 +105,14 @@ function readRows(
     columns,
     options,
   );
+  const checked = checkRows(table, `${name}/`);
   const given = new Set(table.detected.columns?.map((column) => column.name));
   const warnings = [
     ...(warning === undefined ? [] : [warning]),
     ...(table.warnings ?? []),
     ...codeWarnings(columns, given),
   ];
-  return { ...table, ...checkRows(table, `${name}/`), encoding, warnings };
+  return { ...table, ...checked, encoding, warnings };
 }
 
 const WITHOUT_CODE = {

@@ -11,7 +11,7 @@ import { shellQuote } from '../../formats/format.ts';
 import { checkNotRounded, THOUSANDS } from '../column-types.ts';
 import { numberReader } from '../numbers.ts';
 import { CellError, type TableOptions } from '../table.ts';
-import { type DateOptions, dateReader } from './dates.ts';
+import { type DateOptions, dateReader, isSerialDate, serialDateText } from './dates.ts';
 
 export interface ValueOptions extends TableOptions, DateOptions {
   readonly date?: readonly string[];
@@ -78,7 +78,9 @@ export class ValueReader {
   #converted(value: Value): Value {
     const kinds = this.#kinds;
     if (typeof value === 'string') return kinds.has('string') ? value : this.#other(value.trim());
-    if (typeof value !== 'number' || !Number.isSafeInteger(value) || kinds.has('number')) return value;
+    if (typeof value !== 'number' || kinds.has('number')) return value;
+    const mayBeSerial = kinds.has('date') && !kinds.has('string') && isSerialDate(String(value));
+    if (!Number.isSafeInteger(value) && !mayBeSerial) return value;
     return kinds.has('string') ? String(value) : this.#other(String(value));
   }
 
@@ -122,12 +124,22 @@ export class ValueReader {
     const kinds = this.#kinds;
     if (kinds.has('boolean') && (TRUE.test(cell) || FALSE.test(cell))) return TRUE.test(cell);
     if (kinds.has('bigint') && /^-?\d{1,1000}$/.test(cell)) return BigInt(cell);
-    if (kinds.has('date') && (!kinds.has('number') || /^\d{4}-/.test(cell))) return this.#readDate(cell);
+    if (kinds.has('date') && (!kinds.has('number') || /^\d{4}-/.test(cell))) return this.#date(cell);
     if (kinds.has('number')) return this.#readNumber(cell);
     // No member refuses a value for `field(false)`, and the app would take any text for true.
     if (this.#isUntyped && kinds.has('boolean'))
       throw new CellError('is neither true nor false', `Correct it, or use --text ${shellQuote(this.#source.header)}`);
     return cell;
+  }
+
+  #date(cell: string): Date {
+    if (!isSerialDate(cell)) return this.#readDate(cell);
+    const text = serialDateText(cell);
+    if (this.#isChosen) return this.#readDate(text);
+    throw new CellError(
+      "is not a date, but may be a spreadsheet's serial number of one",
+      `If it means ${text.slice(0, 10)}, use --date ${shellQuote(this.#source.header)}. Otherwise format the column as dates, and save it again.`,
+    );
   }
 }
 

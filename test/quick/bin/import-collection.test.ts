@@ -21,6 +21,10 @@ const THINGS = defineCollection('things', {
   paid: field(false),
   cost: field(0),
   $label: field<Value>('none'),
+  since: field(new Date(0)),
+  big: field(0n),
+  parts: field<string[]>([]),
+  sizes: set(z.number()),
 });
 const COLUMNS = allColumns(new DescribedCollection(describeCollection(THINGS), ''));
 
@@ -47,6 +51,8 @@ test.each<[string, string, unknown, FileOptions?]>([
   ['paid', '1', true],
   ['cost', 'CHF 9.50', 9.5],
   ['Due date', '1.2.2027', new Date('2027-02-01')],
+  ['since', '46095', new Date('2026-03-14'), { date: ['since'] }],
+  ['dueDate', '46095,3958333333', new Date('2026-03-14T08:30Z'), { date: ['dueDate'], timeZone: 'Europe/Berlin' }],
   ['due_date', '2/13/2027', new Date('2027-02-13')],
   ['dueDate', '01/02/2027', new Date('2027-02-01'), { dateOrder: 'dmy' }],
   ['dueDate', '2027-02-01 09:30:00.123456+01', new Date('2027-02-01T08:30:00.123Z')],
@@ -62,11 +68,46 @@ test.each<[string, string, string, FileOptions?]>([
   ['tags', '[red', 'is not valid JSON'],
   ['dueDate', '01/02/2027', 'may have the day or the month first'],
   ['dueDate', '2027-02-30', 'is not a date'],
+  ['dueDate', '46095', "is not a date, but may be a spreadsheet's serial number"],
+  ['dueDate', '20270201', 'is not a date', { date: ['dueDate'] }],
+  ['dueDate', '46095.5', 'has no time zone', { date: ['dueDate'] }],
   ['dueDate', '1.2.27', 'is not a date'],
   ['dueDate', '2027-02-01 09:30', 'has no time zone'],
   ['dueDate', '2027-10-31 02:30', 'is skipped or repeated', { timeZone: 'Europe/Berlin' }],
 ])('the column %s refuses %s', (header, cell, problem, options) => {
   expect(() => cellAs(header, cell, options)).toThrow(`Line 2, row "a": "${cell}" in column "${header}" ${problem}`);
+});
+
+function warningsOf(text: string, options: FileOptions = {}, format = 'csv'): readonly string[] | undefined {
+  const table = collectionTable(text, format, COLUMNS, options);
+  Array.from(table.rows());
+  return table.warnings;
+}
+
+test.each([
+  ['since', '46095', 'import the file with --date since'],
+  ['since', 'TRUE', "is stored as true or false, but the field's default is a date"],
+  ['paid', '-1', 'is stored as a number'],
+  ['cost', 'true', 'is stored as true or false'],
+  ['big', '12', 'default is a bigint'],
+  ['parts', 'red, blue', 'default is an array'],
+  ['text', '#N/A', 'looks like an error'],
+  ['tags', '\\N', 'a missing value'],
+  ['sizes', '1,5', 'is read as two numbers'],
+])('the column %s warns of %s', (header, cell, warning) => {
+  expect(warningsOf(`id;${header}\na;${cell}\n`)).toEqual([expect.stringContaining(warning)]);
+});
+
+test('a column has one warning, and none if its cells fit or a flag has named their kind', () => {
+  expect(warningsOf('id,since\na,2026-03-14\nb,46095\nc,46096\n')).toEqual([expect.stringMatching(/^Line 3.*\(2 /)]);
+  expect(warningsOf('id,since,paid,cost,any,text\na,2026-03-14,1,9.5,46095,#1\n')).toEqual([]);
+  expect(warningsOf('id,since,text\na,46095,NULL\n', { number: ['since'], text: ['text'] })).toEqual([]);
+  const json = '{"id":1,"since":"2026-03-14"}\n{"id":2,"since":46095.5}';
+  expect(warningsOf(json, {}, 'jsonl')).toEqual([expect.stringContaining('use --date since')]);
+  expect(read(json, { date: ['since'], timeZone: 'UTC' }, 'jsonl')[1]).toEqual({
+    id: '2',
+    since: new Date('2026-03-14T12:00Z'),
+  });
 });
 
 test('each column is one field, a part of the key, or ignored', () => {
