@@ -15,7 +15,7 @@ const WEEKDAYS = 'sunday monday tuesday wednesday thursday friday saturday'.spli
 
 const AMOUNT = /(\d+(?:\.\d+)?) ?([a-z]+)(?:,? (?:and )?)?/gy;
 const DAY = /^(?:(\d{4})[-/](\d\d?)[-/](\d\d?)(?!\d)|(?:last )?([a-z]{3,}))(?:t|,? (?:at )?|$)/;
-const TIME = /^(\d\d?)(?::(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?)? ?(am|pm)? ?(z|utc|[+-]\d\d(?::?\d\d)?)?$/;
+const TIME = /^(\d\d?)(?::(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?)? ?(am|pm)? ?(z|utc|gmt|[+-]\d\d(?::?\d\d)?)?$/;
 /** The time in the name of a backup's file. */
 const COMPACT = /^(\d{4})(\d\d)(\d\d)t(\d\d)(\d\d)(\d\d)z$/;
 /** A time as `backups list` prints it. */
@@ -81,7 +81,12 @@ function absolute(typed: string, nowMs: number): number | undefined {
   if (zone === undefined) return day.setHours(...time);
   const [, sign = '+', zoneHours = 0, zoneMinutes = 0] = /^([+-])(\d\d):?(\d\d)?/.exec(zone) ?? [];
   const offsetMs = Number(`${sign}1`) * (Number(zoneHours) * 60 + Number(zoneMinutes)) * 60_000;
-  return Date.UTC(day.getFullYear(), day.getMonth(), day.getDate(), ...time) - offsetMs;
+  const ms = Date.UTC(day.getFullYear(), day.getMonth(), day.getDate(), ...time) - offsetMs;
+  if (year !== undefined || (word ?? 'today') !== 'today') return ms;
+  // The date in that zone may differ from the local one. Either is today, so take the latest time that has passed.
+  const msInZone = new Date(nowMs + offsetMs).setUTCHours(...time) - offsetMs;
+  const latest = Math.max(ms, msInZone);
+  return isFuture(latest, nowMs) ? Math.min(ms, msInZone) : latest;
 }
 
 function dayAt(year: number, month: number, date: number): Date | undefined {

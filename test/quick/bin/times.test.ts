@@ -1,5 +1,5 @@
 /** The times that `--at` accepts. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { parseTime } from '../../../bin/input/times.ts';
 
 /** A Wednesday. */
@@ -40,4 +40,16 @@ test.each(['', '5', '2 moons ago', '01/02/2030', '2029-02-30', '25:00', '13pm', 
 
 test('a time in the future is refused', () => {
   expect(() => parseTime('18:00', NOW)).toThrow('future');
+});
+
+test.each([
+  ['Asia/Tokyo', '2030-01-16T21:30Z', '21:00 UTC', '2030-01-16T21:00Z'],
+  ['Asia/Tokyo', '2030-01-16T21:30Z', 'today 4pm -05:00', '2030-01-16T21:00Z'],
+  ['Asia/Tokyo', '2030-01-16T21:30Z', 'yesterday 21:00 GMT', '2030-01-16T21:00Z'],
+  ['America/Los_Angeles', '2030-01-17T02:00Z', '01:00 UTC', '2030-01-17T01:00Z'],
+  ['America/Los_Angeles', '2030-01-17T02:00Z', '21:00 UTC', '2030-01-16T21:00Z'],
+])('in %s at %s, %j is %s', (zone, now, text, expected) => {
+  vi.stubEnv('TZ', zone);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(parseTime(text, Date.parse(now))).toBe(Date.parse(expected));
 });
