@@ -186,7 +186,7 @@ export class Pipeline {
     const decoded = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
     const unwrapped = route.unwrap?.(decoded, query.text('type'));
     const body = unwrapped?.body ?? decoded;
-    if (route.body !== undefined) checkBody(body, route.body);
+    if (route.body !== undefined) checkBody(body, route.body, () => route.adviceFor?.(body, part));
     const { store, isRemoved, hasRules } = this.#parts;
     const mayWrite = route.method !== 'GET' && (route.needs === 'write' || route.needs === 'admin');
     if (mayWrite && isRemoved?.() === true) responseHeaders['hearsay-warning'] = REMOVED_WARNING;

@@ -153,9 +153,14 @@ export function checkHeaders(headers: Readonly<Record<string, unknown>>, known: 
 }
 
 /** Throws `InvalidRequest` if the body does not match the schema. */
-export function checkBody(body: Readonly<Record<string, unknown>>, schema: Schema): void {
+export function checkBody(
+  body: Readonly<Record<string, unknown>>,
+  schema: Schema,
+  advise?: () => string | undefined,
+): void {
   const mismatch = mismatchOf(schema, body, 'the body');
-  if (mismatch !== undefined) throw invalidRequest(`Invalid request: ${mismatch}.`);
+  if (mismatch === undefined) return;
+  throw invalidRequest(`Invalid request: ${mismatch}. ${advise?.() ?? ''}`.trimEnd());
 }
 
 /** The memory limit for all bodies being received. */

@@ -49,6 +49,8 @@ export interface Route {
   readonly body?: Schema;
   /** Converts another form of the body, which names its own `type`, before validation. Undefined if it is not that form. */
   readonly unwrap?: (body: Body, type: string | undefined) => { body: Body; type: string } | undefined;
+  /** Returns the advice for a body that does not match the schema, if it is a known mistake. `part` is as in `Call`. */
+  readonly adviceFor?: (body: Body, part: string) => string | undefined;
   /** For a public route: the size limit of its body. Default: 1 KiB. */
   readonly bodyBytesMax?: number;
   /** The body is any bytes, which the handler streams with `Call.upload`. */

@@ -44,7 +44,7 @@ export interface ProposedRow extends RowName {
 export const keyOf = ({ collection, id, key }: RowName): string => key ?? `${collection.name}/${id}`;
 
 /** `host` must be that of a store that can be written. */
-const spaceOf = (host: RecordSource): LookupSpace =>
+export const spaceOf = (host: RecordSource): LookupSpace =>
   (host as RecordSource & { readonly context: { readonly observed: LookupSpace } }).context.observed;
 
 const groupsOf = (collection: DescribedCollection): DescribedField[][] =>

@@ -10,7 +10,8 @@ import { Place } from '../../../../crdts/handles/handles.ts';
 import { expiryAt, groupsIn, type Host, readRecord } from '../../../../crdts/handles/host.ts';
 import { endOfName, fieldPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { expiryOf, liveEntries } from '../../../../crdts/records/record.ts';
-import { EDITED, EDITED_SUFFIX, ID, ID_SUFFIX, ORDER } from '../../../../crdts/rows/row-layout.ts';
+import type { Edit } from '../../../../crdts/records/records.ts';
+import { EDITED, EDITED_SUFFIX, ID, ID_SUFFIX, ORDER, ORDER_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
@@ -48,6 +49,8 @@ export interface Described {
   readonly emptied?: readonly string[];
   /** The fields to keep, also without a merge. */
   readonly spared?: readonly string[];
+  /** For a new row of an ordered collection. */
+  readonly position?: string | undefined;
 }
 
 /** Where the types of a row's fields come from. */
@@ -81,12 +84,19 @@ export function putMap(place: Place<Writes>, body: Body, isMerged: boolean, { co
     const wasExpiring = expires === undefined && expiresWhole(host, map);
     assignment.map(map, value, spared);
     for (const name of described?.emptied ?? []) assignment.remove(typed(fieldPrefix(map, name), 'register'));
+    if (described?.position !== undefined) host.write([firstPosition(map, described.position, expires ?? 0)]);
     if (assignment.changeCount === 0) return;
     // Otherwise the changed fields would outlive the rest of the map.
     if (wasExpiring) new Assignment(host, { ...options, expires: 0 }).map(map, value, spared);
     if (isRow || isMarked) host.write([turnOn(map + EDITED_SUFFIX, expires ?? 0)]);
   }, assignment.compared);
 }
+
+/** As after the app's `insert`, a concurrent move wins. */
+export const firstPosition = (map: Path, position: string, expires: number): Edit => ({
+  ...setRegister(map + ORDER_SUFFIX, position, expires),
+  origin: 'default',
+});
 
 /** Returns the `types` of the given fields. Throws `InvalidRequest`, or `TypeMismatch` if a value or a stored field disagrees. */
 function namedTypes(

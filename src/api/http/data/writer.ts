@@ -10,7 +10,7 @@
 import { type HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { Place } from '../../../../crdts/handles/handles.ts';
 import { fieldPrefix } from '../../../../crdts/encoding/path.ts';
-import { ID, TRASHED } from '../../../../crdts/rows/row-layout.ts';
+import { ID, ORDER, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { Catalog, DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../core/schema/described-field.ts';
@@ -31,15 +31,16 @@ import { type Fields, isFields, thingsAt } from './assignment.ts';
 import { catalogForWrites } from './catalog.ts';
 import { ColumnTypes } from './column-types.ts';
 import type { AskedType } from './kinds.ts';
+import { endOfOrder } from './order-end.ts';
 import { checkPut, isBlindPut, type Put, putValue } from './put.ts';
 import { cascadeOf, deleteMap, writeCascade } from './row-cascade.ts';
 import { CheckedRow, checkRows } from './row-check.ts';
-import { RowRelations } from './row-relations.ts';
+import { RowRelations, spaceOf } from './row-relations.ts';
 import { type Dependents, isMarked, purgeRow, restoreRow, takenIdIssue, trashRow } from './row-trash.ts';
 import { describedEdits, describedObject, describedValue, type RowTarget } from './row-values.ts';
 import type { RowWrite } from './row-writing.ts';
 import { type Address, operate, placeAt, remove } from './values.ts';
-import { type Described, fieldsOf, putMap, unchangedAt } from './whole-map.ts';
+import { type Described, fieldsOf, firstPosition, putMap, unchangedAt } from './whole-map.ts';
 
 /** The errors of a check. A retry gets the result of its first attempt instead, whatever has changed since. */
 export const CHECK_CODES = ['InvalidRow', 'WriteRefused'];
@@ -69,6 +70,8 @@ export class Writer {
   readonly #rows = new Map<string, CheckedRow>();
   /** By collection. */
   readonly #guesses = new Map<string, ColumnTypes>();
+  /** By collection: the last position that this request has written. */
+  readonly #lastPositions = new Map<string, string>();
   #warnings: readonly string[] = [];
 
   constructor(call: Call, places: ApiPlaces) {
@@ -153,7 +156,10 @@ export class Writer {
     if (fields.length > 0) return this.#putField(target, address, put, given);
     if (put.type === 'map' && isFields(given)) {
       const mode = this.#call.isHint ? 'hint' : put.isMerged ? 'merge' : 'replace';
-      return this.#putAsGiven(address, put, describedObject(target, fieldsOf(given), { types, mode }));
+      const isNew = !target.row.exists;
+      const described = describedObject(target, fieldsOf(given), { types, mode });
+      const position = isNew && target.row.exists && !(ORDER in given) ? this.#append(target.row) : undefined;
+      return this.#putAsGiven(address, put, { ...described, position });
     }
     // A note such as `tasks/last-sync` is no attempt to write a row.
     const isMeantAsRow = (put.type ?? 'register') === 'register' && (isFields(given) || target.row.exists);
@@ -178,8 +184,13 @@ export class Writer {
       type: 'register',
       body: { ...put.body, value: toJson(value) },
     });
-    if (name === ID && (asked ?? 'register') === 'register')
-      return this.#putAsGiven(address, withValue(idOf(target, given)));
+    if (name === ID && (asked ?? 'register') === 'register') {
+      // A position would outlive an id that expires.
+      const lacksPosition = !target.row.exists && target.row.read(ORDER) === undefined;
+      const position = lacksPosition && !put.body['ttlMs'] ? this.#append(target.row) : undefined;
+      const putId = this.#putAsGiven(address, withValue(idOf(target, given)));
+      return position === undefined ? putId : () => this.#withPosition(target, position, putId);
+    }
     if (name === TRASHED && (asked ?? 'register') === 'register') target.row.registers.set(TRASHED, given);
     if (field === undefined) return this.#putAsGiven(address, put);
     const { storedName, type } = field.description;
@@ -192,6 +203,28 @@ export class Writer {
     const described = { fields: { [storedName]: value }, declared: new Map([[storedName, type]]) };
     const typing = { columns: this.#guessesAt(key), described };
     return () => ({ place, type, written: putMap(this.places.key(key), put.body, true, typing) });
+  }
+
+  #withPosition({ place }: RowTarget, position: string, write: () => Change): Change {
+    let change: Change | undefined;
+    const written = this.host.batch(() => {
+      change = write();
+      void this.host.write([firstPosition(place.map().path, position, 0)]);
+    });
+    return { ...change!, written };
+  }
+
+  /** Returns the position for a new row, unless it has no manual order or is a guest copy. Throws `indexNotReady`. */
+  #append({ collection: { name, description } }: CheckedRow): string | undefined {
+    if (!description.isOrdered || this.#call.isHint) return undefined;
+    this.#notePosition(name, endOfOrder(spaceOf(this.host), name));
+    const position = this.host.positions!.between(this.#lastPositions.get(name) ?? null, null);
+    this.#notePosition(name, position);
+    return position;
+  }
+
+  #notePosition(collection: string, position: string): void {
+    if (position > (this.#lastPositions.get(collection) ?? '')) this.#lastPositions.set(collection, position);
   }
 
   operate(address: Address, type: AskedType, body: Body): () => Change {
@@ -312,7 +345,12 @@ export class Writer {
     const key = `${write.collection}/${write.id}`;
     for (const { field, type } of write.edits) if (type !== 'register') this.#noteTypes(key, [field]);
     const row = this.#rowAt(key);
-    return row === undefined ? write : describedEdits(row, write);
+    if (row === undefined) return write;
+    for (const { position } of write.positions) this.#notePosition(write.collection, position);
+    const lacksPosition = write.isInsert && !write.positions.some(({ id }) => id === write.id);
+    const position = lacksPosition ? this.#append(row) : undefined;
+    const own = position === undefined ? [] : [{ id: write.id, position, isDefault: true }];
+    return describedEdits(row, { ...write, positions: [...write.positions, ...own] });
   }
 
   /** Plans the resolution of a register, and returns what the caller must write. An undefined value removes it. */

@@ -36,7 +36,7 @@ import {
   WRITE_PARAMETERS,
   writing,
 } from '../demands.ts';
-import { type Answer, type Call, json, type Route } from '../route.ts';
+import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, ID as NODE_ID, integer, list, object, oneOf, orNull, type Schema, TEXT } from '../schema.ts';
 import { pageOf, receiptOf, VALUE_CODES, WARNINGS, WRITE_CODES } from './keys.ts';
 
@@ -108,6 +108,7 @@ export const ROW_ROUTES: readonly Route[] = [
     query: { ...FIELD, ...TIMEOUT_PARAMETER },
     headers: READ_HEADERS,
     body: object({ keys: list(TEXT, { maxItems: KEYS_MAX }) }, { examples: [{ keys: ['tasks/1', 'tasks/2'] }] }),
+    adviceFor: (body) => ('keys' in body ? undefined : `This route only reads. ${howToPut(body, '')}`),
     answer: json(object({ items: list(orNull(ROW)) }), SESSION_ANSWER),
     codes: READ_CODES,
     handle: (call) =>
@@ -174,7 +175,8 @@ export const ROW_ROUTES: readonly Route[] = [
      *   `SoldOut`. Delete a row with `DELETE /v1/keys/{key}?type=map`.
      * - **An edit** is `{ field, type, op, value? }`: `set` or `delete` for a `register`, `add` for a `counter`,
      *   `add` or `take` for a `stock`, and `add` or `remove` for a `set`.
-     * - **`positions`** lists `{ id, position }` for the manual order of this row and others of its collection.
+     * - **`positions`** lists `{ id, position }` for the manual order of this row and others of its collection. Without one,
+     *   an insert goes to the end, if the member knows the collection.
      * - In an insert, **`isDefault: true`** on a register's `set` or on a position makes it lose against any concurrent
      *   value that was entered.
      * - A [published schema](docs/backend/HTTP-API.md#rows-of-a-collection) checks the edits, but allows those of other versions of the app.
@@ -192,6 +194,7 @@ export const ROW_ROUTES: readonly Route[] = [
       },
       { examples: [{ op: 'update', edits: [{ field: 'votes', type: 'counter', op: 'add', value: 1 }] }] },
     ),
+    adviceFor: (body, key) => ('edits' in body ? undefined : howToPut(body, key)),
     answer: json(
       object({
         key: TEXT,
@@ -207,6 +210,18 @@ export const ROW_ROUTES: readonly Route[] = [
     handle: write,
   },
 ];
+
+/** The longest key or body that an error repeats. */
+const ECHO_MAX = 200;
+
+/** For a script that sends a row as a plain object. `key` may lack the id, or be empty. */
+function howToPut(body: Body, key: string): string {
+  const path = key === '' || key.length > ECHO_MAX ? 'COLLECTION' : key.split('/').map(encodeURIComponent).join('/');
+  const own = JSON.stringify('value' in body ? body : { value: body });
+  const example = own.length > ECHO_MAX || 'op' in body ? '{"value":{"title":"Tea"}}' : own;
+  const request = `PUT /v1/keys/${path.includes('/') ? path : `${path}/ID`}?type=map`;
+  return `To write an object as a row, send ${request} with the body ${example}. Add &merge=true to change only those fields.`;
+}
 
 function readIndex({ store, query, body }: Call): object {
   const prefix = query.text('prefix') ?? '';
