@@ -14,6 +14,7 @@ import type { Observed } from '../../../api/store/space/context.ts';
 import { type IndexSets, MARKS_MAX, type WordBudget } from '../../../core/replica/data/index-sets.ts';
 import { newHeadKey, today } from './catalog.ts';
 import { type AcceptDefault, type Layout, NO_CONTENTS } from './layout.ts';
+import { withEarlierWords } from './signature.ts';
 import { CorruptIndex, StoredSet } from './stored-set.ts';
 import { WordKeeper } from './word-keeper.ts';
 
@@ -54,6 +55,8 @@ export class IndexKeeper {
     this.#sets = sets;
     const stored = StoredSet.find(engine.store, sets, layout.prefix, layout.signature);
     const outdated = layout.hasWords && StoredSet.find(engine.store, sets, layout.prefix, layout.baseSignature);
+    const earlier = StoredSet.find(engine.store, sets, layout.prefix, withEarlierWords(layout.baseSignature));
+    if (earlier !== undefined) sets.drop([earlier.key]);
     // With both sets, an older release has run in between. It has left the words of deleted rows in the newer one.
     if (outdated) sets.drop(stored === undefined ? [outdated.key] : [outdated.key, stored.key]);
     else if (stored !== undefined) this.#adopt(stored);

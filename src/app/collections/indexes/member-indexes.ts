@@ -19,6 +19,7 @@ import type { IndexKeeper } from './keeper.ts';
 import { idOfName, Layout } from './layout.ts';
 import { wayOf } from './search.ts';
 import { CorruptIndex, type StoredSet } from './stored-set.ts';
+import { withEarlierWords } from './signature.ts';
 import { type Upkeep, upkeepIn } from './upkeep.ts';
 
 /** Reading a collection with fewer records costs about as much as using its index. */
@@ -167,6 +168,7 @@ export class MemberIndexes implements IndexesFeature {
 /** A client with version 1 of words has other keys outside ASCII. Without an answer, it reads the rows itself. */
 function canAnswer(layout: Layout, { signature, words }: IndexRequest): boolean {
   if (signature === layout.signature) return true;
+  if (layout.hasWords && signature === withEarlierWords(layout.baseSignature)) return true;
   return signature === layout.baseSignature && (words?.prefixes ?? []).every((prefix) => /^[a-z0-9]+$/.test(prefix));
 }
 

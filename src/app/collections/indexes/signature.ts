@@ -15,8 +15,11 @@ import { isValid } from '../schema/validation.ts';
 /** Raise it when the layout or the meaning of stored entries changes. */
 const LAYOUT_VERSION = 1;
 
-/** Raise it when the keys of words change. Version 1 is not named in signatures, and its words depended on the runtime. */
-const WORDS_VERSION = 2;
+/**
+ * Raise it when the keys of words change. Version 1 is not named in signatures, and its words depended on the runtime.
+ * Version 3 has all keys of version 2, and adds the words beside a symbol such as ™.
+ */
+const WORDS_VERSION = 3;
 
 /** The objects of one validator that are described. */
 const OBJECTS_MAX = 2_000;
@@ -41,6 +44,9 @@ export function signatureOf(definition: Definition, columns: readonly Column[]):
 
 /** Extends the signature of a definition with `search` to its index of words. */
 export const withWords = (signature: string): string => `${signature},${WORDS_VERSION}`;
+
+/** Like `withWords`, as release 0.4.0 does it. */
+export const withEarlierWords = (signature: string): string => `${signature},2`;
 
 /** FNV-1a with a final mix. The result has 32 bits. */
 export function hashOf(text: string, seed = 0): number {

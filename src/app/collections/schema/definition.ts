@@ -49,6 +49,11 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   readonly unique?: readonly (readonly (keyof F & string)[])[] | undefined;
   /** The text fields, or sets of text, in which the query option `search` looks. Their words get an index. */
   readonly search?: readonly (keyof F & string)[] | undefined;
+  /**
+   * For `isRanked`: a match in a field with a higher weight comes first, as in `{ title: 2, tags: 2 }`. Other fields have 1.
+   * Default: each field of `search` outweighs those after it.
+   */
+  readonly searchWeights?: { readonly [Name in keyof F & string]?: number } | undefined;
   /** The names of each row's documents. `body` stands for the key `<name>/<id>/body`. They are deleted with the row. */
   readonly documents?: readonly string[] | undefined;
   /** The names of each row's folders of files. `files` stands for the keys under `<name>/<id>/files/`. They are deleted with the row. */
@@ -93,6 +98,8 @@ export class Definition<F extends Fields = Fields> {
   readonly indexVersion: string | number | undefined;
   /** Internal. */
   readonly search: readonly string[];
+  /** Internal. */
+  readonly searchWeights: Readonly<Record<string, number>> | undefined;
   /** Internal: the option, so that a definition can stand for its options. */
   readonly unique: readonly (readonly string[])[];
   /** Internal: the names of the fields of every unique group. A field in `unique()` is a group of one. */
@@ -133,6 +140,7 @@ export class Definition<F extends Fields = Fields> {
     if (!Array.isArray(search) || !search.every(isText))
       throw invalid(`The option search of ${name} must be an array with the names of its text fields.`);
     this.search = [...new Set<string>(search)];
+    this.searchWeights = checkedWeights(name, this.search, options.searchWeights);
     const unique = checkedGroups(this, options.unique ?? []);
     this.unique = unique;
     this.uniques = allGroups(this, unique);
@@ -142,7 +150,7 @@ export class Definition<F extends Fields = Fields> {
     if (this.indexes.length > INDEXES_MAX + +isOrdered)
       throw invalid(`${name} can have at most ${INDEXES_MAX} indexes, with those of references and unique fields.`);
     const checked = { indexes: this.indexes, unique, search: this.search, trash: this.trash };
-    this.#options = { isOrdered, indexVersion, documents, files, ...checked };
+    this.#options = { isOrdered, indexVersion, documents, files, searchWeights: this.searchWeights, ...checked };
     this.#origin = origin;
     this.references = [...this.columns.values()].flatMap((column) => this.#referenceOf(column) ?? []);
     for (const each of origin === undefined ? this.references : [])
@@ -237,7 +245,17 @@ export function defineCollection<F extends Fields>(
   return definition;
 }
 
-const OPTIONS = ['isOrdered', 'indexes', 'indexVersion', 'unique', 'search', 'documents', 'files', 'trash'];
+const OPTIONS = [
+  'isOrdered',
+  'indexes',
+  'indexVersion',
+  'unique',
+  'search',
+  'searchWeights',
+  'documents',
+  'files',
+  'trash',
+];
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 
@@ -246,6 +264,18 @@ function checkedTrash(name: string, trash: TrashOptions | undefined): TrashOptio
   const retentionMs = trash?.retentionMs;
   if (Number.isSafeInteger(retentionMs) && retentionMs >= 0) return Object.freeze({ retentionMs });
   throw invalid(`The trash of ${name} needs a whole number of ms, as in trash: { retentionMs: 30 * 86_400_000 }.`);
+}
+
+function checkedWeights(
+  name: string,
+  search: readonly string[],
+  weights: object | undefined,
+): Readonly<Record<string, number>> | undefined {
+  if (weights === undefined) return undefined;
+  const isValid = ([field, weight]: [string, unknown]): boolean => search.includes(field) && Number.isFinite(weight);
+  if (typeof weights === 'object' && weights !== null && Object.entries(weights).every(isValid))
+    return Object.freeze({ ...Object.fromEntries(search.map((field) => [field, 1])), ...weights });
+  throw invalid(`The searchWeights of ${name} must be numbers for fields of its option search, as in { title: 2 }.`);
 }
 
 const INTEGER: Validator = schemaOf((value = 0) =>

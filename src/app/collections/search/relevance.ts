@@ -1,6 +1,9 @@
 /**
  * The order of `isRanked`. A row's *rank* is a number, and the lowest comes first.
  *
+ * A field that has just the typed words comes first. Other matches are ordered by the weight of their field before their
+ * closeness, so `invo` finds the title "Send the invoice" before a text that starts with "Invoice".
+ *
  * It depends only on the row and the typed text. Statistics of the collection, as in BM25, would differ between devices and
  * between spaces, and each write would move all rows of a live query and outdate its cursors.
  */
@@ -25,6 +28,8 @@ const CLOSENESS = {
   scattered: 6,
 } as const;
 
+const CLOSENESS_COUNT = CLOSENESS.scattered + 1;
+
 /** A rank has one digit of this base per criterion. Larger counts are ties. Five digits fit in a safe integer. */
 const BASE = 1_024;
 
@@ -34,11 +39,15 @@ export interface Term {
   readonly isIn: (passage: Passage) => boolean;
 }
 
-/** Returns the function that ranks a row by its best passage. `words` are those of `typed`, with repeats. */
+/**
+ * Returns the function that ranks a row by its best passage. `words` are those of `typed`, with repeats. `weights` are
+ * by `Passage.field`.
+ */
 export function ranking(
   typed: string,
   words: readonly string[],
   terms: readonly Term[],
+  weights: readonly number[],
 ): (passages: readonly Passage[]) => number {
   const literal = fold(typed).trim();
   const phrase = words.join(' ');
@@ -50,12 +59,23 @@ export function ranking(
     if (passage.words.startsWith(begun)) return CLOSENESS.start;
     return passage.words.includes(isUnspaced(phrase) ? phrase : begun) ? CLOSENESS.startOfPhrase : CLOSENESS.scattered;
   };
+  // 1 for the heaviest fields.
+  const tiers = weights.map((weight) => 1 + weights.filter((other) => other > weight).length);
+  const lastTier = Math.max(...tiers);
   return (passages) => {
     const partialCount = terms.filter(({ word }) => !passages.some((each) => each.words.includes(` ${word} `))).length;
     let best = Number.MAX_SAFE_INTEGER;
     for (const passage of passages) {
       const missingCount = terms.filter(({ isIn }) => !isIn(passage)).length;
-      const criteria = [closenessOf(passage), partialCount, missingCount, passage.field, passage.words.length];
+      const closeness = closenessOf(passage);
+      const tier = closeness <= CLOSENESS.sameWords ? 0 : missingCount > 0 ? lastTier : tiers[passage.field]!;
+      const criteria = [
+        tier * CLOSENESS_COUNT + closeness,
+        partialCount,
+        missingCount,
+        passage.field,
+        passage.words.length,
+      ];
       const rank = criteria.reduce((sum, digit) => sum * BASE + Math.min(digit, BASE - 1), 0);
       best = Math.min(best, rank);
     }

@@ -18,9 +18,14 @@ export interface Search {
   readonly rankOf: (row: AnyRow) => number;
 }
 
+interface Searched extends Shape {
+  readonly search: readonly string[];
+  readonly searchWeights?: Readonly<Record<string, number>> | undefined;
+}
+
 /** Returns undefined if the text matches every row. Throws `InvalidOption`. */
 export function searchOf(
-  { name, columns, search }: Shape & { readonly search: readonly string[] },
+  { name, columns, search, searchWeights }: Searched,
   text: string | undefined,
 ): Search | undefined {
   if (text === undefined) return undefined;
@@ -30,10 +35,11 @@ export function searchOf(
   if (typed.trim() === '') return undefined;
   if (!search.some((field) => mayHaveText(columns.get(field)!)))
     throw invalidOption(`Cannot search ${name}: there is no text in ${search.join(' or ')}. Use where or range.`);
-  return searchIn(search, typed);
+  const weightOf = (field: string, at: number): number => searchWeights?.[field] ?? -at;
+  return searchIn(search, search.map(weightOf), typed);
 }
 
-function searchIn(fields: readonly string[], text: string): Search {
+function searchIn(fields: readonly string[], weights: readonly number[], text: string): Search {
   const readingAt = startOfReading(text);
   const words = wordsOf(text.slice(0, readingAt));
   const reading = wordsOf(text.slice(readingAt));
@@ -41,7 +47,7 @@ function searchIn(fields: readonly string[], text: string): Search {
   const isComposing = hasHangul(last) && text === text.trimEnd();
   const required = isComposing ? [...termsOf(words.slice(0, -1)), koreanTerm(last)] : termsOf(words);
   const optional = termsOf(reading);
-  const rank = ranking(text, [...words, ...reading], [...required, ...optional]);
+  const rank = ranking(text, [...words, ...reading], [...required, ...optional], weights);
   const ranks = new WeakMap<AnyRow, number>();
   return {
     text,

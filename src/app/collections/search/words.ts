@@ -49,9 +49,18 @@ const PLAIN: Readonly<Record<string, string>> = {
   ς: 'σ',
 };
 
-/** Removes case, accents and width. Unicode keeps those stable for assigned characters, so newer ones stay as they are. */
-export function fold(text: string): string {
-  if (ASCII.test(text)) return text.toLowerCase();
+/**
+ * Symbols that decompose into letters or digits, which would join their neighbours: ™ ℠ № ℡ ℻ ℀ ℁ ℅ ℆ ℃ ℉ 🅪 🅫 🅬, and
+ * fractions such as ½. A unit such as ㎏ is not among them, because people type 5㎏ as `5kg`.
+ */
+const SPELLED = /[™℠№℡℻℀℁℅℆℃℉\u{1f16a}-\u{1f16c}¼-¾⅐-⅟↉]/gu;
+
+/** Removes case, accents and width, and sets symbols apart. */
+export const fold = (text: string): string =>
+  ASCII.test(text) ? text.toLowerCase() : foldCharacters(text.replace(SPELLED, ' $& '));
+
+/** Unicode keeps case and decompositions stable for assigned characters, so newer ones stay as they are. */
+function foldCharacters(text: string): string {
   const { known, ignored } = patterns();
   return text.replace(known, (run) =>
     run
@@ -84,7 +93,9 @@ export function keysOf(word: string): string[] {
 /** Returns the keys under which an index has a row with this text, or undefined if there are more than `countMax`. */
 export function keysIn(text: string, countMax: number): Set<string> | undefined {
   const keys = new Set<string>();
-  for (const word of wordsOf(text)) {
+  // Clients of earlier releases look up Acme™ as `acmetm` in a member's index.
+  const joined = text.search(SPELLED) < 0 ? [] : (foldCharacters(text).match(patterns().word) ?? []);
+  for (const word of wordsOf(text).concat(joined)) {
     for (const key of keysOf(word)) keys.add(key);
     if (keys.size > countMax) return undefined;
   }

@@ -150,7 +150,7 @@ test('the keys of every character are the same in every version of Unicode', () 
     hash.update([...keysIn(text, Infinity)!].join());
   }
   // If the keys change on purpose, raise WORDS_VERSION.
-  expect(hash.digest('hex').slice(0, 16)).toBe('36761448cd349162');
+  expect(hash.digest('hex').slice(0, 16)).toBe('c941973f86080878');
 });
 
 const RELEASE = '0.3.0+later';
@@ -182,3 +182,33 @@ test.skipIf(!hasRelease(RELEASE))(
     expect(reads.mock.results.map(({ value }) => value !== undefined)).toEqual([true, false, true]);
   },
 );
+
+test.skipIf(!hasRelease('0.4.0'))('an index whose words a symbol has joined', { timeout: 120_000 }, async () => {
+  const dir = temporaryDir();
+  type Exports = typeof collections & { open: typeof open; Client: typeof Client };
+  const old = await buildRelease('0.4.0').load<Exports>('hearsay', 'hearsay/client', 'hearsay/collections');
+  const oldNotes = old.defineCollection('notes', FIELDS, OPTIONS);
+  const found: string[] = [];
+  // The releases take turns, as the tabs of one store do when the leader changes.
+  for (const id of ['a', 'b']) {
+    const oldStore = await old.open({ dir, ...SERVING, validate: old.rowRules(oldNotes, {}) });
+    later(() => oldStore.close());
+    await old.collection(oldStore, oldNotes).insert({ id, text: 'Acme™Widget' });
+    found.push(id);
+    expect(old.collection(oldStore, oldNotes).query({ search: 'acme™' }).ids.get()).toEqual(found);
+    expect(idsOf(await collection(new Client(urlOf(oldStore)), notes).query({ search: 'widget' }))).toEqual(found);
+    await oldStore.close();
+
+    const store = await openStore({ dir, ...SERVING });
+    expect(cold(store, { search: 'widget' }).result).toEqual(found);
+    await collection(store, notes).insert({ id: `${id}2`, text: 'Acme™Widget' });
+    found.push(`${id}2`);
+    await indexed(store);
+    expect(cold(store, { search: 'widget' }).result).toEqual(found);
+    const reads = vi.spyOn(MemberIndexes.prototype, 'read');
+    const oldClient = old.collection(new old.Client(urlOf(store)), oldNotes);
+    expect(idsOf(await oldClient.query({ search: 'acme™' }))).toEqual(found);
+    expect(reads.mock.results.at(-1)?.value).toBeDefined();
+    await store.close();
+  }
+});
