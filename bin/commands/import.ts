@@ -46,6 +46,7 @@ interface Imported {
 /** The options that only CSV and other JSON have. */
 const TABLE_OPTIONS = [
   'key',
+  'only',
   'replaceSlash',
   'encoding',
   'delimiter',
@@ -65,10 +66,10 @@ const GUESSED =
   'Read as an export, because the first line looks like a line of one. To import each line as a row instead, add --format jsonl.';
 
 export async function importValues(file: string, options: ImportOptions): Promise<void> {
-  const { format, skip, collection, ignore, empty, date, dateOrder, timeZone } = options;
+  const { format, skip, collection, ignore, lookup, empty, date, dateOrder, timeZone } = options;
   if (collection !== undefined) return await importCollection(file, collection, options);
-  if ((ignore ?? empty ?? date ?? dateOrder ?? timeZone) !== undefined)
-    throw usageFailure('--ignore, --empty, --date, --date-order and --time-zone need --collection.');
+  if ((ignore ?? lookup ?? empty ?? date ?? dateOrder ?? timeZone) !== undefined)
+    throw usageFailure('--ignore, --lookup, --empty, --date, --date-order and --time-zone need --collection.');
   const isTable = (format ?? 'export') !== 'export' || TABLE_OPTIONS.some((name) => options[name] !== undefined);
   const isExport = format === 'export' || skip !== undefined;
   if (isTable && isExport)

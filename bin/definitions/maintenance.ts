@@ -155,6 +155,7 @@ records, except counters.`,
     .argument('<file>', 'CSV, TSV, JSON, JSON Lines or an export; - is standard input')
     .option('--collection <name>', 'convert and check the rows by the schema of this collection')
     .option('--key <column>', 'the column that identifies a row; repeatable; default: id or key', collect)
+    .option('--only <column>', 'import only this column, and the key; repeatable', collect)
     .option('--replace-slash <text>', 'put this in place of each slash in an id')
     .option('--prefix <prefix>', 'put this before each key, such as people/')
     .option('--dry-run', 'check the file and show its first rows; needs a node only with --collection')
@@ -184,6 +185,11 @@ records, except counters.`,
     .option('--without-quorum', 'create and recount stocks although too few members are connected')
     .option('--restart-stocks', 'do not warn when a deleted stock is created again while devices have shares of it')
     .option('--counter <column>', 'load this column as counters; repeatable', collect)
+    .option(
+      '--lookup <reference=field>',
+      'collection: its cells have this field of the parent, not the id; repeatable',
+      collect,
+    )
     .option('--ignore <column>', 'collection: leave out this column; repeatable', collect)
     .addOption(
       new Option('--empty <action>', 'collection: what an empty cell does to a stored value; default: keep').choices([

@@ -4,8 +4,9 @@ import { usageFailure } from '../output/failure.ts';
 import { type Column, KEY_HEADER } from '../../src/api/text/cells.ts';
 import { amountTypesOf } from './amounts.ts';
 import { columnOf, textOf, valueOf } from './cells.ts';
+import { chosenAmong } from './chosen-columns.ts';
 import { checkNotRounded, type ColumnType, groupingIn, typeOf, whyFraction, whyText } from './column-types.ts';
-import { detectedKey, emptyKey, idOf, keyColumnsOf } from './keys.ts';
+import { detectedKey, emptyKey, idOf, isKeyName, keyColumnsOf } from './keys.ts';
 import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
 import { numberReader } from './numbers.ts';
 import { checkOneTable } from './second-table.ts';
@@ -27,7 +28,7 @@ import {
 
 /** The rows of a CSV file, before its columns have types. */
 export interface Grid extends Layout {
-  /** By position. An empty column has the name ''. */
+  /** By position. A column that is empty, or that `--only` leaves out, has the name ''. */
   readonly names: readonly string[];
   readonly keyColumns: readonly string[];
   readonly warnings: readonly string[];
@@ -48,7 +49,15 @@ export function gridOf(whole: Layout, options: TableOptions): Grid {
     warnings.push('The first column is left out, because it has no name and only numbers the rows.');
   const { header } = layout;
   const headers = header.cells.slice(0, widthOf(header.cells)).map((name) => name.trim());
-  checkShape(layout, headers, options);
+  const isChosen = chosenAmong(headers, options, header.line);
+  // A column that is left out may lack a name, or share one.
+  const isSkipped = (name: string): boolean => !isChosen(name) && !isKeyName(name, options.key);
+  const isUnclear = (name: string, at: number): boolean => name === '' || headers.indexOf(name) < at;
+  checkShape(
+    layout,
+    headers.map((name, at) => (isSkipped(name) && isUnclear(name, at) ? `${name} (column ${at + 1})` : name)),
+    options,
+  );
   const names = respelled(headers, options, header.line);
   const present = names.filter((name) => name !== '');
   const keyColumns = keyColumnsOf(present, options.key, header.line);
@@ -56,7 +65,14 @@ export function gridOf(whole: Layout, options: TableOptions): Grid {
   checkOneHeader(layout, headerMatcher(names, firstKey));
   const totals = new Set(totalsToSkip(layout, present.length, names.indexOf(firstKey), options));
   if (totals.size > 0) warnings.push(`Rows of totals left out: ${count(totals.size)}.`);
-  return { ...layout, records: layout.records.filter((record) => !totals.has(record)), names, keyColumns, warnings };
+  const kept = names.map((name, at) => (isChosen(headers[at]!) || keyColumns.includes(name) ? name : ''));
+  return {
+    ...layout,
+    records: layout.records.filter((record) => !totals.has(record)),
+    names: kept,
+    keyColumns,
+    warnings,
+  };
 }
 
 /** Returns the record's cells in the key columns. Throws if a spreadsheet has rounded one. */
@@ -107,7 +123,7 @@ function typedTable(grid: Grid, options: TableOptions): Table {
     warnings: [
       ...grid.warnings,
       ...names.flatMap((name, at) => {
-        if (isKey[at] || options.text?.includes(name)) return [];
+        if (name === '' || isKey[at] || options.text?.includes(name)) return [];
         if (types[at] === 'text') return whyText(records, name, at, mayGroup[at] as boolean);
         return grouping(at) === 'possible' && !numbers.includes(name) ? whyFraction(records, name, at) : [];
       }),
@@ -125,7 +141,7 @@ function typedTable(grid: Grid, options: TableOptions): Table {
         for (const [at, typed] of cells.entries()) {
           const name = names[at] as string;
           const cell = amounts.has(name) ? typed.trim() : typed;
-          if (cell === '' || (hasPairs && isKey[at])) continue;
+          if (cell === '' || name === '' || (hasPairs && isKey[at])) continue;
           if (types[at] === 'number') fields.push([name, readCell(line, name, cell, readers[at]!)]);
           else fields.push([name, types[at] === 'boolean' ? cell.toLowerCase() === 'true' : cell]);
         }
@@ -198,11 +214,12 @@ function exportedTable(layout: Layout, options: TableOptions): Table {
   checkOneHeader(layout, (cells) => names.length > 1 && names.every((name, at) => name === cells[at]?.trimStart()));
   if (
     String(options.key ?? KEY_HEADER) !== KEY_HEADER ||
-    (options.replaceSlash ?? options.text ?? options.number ?? options.stock ?? options.counter) !== undefined
+    (options.only ?? options.replaceSlash ?? options.text ?? options.number ?? options.stock ?? options.counter) !==
+      undefined
   )
     throw refusal(
       `Line ${header.line} has the column ${KEY_HEADER}, so the file is an export with its own keys and types.`,
-      'Leave out --key, --replace-slash, --text, --number, --stock and --counter.',
+      'Leave out --key, --only, --replace-slash, --text, --number, --stock and --counter.',
     );
   const keyAt = names.indexOf(KEY_HEADER);
   const columns = names.map((name) => reading(header.line, name, () => columnOf(name)));

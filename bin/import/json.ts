@@ -1,5 +1,7 @@
 /** Converts a JSON array of objects, JSON Lines of objects, or one object with a member per key, to rows. */
 import type { Value } from '../../src/index.ts';
+import { shellQuote } from '../formats/format.ts';
+import { chosenAmong } from './chosen-columns.ts';
 import { type Document, type Located, parseDocuments } from './json-text.ts';
 import { detectedKey, idOf, isKeyName, keyColumnsOf, withoutSlashes } from './keys.ts';
 import { isPairs, plainCells, quoted, refusal, respelled, rowCells, type Table, type TableOptions } from './table.ts';
@@ -16,7 +18,8 @@ export function jsonTable(text: string, options: TableOptions, isLines: boolean)
   if (Array.isArray(only.value)) return listTable('json array', only.children, options);
   const { key, format } = options;
   const keyField = only.children.find(({ name, value }) => isKeyName(name, key) && typeof value !== 'object');
-  if (isLines || !isObject(only.value) || (key !== undefined && keyField !== undefined))
+  const hasNestedKey = [key ?? []].flat().some((path) => nestedIn(only.value, path) !== undefined);
+  if (isLines || !isObject(only.value) || (key !== undefined && keyField !== undefined) || hasNestedKey)
     return listTable('json lines', documents, options);
   if (format === undefined && keyField !== undefined)
     throw refusal(
@@ -32,14 +35,22 @@ export function jsonTable(text: string, options: TableOptions, isLines: boolean)
   return key === undefined ? objectTable(only, options) : listTable('json object', only.children, options);
 }
 
-const objectTable = ({ children }: Document, options: TableOptions): Table => ({
+const objectTable = ({ children, line: firstLine }: Document, options: TableOptions): Table => ({
   detected: { format: 'json object' },
   *rows() {
+    const names = options.only && new Set(children.flatMap(({ value }) => (isObject(value) ? Object.keys(value) : [])));
+    const isChosen = chosenAmong([...(names ?? [])], options, firstLine);
     for (const { line, name, value } of children) {
       const key = withoutSlashes(name, options);
       if (key.trim() === '') throw refusal(`Line ${line}: a member has an empty name.`, 'Name or remove it.');
       const isOwnId = isObject(value) && String(value['id'] instanceof Object ? '' : value['id']) === name;
-      const cells = isObject(value) ? rowCells(key, Object.entries(value), isOwnId ? 'id' : '') : plainCells(value);
+      const cells = isObject(value)
+        ? rowCells(
+            key,
+            Object.entries(value).filter(([field]) => isChosen(field)),
+            isOwnId ? 'id' : '',
+          )
+        : plainCells(value);
       yield { line, key, cells };
     }
   },
@@ -61,33 +72,56 @@ function listTable(format: string, list: readonly Located[], options: TableOptio
     );
   const names = respelled([...seen], options, first.line);
   const spellings = new Map(Array.from(seen, (name, at) => [name, names[at] as string]));
-  const keyColumns = keyColumnsOf(names, options.key, first.line);
+  const isPath = (name: string): boolean =>
+    !seen.has(name) && list.some(({ value }) => nestedIn(value, name) !== undefined);
+  const paths = [options.key ?? []].flat().filter(isPath);
+  const keyColumns = keyColumnsOf([...names, ...paths], options.key, first.line);
+  const isChosen = chosenAmong(names, options, first.line);
+  const isKept = (name: string): boolean => isChosen(name) || keyColumns.includes(name);
   const detected = { format, ...detectedKey(keyColumns) };
   const { keyColumn } = detected;
-  const hasPairs = isPairs(names, keyColumn);
+  const hasPairs = isPairs(names.filter(isKept), keyColumn);
+  // With `--key id.S`, the row's id takes the place of the object in `id`.
+  const idColumn = paths.some((path) => path.startsWith('id.')) ? 'id' : keyColumn;
   return {
     detected,
     *rows() {
       for (const { line, value } of list) {
-        const fields = Object.entries(value as Fields);
-        for (const field of fields) field[0] = spellings.get(field[0]) as string;
-        const parts = keyColumns.map((column) => keyText(fields.find(([name]) => name === column)?.[1], column, line));
+        const all = Object.entries(value as Fields);
+        for (const field of all) field[0] = spellings.get(field[0]) as string;
+        const fields = all.filter(([name]) => isKept(name));
+        const keyIn = (column: string): Value | undefined =>
+          paths.includes(column) ? nestedIn(value, column) : fields.find(([name]) => name === column)?.[1];
+        const parts = keyColumns.map((column) => keyText(keyIn(column), column, line));
         const key = idOf(parts, keyColumns, line, options);
         const cells = hasPairs
           ? fields.flatMap(([name, each]) => (name === keyColumn ? [] : plainCells(each)))
-          : rowCells(key, fields, keyColumn);
+          : rowCells(key, fields, idColumn);
         yield { line, key, cells };
       }
     },
   };
 }
 
+/** Returns the value at a path such as `_id.$oid`. A name without a dot is no path. */
+function nestedIn(row: Value, path: string): Value | undefined {
+  if (!path.includes('.')) return undefined;
+  const step = (value: Value | undefined, name: string): Value | undefined =>
+    isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined;
+  return path.split('.').reduce<Value | undefined>(step, row);
+}
+
 function keyText(value: Value | undefined, column: string, line: number): string {
   const id = value ?? '';
   if (typeof id === 'string' || typeof id === 'number') return String(id);
+  const [inner] = isObject(id) ? Object.keys(id) : [];
+  const example =
+    inner === undefined
+      ? ''
+      : ` For a nested one, use a path, such as --key ${shellQuote(`${column}.${inner}`.slice(0, 60))}`;
   throw refusal(
     `Line ${line}: the key ${quoted(column)} is neither text nor a number.`,
-    'Choose another field with --key.',
+    `Choose another field with --key.${example}`,
   );
 }
 

@@ -10,6 +10,7 @@ export { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX };
 export interface TableOptions {
   readonly format?: 'export' | 'csv' | 'json' | 'jsonl';
   readonly key?: string | readonly string[];
+  readonly only?: readonly string[];
   readonly replaceSlash?: string;
   readonly prefix?: string;
   readonly encoding?: string;

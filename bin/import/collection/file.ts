@@ -42,7 +42,8 @@ export function collectionTable(
     const { column, reader, doubts } = matches.get(header) ?? {};
     if (column === undefined || reader === undefined) return [];
     try {
-      const read = format === 'csv' ? reader.fromCsv(cell as string) : reader.fromJson(cell);
+      const read =
+        format === 'csv' ? reader.fromCsv(cell as string) : reader.fromJson(column.reference ? withoutOid(cell) : cell);
       const value = column.reference && typeof read === 'string' ? withoutSlashes(read, options) : read;
       doubts?.note(line, cell, value);
       return [{ fields: [column.name], type: 'register', value }];
@@ -74,6 +75,9 @@ export function collectionTable(
     },
   };
 }
+
+/** MongoDB exports an id as `{ "$oid": "65a1…" }`. */
+const withoutOid = (cell: Value): Value => (cell as { readonly $oid?: Value } | null)?.$oid ?? cell;
 
 function typeNameOf({ type, kinds, reference }: FileColumn): string {
   if (reference !== undefined) return 'reference';
@@ -168,7 +172,7 @@ function matchHeaders(
       continue;
     const [column, rival] = columnsFor(unmarked(header), columns);
     if (column === undefined) {
-      if (!keyColumns.includes(header)) unknown.push(header);
+      if (!keyColumns.some((key) => key === header || key?.startsWith(`${header}.`))) unknown.push(header);
       continue;
     }
     if (rival !== undefined)
@@ -189,10 +193,17 @@ function matchHeaders(
     });
   }
   if (unknown.length === 0) return matches;
-  const flags = unknown.slice(0, 50).map((header) => `--ignore ${shellQuote(header.slice(0, 200))}`);
+  const flagsFor = (flag: string, names: readonly string[]): string =>
+    names
+      .slice(0, 50)
+      .map((header) => `${flag} ${shellQuote(header.slice(0, 200))}`)
+      .join(' ');
+  const isOnlyShorter = matches.size > 0 && unknown.length > Math.max(matches.size, 3);
   throw refusal(
     `${place} has columns that the collection lacks: ${listOf(unknown)}. Its fields are ${listOf(columns.map(({ name }) => name))}.`,
-    `Rename them, or leave them out with ${flags.join(' ')}`,
+    isOnlyShorter
+      ? `Rename them, or choose the others with ${flagsFor('--only', [...matches.keys()])}`
+      : `Rename them, or leave them out with ${flagsFor('--ignore', unknown)}`,
   );
 }
 

@@ -13,6 +13,7 @@ import { EXIT, Failure, failureOf, usageFailure } from '../../output/failure.ts'
 import { note, oneLine, printJson } from '../../output/output.ts';
 import { Progress } from '../../output/progress.ts';
 import { type Source, sourceOf } from '../../access/source.ts';
+import { shellQuote } from '../../formats/format.ts';
 import { counted } from '../../formats/spaces-text.ts';
 import { decodeFile } from '../decode.ts';
 import { openInput, readAll } from '../input.ts';
@@ -20,10 +21,11 @@ import { type CheckedTable, formatOf, type LoadOptions, preview } from '../load.
 import { noteKeptStocks, StockImport } from '../stocks.ts';
 import { type Cell, checkRows, count, listOf, quoted, type Row } from '../table.ts';
 import { collectionTable, type FileOptions, rawExport } from './file.ts';
+import { type Lookup, type LookupOptions, readLookups, withIds } from './lookups.ts';
 import { Parents } from './parents.ts';
 import { batchesOf, postRows } from './requests.ts';
 
-export interface CollectionOptions extends LoadOptions, FileOptions {
+export interface CollectionOptions extends LoadOptions, FileOptions, LookupOptions {
   readonly skip?: number;
   readonly empty?: 'keep' | 'clear';
 }
@@ -41,12 +43,12 @@ export async function importCollection(file: string, name: string, options: Coll
   const bytes = await readAll(await openInput(file));
   await using source = await sourceOf(options);
   const columns = await columnsOf(source, name);
-  const table = readRows(file, bytes, name, columns, options);
+  const table = readRows(file, bytes, name, columns, await readLookups(source, columns, options), options);
   const { detected, encoding, warnings, rowCount } = table;
   if (!json) for (const warning of warnings) note(warning);
   const stocks = new StockImport(options);
   const upload = new RowUpload(source, name, table, new Parents(table, columns), { empty: options.empty, stocks });
-  const expected = await upload.check();
+  const expected = await upload.check(options.lookup === undefined ? columns : []);
   const counts = options.dryRun ? expected : await upload.write();
   const summary = {
     file,
@@ -95,6 +97,7 @@ function readRows(
   bytes: Buffer,
   name: string,
   columns: readonly FileColumn[],
+  lookups: readonly Lookup[],
   options: FileOptions,
 ): CheckedTable {
   const { text, encoding, warning } = decodeFile(bytes, options.encoding);
@@ -105,14 +108,15 @@ function readRows(
     columns,
     options,
   );
-  const checked = checkRows(table, `${name}/`);
+  const rows = withIds(table, lookups, options);
+  const checked = checkRows({ ...table, rows }, `${name}/`);
   const given = new Set(table.detected.columns?.map((column) => column.name));
   const warnings = [
     ...(warning === undefined ? [] : [warning]),
     ...(table.warnings ?? []),
     ...codeWarnings(columns, given),
   ];
-  return { ...table, ...checked, encoding, warnings };
+  return { ...table, rows, ...checked, encoding, warnings };
 }
 
 const WITHOUT_CODE = {
@@ -163,8 +167,9 @@ class RowUpload {
     };
   }
 
-  /** Throws `InvalidRow`, with a line for each problem, or `ShareUnreachable`. */
-  async check(): Promise<ImportCounts> {
+  /** Throws `InvalidRow`, with a line for each problem, or `ShareUnreachable`. It suggests `--lookup` for a reference among `columns`. */
+  async check(columns: readonly FileColumn[]): Promise<ImportCounts> {
+    let reference: FileColumn | undefined;
     const counts = noCounts();
     const problems: string[] = [];
     const claimLines = new Map<string, number>();
@@ -172,6 +177,7 @@ class RowUpload {
       const lines = new Map(rows.map(({ key, line }) => [key, line]));
       for (const { id, issues, claims } of reports) {
         const line = lines.get(id) as number;
+        reference ??= columns.find(({ name, parent }) => parent && issues.some(({ field }) => field === name));
         const repeated = claims
           .filter(({ hash }) => claimLines.has(hash))
           .map(({ field, hash }) => ({ field, message: `line ${claimLines.get(hash)} has this value too` }));
@@ -183,10 +189,13 @@ class RowUpload {
     }
     if (problems.length === 0) return counts;
     const more = problems.length > PROBLEMS_MAX ? `These are the first ${PROBLEMS_MAX} problems. ` : '';
+    const byName = reference
+      ? ` If the file has names instead of ids, use --lookup ${shellQuote(reference.name)}=FIELD`
+      : '';
     const [first = '', ...details] = problems.slice(0, PROBLEMS_MAX);
     throw new Failure(EXIT.failed, 'InvalidRow', first, {
       details,
-      hint: `${more}Nothing was written. Correct the file, and import it again.`,
+      hint: `${more}Nothing was written. Correct the file, and import it again.${byName}`,
     });
   }
 

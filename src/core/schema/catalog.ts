@@ -43,6 +43,8 @@ export interface Referrer {
 export class Catalog {
   /** By name. */
   readonly #known = new Map<string, KnownCollection>();
+  /** The collections of other spaces. */
+  readonly #elsewhere: CollectionDescription[] = [];
   /** The rows of a request are usually of one collection. */
   #lastFound: DescribedCollection | undefined;
 
@@ -54,7 +56,10 @@ export class Catalog {
     const rankOf = ({ description }: KnownCollection): number => description.spaces?.length ?? -1;
     for (const each of collections) {
       const { name, spaces } = each.description;
-      if (spaces !== undefined && space?.startsWith(spaces) !== true) continue;
+      if (spaces !== undefined && space?.startsWith(spaces) !== true) {
+        this.#elsewhere.push(each.description);
+        continue;
+      }
       const rival = this.#known.get(name);
       if (rival === undefined || rankOf(each) > rankOf(rival)) this.#known.set(name, each);
     }
@@ -69,6 +74,13 @@ export class Catalog {
     if (this.#known.size === 0) return undefined;
     if (this.#lastFound?.name !== name) this.#lastFound = this.#find(name);
     return this.#lastFound;
+  }
+
+  /** Returns the prefixes of the other spaces that have a collection with this name. */
+  otherSpacesOf(name: string): string[] {
+    const isMeant = (each: CollectionDescription): boolean =>
+      each.name === name || (each.isUnderAnyPrefix === true && name.endsWith(`/${each.name}`));
+    return this.#elsewhere.filter(isMeant).map(({ spaces }) => spaces!);
   }
 
   /** Returns the collection in which `key` is the key of a row. */

@@ -152,3 +152,20 @@ test.each(FILE_FORMATS)('an export as %s is read as the same rows', (format) => 
     { seed: 1, numRuns: 60 },
   );
 });
+
+test('--only chooses a few columns, whatever the others are called', () => {
+  const file = 'id,Text,a,a,,b,c,price\n7,Tea,1,2,3,4,5,free\n';
+  expect(read(file, { only: ['text'] })).toEqual([{ id: '7', text: 'Tea' }]);
+  expect(read('[{"id":7,"text":"Tea","a":1}]', { only: ['text'] }, 'json')).toEqual([{ id: '7', text: 'Tea' }]);
+  expect(() => read(file, { only: ['txt'] })).toThrow('no column is called "txt"');
+});
+
+test('the key may be a nested field', () => {
+  const mongo = '{"_id":{"$oid":"65a1"},"text":"Tea"}';
+  expect(read(mongo, { key: ['_id.$oid'] }, 'json')).toEqual([{ id: '65a1', text: 'Tea' }]);
+  expect(read('[{"id":{"S":"7"},"text":"Tea"}]', { key: ['id.S'] }, 'json')).toEqual([{ id: '7', text: 'Tea' }]);
+  expect(() => read(`[${mongo},{"text":"Jam"}]`, { key: ['_id.$oid'] }, 'json')).toThrow('no value in the key column');
+  expect(() => read(mongo, { key: ['_id'] }, 'jsonl')).toThrow(
+    expect.objectContaining({ hint: expect.stringContaining("--key '_id.$oid'") }),
+  );
+});

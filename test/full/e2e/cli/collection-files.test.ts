@@ -10,6 +10,7 @@ import {
   converted,
   counter,
   defineCollection,
+  defineSchema,
   pushSchema,
   ref,
   schemaRule,
@@ -251,4 +252,26 @@ test('a row whose stock is recounted counts as changed', async () => {
   expect((await load(file, '--stocktake', '--dry-run')).err).toContain('0 new, 2 changed, 1 unchanged');
   expect((await load(file, '--stocktake')).err).toMatch(/Recounted 2 stocks.*0 new, 2 changed, 1 unchanged/s);
   expect(jobs.get('a')?.left).toBe(8);
+});
+
+test('--lookup finds a parent by its name, in another collection or in the file', async () => {
+  const lists = defineCollection('lists', { name: '' });
+  const fields = { title: '', list: ref(lists, { onDelete: 'clear' }), epic: ref('self', { onDelete: 'clear' }) };
+  const jobs = defineCollection('jobs', fields);
+  const { store, load } = await member({ storage: 'memory', validate: [schemaRule(lists), schemaRule(jobs)] });
+  for (const [id, name] of Object.entries({ a: 'Garden', b: 'Home', c: 'Home' }))
+    await collection(store, lists).insert({ id, name });
+  const file = 'id,title,list,epic\n1,Dig,garden ,Plant\n2,Plant,,\n';
+  expect((await load(file)).err).toContain('--lookup list=FIELD');
+  expect((await load(file, '--lookup', 'list=nam')).err).toContain('has no field "nam"');
+  expect((await load(file, '--lookup', 'list=name', '--lookup', 'epic=title')).err).toContain('2 new');
+  expect(collection(store, jobs).get('1')).toMatchObject({ list: 'a', epic: '2' });
+  expect((await load('id,list\n3,Home\n', '--lookup', 'list=name')).err).toContain('several rows of "lists": "b", "c"');
+  expect((await load('id,list\n3,Shed\n', '--lookup', 'list=name')).err).toContain('no row of "lists"');
+});
+
+test('the error for a collection of named spaces says where it is', async () => {
+  const { url, load } = await member({ storage: 'memory' });
+  await pushSchema(new Client(url), defineSchema({ jobs: JOBS }, { spaces: 'team:' }));
+  expect((await load(FILE)).err).toMatch(/start with "team:".*--space/s);
 });

@@ -94,3 +94,21 @@ test(
   },
   LONG_MS,
 );
+
+test('--only and a nested key need no schema', { timeout: LONG_MS }, async () => {
+  const { store, hearsay } = await node();
+  await hearsay(['import', '-', '--key', 'number', '--prefix', 'p/', '--only', 'AGE'], PEOPLE);
+  await hearsay(
+    ['import', '-', '--key', 'id.S', '--prefix', 'p/', '--only', 'age'],
+    '{"id":{"S":"9"},"age":5,"name":"Cy"}',
+  );
+  expect(
+    collection(store, defineCollection('p', { name: '', age: 0 }))
+      .query()
+      .get(),
+  ).toEqual([
+    { id: '007', name: '', age: 31 },
+    { id: '8', name: '', age: -4 },
+    { id: '9', name: '', age: 5 },
+  ]);
+});

@@ -10,6 +10,11 @@ import { type FileColumn, STORED_SUFFIX } from '../../../text/collection-file.ts
 export function collectionNamed(catalog: Catalog, name: string): DescribedCollection {
   const collection = catalog.collection(name);
   if (collection !== undefined) return collection;
+  const [prefix] = catalog.otherSpacesOf(name);
+  if (prefix !== undefined) {
+    const text = `The collection ${JSON.stringify(name)} is not in this space, but in the named spaces that start with ${JSON.stringify(prefix)}. Choose one with --space NAME. "hearsay spaces list" shows them.`;
+    throw new HearsayError('NotFound', text, { collection: name });
+  }
   const text = `This node knows no collection ${JSON.stringify(name)} in this space. On a member, "hearsay schema" lists the collections, and "hearsay schema push FILE" publishes them.`;
   throw new HearsayError('NotFound', text, { collection: name });
 }
@@ -32,6 +37,7 @@ export function shownColumn(collection: DescribedCollection, field: DescribedFie
       ...column,
       kinds: ['string'],
       reference: reference.collection === collection.description.name ? own : 'other',
+      parent: collection.under + reference.collection,
     };
   }
   const { kinds, isUntyped } = kindsOf(shows);
