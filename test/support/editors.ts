@@ -25,6 +25,7 @@ export const outcomeOf = (work: Promise<void>): Promise<unknown> => work.then(()
 
 export const LIBRARIES = {
   yjs: {
+    refusedPassages: (store: Space | Store) => yjs.refusedPassages(store, 'note'),
     refusedText: (store: Space | Store) => yjs.refusedDocument(store, 'note')?.getText().toJSON(),
     open(store: Space | Store, doc = new Y.Doc()): Editor {
       const told: unknown[] = [];
@@ -53,6 +54,7 @@ export const LIBRARIES = {
     },
   },
   automerge: {
+    refusedPassages: (store: Space | Store) => automerge.refusedPassages(store, 'note'),
     refusedText: (store: Space | Store) => automerge.refusedDocument<Note>(store, 'note')?.text,
     open(store: Space | Store): Editor {
       const told: unknown[] = [];

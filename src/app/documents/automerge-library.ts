@@ -14,6 +14,7 @@
 import * as Automerge from '@automerge/automerge';
 import { concat, Reader } from '../../../crdts/encoding/bytes.ts';
 import type { DocumentRefusal, Library, Rest } from './library.ts';
+import type { Insertion } from './typed-text.ts';
 
 /** A block is 4 magic bytes, a checksum of 4, a type, a length (LEB128) and that many bytes. */
 const TYPE_AT = 8;
@@ -129,6 +130,35 @@ export class AutomergeLibrary<T> implements Library {
 /** Returns a new document with every readable change. */
 export const loadAll = <T>(changes: readonly Uint8Array[]): Automerge.Doc<T> =>
   changes.reduce((doc, change) => load(doc, change, () => {}), Automerge.init<T>());
+
+/** The fields of a decoded operation that Automerge's types omit. */
+type Operation = Automerge.DecodedChange['ops'][number] & { readonly insert?: boolean; readonly elemId?: string };
+
+/** Returns what these chunks insert, oldest first. Skips a block that cannot be read. */
+export function insertionsIn(chunks: readonly Uint8Array[]): Insertion[] {
+  const changes = chunks.flatMap((chunk) => [...blocksOf(chunk)].flatMap(changesIn));
+  const operations = changes
+    .sort((a, b) => a.startOp - b.startOp)
+    .flatMap(({ actor, startOp, ops }) => ops.map((op: Operation, at) => ({ ...op, id: `${startOp + at}@${actor}` })));
+  const deleted = new Set(operations.filter(({ action }) => action === 'del').map(({ elemId }) => elemId));
+  return operations
+    .filter(({ insert }) => insert === true)
+    .map(({ id, action, value, obj, elemId }) => ({
+      id,
+      text: action === 'set' && typeof value === 'string' && !deleted.has(id) ? value : '',
+      after: elemId === '_head' ? `^${obj}` : elemId,
+    }));
+}
+
+function changesIn(block: Uint8Array): Automerge.DecodedChange[] {
+  try {
+    const isChange = CHANGE_TYPES.includes(block[TYPE_AT]);
+    const changes = isChange ? [block] : Automerge.getAllChanges(loadAll([block]));
+    return changes.map((change) => Automerge.decodeChange(change));
+  } catch {
+    return [];
+  }
+}
 
 /** Applies every readable block of `chunk`, and calls `unreadable` for the others. */
 function load<T>(doc: Automerge.Doc<T>, chunk: Uint8Array, unreadable: (error: unknown) => void): Automerge.Doc<T> {

@@ -12,10 +12,11 @@ import * as Automerge from '@automerge/automerge';
 import { DocumentLog } from '../../../crdts/documents/document-log.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { Emitter } from '../../api/store/emitter.ts';
-import { AutomergeLibrary, loadAll } from './automerge-library.ts';
+import { AutomergeLibrary, insertionsIn, loadAll } from './automerge-library.ts';
 import { Keeper } from './keeper.ts';
 import type { DocumentRefusal, DocumentStore } from './library.ts';
-import { withRefusedChanges } from './refused-edits.ts';
+import { refusedChanges, withRefusedChanges } from './refused-edits.ts';
+import { passagesOf } from './typed-text.ts';
 
 export type { DocumentRefusal };
 
@@ -52,6 +53,13 @@ export function refusedDocument<T = Record<string, unknown>>(
   const changes = withRefusedChanges(store, key, KIND);
   return changes === null ? null : loadAll<T>(changes);
 }
+
+/**
+ * Returns the passages of text that this device's refused or withheld edits have inserted. Unlike `refusedDocument`, it
+ * also works when the user may not read the document any more.
+ */
+export const refusedPassages = (store: DocumentStore, key: string): string[] =>
+  passagesOf(insertionsIn(refusedChanges(store, key, KIND) ?? []));
 
 export class AutomergeDocument<T> {
   readonly key: string;

@@ -45,6 +45,14 @@ export const isOfDocument = ({ key, fields, type }: StoredRefusal, document: str
 
 /** Returns the stored changes of a document followed by the refused ones, or null if none of those is kept. */
 export function withRefusedChanges(store: DocumentStore, key: string, kind: string): Uint8Array[] | null {
+  const refused = refusedChanges(store, key, kind);
+  if (refused === null) return null;
+  const stored = [...new DocumentLog(store.key(key), kind).chunks()].sort((a, b) => a.timeMs - b.timeMs);
+  return [...stored.map(({ bytes }) => bytes), ...refused];
+}
+
+/** Returns the refused and the withheld changes of a document, or null if nothing of it is handed back. */
+export function refusedChanges(store: DocumentStore, key: string, kind: string): Uint8Array[] | null {
   const records = refusalsAt(store).list.filter(
     (each) => isOfDocument(each, key) && kindOfField(each.slot) === kind && each.value.length > 0,
   );
@@ -57,8 +65,7 @@ export function withRefusedChanges(store: DocumentStore, key: string, kind: stri
   }
   const refused = [...chunksAmong(payloads), ...drafts];
   if (refused.length === 0 && !records.some(({ reason }) => reason === ORPHAN_DOCUMENT_REASON)) return null;
-  const stored = [...new DocumentLog(store.key(key), kind).chunks()].sort((a, b) => a.timeMs - b.timeMs);
-  return [...stored.map(({ bytes }) => bytes), ...refused];
+  return refused;
 }
 
 function withheldOf(store: DocumentStore, document: string, kind: string): WithheldWrite[] {

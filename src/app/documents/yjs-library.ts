@@ -17,6 +17,7 @@
 import * as Y from 'yjs';
 import { applyPending } from '../../platform/system/yjs-pending.ts';
 import type { DocumentRefusal, Library, Rest } from './library.ts';
+import type { Insertion } from './typed-text.ts';
 
 /** After this many updates in one turn, encoding the difference once is faster than encoding each. */
 const UPDATES_MAX = 32;
@@ -176,6 +177,33 @@ export class YjsLibrary implements Library {
 }
 
 export const isEmpty = (doc: Y.Doc): boolean => doc.store.clients.size === 0 && pendingOf(doc).length === 0;
+
+/** Returns what these changes insert, in UTF-16 units. Skips a change that cannot be read. */
+export function insertionsIn(changes: readonly Uint8Array[]): Insertion[] {
+  const { structs, ds: deleted } = Y.decodeUpdate(Y.mergeUpdates(changes.filter(isReadable)));
+  const nameOf = (id: Y.ID | null): string | undefined => (id === null ? undefined : `${id.clock}@${id.client}`);
+  const items = structs.filter((struct) => struct instanceof Y.Item);
+  return items.flatMap(({ id: { client, clock }, length, content, origin, rightOrigin }) =>
+    Array.from({ length }, (_, at): Insertion => {
+      const id = Y.createID(client, clock + at);
+      return {
+        id: nameOf(id) as string,
+        text: content instanceof Y.ContentString && !Y.isDeleted(deleted, id) ? content.str.charAt(at) : '',
+        after: nameOf(at === 0 ? origin : Y.createID(client, clock + at - 1)),
+        before: nameOf(rightOrigin),
+      };
+    }),
+  );
+}
+
+function isReadable(change: Uint8Array): boolean {
+  try {
+    Y.decodeUpdate(change);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 const keepsDeleted = ({ store }: Y.Doc): boolean =>
   [...store.clients.values()].some((structs) =>

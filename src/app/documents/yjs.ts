@@ -16,9 +16,10 @@ import { Connection, type ConnectionStatus, type ConnectionStore } from './conne
 import { Keeper } from './keeper.ts';
 import type { DocumentRefusal, DocumentStore } from './library.ts';
 import type { PresenceStore } from './presence.ts';
-import { withRefusedChanges } from './refused-edits.ts';
+import { refusedChanges, withRefusedChanges } from './refused-edits.ts';
+import { passagesOf } from './typed-text.ts';
 import { Cursors } from './yjs-awareness.ts';
-import { isEmpty, YjsLibrary } from './yjs-library.ts';
+import { insertionsIn, isEmpty, YjsLibrary } from './yjs-library.ts';
 import { seedUpdate } from './yjs-seed.ts';
 
 export type { ConnectionStatus, DocumentRefusal };
@@ -61,6 +62,13 @@ export function refusedDocument(store: DocumentStore, key: string): Y.Doc | null
   applyPending(Y, doc);
   return doc;
 }
+
+/**
+ * Returns the passages of text that this device's refused or withheld edits have inserted. Unlike `refusedDocument`, it
+ * also works when the user may not read the document any more.
+ */
+export const refusedPassages = (store: DocumentStore, key: string): string[] =>
+  passagesOf(insertionsIn(refusedChanges(store, key, 'yjs') ?? []));
 
 /** The last moments at which a page can write. */
 const LEAVING = ['pagehide', 'visibilitychange'] as const;

@@ -56,7 +56,7 @@ describe.each([
   ['automerge', 'a follower tab', 'default'],
 ] as const)('%s in %s, in the space %s', (kind, where, name) => {
   const open = (space: Space | Store): Editor => LIBRARIES[kind].open(space);
-  const { refusedText } = LIBRARIES[kind];
+  const { refusedPassages, refusedText } = LIBRARIES[kind];
   const spaceOf = async (store: Store): Promise<Space | Store> => (name === 'default' ? store : store.space(name));
 
   async function setUp() {
@@ -126,6 +126,23 @@ describe.each([
     expect(await type(editor, ' three')).toBe('ok');
     await store.device.saved();
     await until(() => other.text === 'base one two three');
+  });
+
+  test('unsent text stays readable without the right to read, and that of others does not', async () => {
+    const { proxy, space, editor, grant } = await setUp();
+    proxy.cut();
+    await type(editor, ' tea 🍵 nd milk');
+    editor.close();
+    const second = open(space);
+    await until(() => second.text.endsWith('milk'));
+    await second.splice('base tea 🍵 '.length, 0, 'a');
+    await second.splice(second.text.length - 'milk'.length, 'milk'.length, 'rice');
+    for (const word of ['list ', 'My ']) await second.splice(0, 0, word);
+    second.close();
+    await grant('none');
+    await eventually(() => expect(refusedPassages(space).sort()).toEqual([' tea 🍵 and rice', 'My list ']));
+    await dismissAll(space);
+    await eventually(() => expect(refusedPassages(space)).toEqual([]));
   });
 
   test('a lost right is no delete, but a delete in the meantime is reported when the right returns', async () => {
