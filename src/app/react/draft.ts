@@ -10,7 +10,8 @@
  *     invalid            until the user changes it. It is stored nowhere else, so a remote change leaves it
  *     refused, withheld  until the refusal is dismissed, or the stored value changes again
  *
- * Any other write of this tab to the field, such as an undo, ends the draft at once.
+ * Any other write of this tab to the field, such as an undo, ends the draft at once, unless that would lose an invalid
+ * text. An empty draft has nothing to lose, so an undo still fills an input that the user has cleared.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { suffixOf } from '../../../crdts/rows/row-layout.ts';
@@ -200,13 +201,19 @@ export class Draft {
     this.#wake?.();
   };
 
+  get #hasUnstoredText(): boolean {
+    const entry = this.#entry;
+    return entry?.issue !== undefined && (entry.text ?? entry.value ?? '') !== '';
+  }
+
   #watch(): () => void {
     const path = this.#rows.targetOf(this.#id).map + suffixOf(this.#column.storedName, this.#column.type);
     const stops = [
       refusedWrites(this.#store).subscribe(() => this.#wake?.()),
       withheldWrites(this.#store).subscribe(() => this.#wake?.()),
       sourceOf(this.#store).onWrite((before) => {
-        if (!this.#isWriting && [...before.keys()].some((each) => each.startsWith(path))) this.reset();
+        if (this.#isWriting || this.#hasUnstoredText) return;
+        if ([...before.keys()].some((each) => each.startsWith(path))) this.reset();
       }),
     ];
     return () => stops.forEach((stop) => stop());

@@ -1,15 +1,9 @@
 /** The draft behind `useField`, when a write is not accepted. use-field.test.ts covers typing, in a browser. */
 import { expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
-import {
-  type Collection,
-  collection,
-  type Definition,
-  defineCollection,
-  type Fields,
-  rowRules,
-} from '../../../../src/app/collections/index.ts';
+import { collection, type Definition, defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
+import { undoHistory } from '../../../../src/app/live/index.ts';
 import { Draft } from '../../../../src/app/react/draft.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openProxied } from '../../../support/files.ts';
@@ -83,15 +77,22 @@ test('an invalid draft stays after a remote change, also without the focus', asy
   await shows('blocked');
 });
 
-test('an invalid draft stays through a save of the whole row, and ends when this tab changes the field', async () => {
+test.each([
+  ['half a thought', { value: 'half a thought', issue: 'Not a state.' }],
+  ['', { value: 'open', issue: undefined }],
+])('an undo or another write of this tab ends an invalid draft only if it is empty (%j)', async (text, shown) => {
   const store = await openStore({ storage: 'memory' });
-  const rows = collection(store, defineCollection('tasks', { state: 'open', isDone: false }));
+  const rows = collection(store, tasks);
   await rows.insert({ id: 'a' });
-  const draft = new Draft(store, rows as unknown as Collection<Fields>, 'a', 'state');
-  later(draft.shown.subscribe(() => {}));
-  draft.set('half a thought', 'half a thought', 'Not a state.');
-  await rows.update('a', { ...rows.get('a'), isDone: true });
-  expect(draft.shown.get()).toMatchObject({ value: 'half a thought', issue: 'Not a state.' });
-  await rows.update('a', { state: 'blocked' });
-  expect(draft.shown.get()).toMatchObject({ value: 'blocked', issue: undefined });
+  const history = undoHistory(store);
+  const { draft } = draftIn(store);
+  for (const write of [history.undo, () => rows.update('a', { state: 'open' })]) {
+    draft.set('done');
+    draft.set(text, text, 'Not a state.');
+    await write();
+    expect(rows.get('a')?.state).toBe('open');
+    expect(draft.shown.get()).toMatchObject(shown);
+  }
+  draft.reset();
+  expect(draft.shown.get()).toMatchObject({ value: 'open', issue: undefined });
 });
