@@ -34,6 +34,7 @@ import { callListener } from '../../platform/system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
 import { type DevSignIn, tokenRoute } from './dev-sign-in.ts';
 import { forwardRequest, isForNode } from './forward-request.ts';
+import { reloadScript, serveRunId } from './interrupted-loads.ts';
 import { nodeLogger } from './node-logger.ts';
 import { NodeRunner, ServerFiles } from './restarts.ts';
 import { loadAuthorize, loadBackend, loadRules } from './rules-file.ts';
@@ -83,6 +84,7 @@ export function hearsay(options: DevNodeOptions = {}): Plugin {
     load: sourceMaps.load,
     configureServer: (server) => attach(server, options, files),
     configurePreviewServer: (server) => attach(server, options, files),
+    transformIndexHtml: (_, { server }) => reloadScript(server),
     hotUpdate({ file }) {
       // The pages reload once the node has the new code too.
       return this.environment.name === 'client' && files.has(file) ? [] : undefined;
@@ -119,7 +121,10 @@ function attach(server: Server, options: DevNodeOptions, files: ServerFiles): vo
   });
   // When Vite restarts, it configures the new server while the old one still holds the directory.
   httpServer.once('listening', () => node.start());
-  if ('ws' in server) restartOnSave(server, options, files, node);
+  if ('ws' in server) {
+    restartOnSave(server, options, files, node);
+    serveRunId(server);
+  }
   if (options.devSignIn && isDevelopment(server))
     server.middlewares.use(tokenRoute(server, options.devSignIn, () => node.store()));
   server.middlewares.use((request, response, next) => {

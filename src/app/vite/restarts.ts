@@ -3,8 +3,8 @@
  *
  *     save ──▶ close the node ──▶ load the code, open the node ──▶ reload the pages, unless another save has come
  *
- * A file such as schema.ts belongs to both the page and the node. Vite's server has to stay up when it is saved: a page that
- * is loading while the server restarts gets only some of its modules, and nothing tells it to try again.
+ * A file such as schema.ts belongs to both the page and the node. Vite's server stays up when it is saved, because its
+ * restart is slower and interrupts the pages that are loading (interrupted-loads.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { normalizePath } from 'vite';
