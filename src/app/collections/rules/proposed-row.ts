@@ -1,10 +1,12 @@
 /** Groups the records of a batch by row, and decodes each row before and after the batch, for row-rules.ts. */
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
+import { isSameBytes } from '../../../../crdts/encoding/bytes.ts';
 import { keyPrefix, nameAt, parsePath, type Path, typed, typeOf } from '../../../../crdts/encoding/path.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { byPrecedence, decodeValue } from '../../../../crdts/types/register.ts';
 import type { SpaceReader, PathEntries } from '../../../core/replica/rules/reader.ts';
 import type { Change, RestoreOf } from '../../../core/replica/rules/rule.ts';
@@ -95,6 +97,12 @@ export class ProposedRow {
   /** The change of the record that makes the row exist. */
   get idChange(): Change | undefined {
     return this.changes.find(({ path }) => path === this.#map + ID_SUFFIX);
+  }
+
+  /** True if the batch adds or removes only copies of the row's values. Additions to a counter or stock are never copies. */
+  get keepsValues(): boolean {
+    const isCopied = (change: Change): boolean => change.path.startsWith(this.#map) && keepsValue(change);
+    return this.changes.every((change) => change.path === this.#map + EDITED_SUFFIX || isCopied(change));
   }
 
   /** See `RowUpdate.changed`. */
@@ -230,6 +238,13 @@ function rowStartsIn(key: string, name: string, isUnderAnyPrefix: boolean): numb
 /** True if the change stores no value. Removing an element or flag in which off wins stores an *off*. */
 export const isRemoval = ({ path, after, added }: Change): boolean =>
   ofKind(added, 'live').length === 0 || (typeOf(path).endsWith('wins') && !isPresent(path, after, 0));
+
+function keepsValue({ path, before, after }: Change): boolean {
+  if (typeOf(path) === 'counter' || stockRecordAt(path) !== null || documentsAt(path) !== null) return false;
+  const [had, has] = [ofKind(before, 'live'), ofKind(after, 'live')];
+  if (had.length === 0 || has.length === 0) return had.length === has.length;
+  return [...had, ...has].every(({ body }) => isSameBytes(body, had[0]!.body));
+}
 
 function losersOf({ path, after, added }: Change): Entry[] {
   if (typeOf(path) !== 'register') return [];

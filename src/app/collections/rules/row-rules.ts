@@ -12,6 +12,9 @@
  * function could judge its values, and they would become part of the next row with that id. A second `id` outlives a
  * concurrent delete, which is why writing it needs the right to insert.
  *
+ * `update` is not asked about a write of `id` that leaves every value as it is. Two users have then inserted the same row, or one
+ * of them takes that back.
+ *
  * `restore` is asked first about a row that returns (src/core/replica/rules/restores.ts). It can only allow more.
  *
  * relation-rules.ts adds what references and unique fields need, and trash-rules.ts what a trash does.
@@ -263,7 +266,8 @@ class RowChecker {
     const { before, idChange, happened } = row;
     const outcome = { after: after.row, ...(happened.length > 0 && { happened }) };
     if (before !== null) {
-      const answer = this.#ask('update', row, { before: before.row, ...outcome, changed: row.changed });
+      const isRepeat = idChange !== undefined && row.keepsValues;
+      const answer = isRepeat || this.#ask('update', row, { before: before.row, ...outcome, changed: row.changed });
       if (answer !== true || idChange === undefined || isRemoval(idChange)) return answer;
     }
     return this.#ask('insert', row, outcome);

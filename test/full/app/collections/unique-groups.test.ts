@@ -222,14 +222,7 @@ describe.each([true, false])('many-to-many, with rules: %s', (hasRules) => {
     { task: ref(tasks, { onDelete: 'cascade' }), label: ref(labels, { onDelete: 'cascade' }) },
     { unique: [['task', 'label']] },
   );
-  const rules = [
-    rowRules(tasks, ANY),
-    rowRules(labels, ANY),
-    rowRules(taskLabels, {
-      ...ANY,
-      update: ({ before, after }) => before.task === after.task && before.label === after.label,
-    }),
-  ];
+  const rules = [rowRules(tasks, ANY), rowRules(labels, ANY), rowRules(taskLabels, { insert: yes, delete: yes })];
   const link = (store: Store) => collection(store, taskLabels).insert({ id: 't:l', task: 't', label: 'l' });
   const unlink = (store: Store) => collection(store, taskLabels).delete('t:l');
   const refusedOn = (store: Store) => refusedActions(store, [tasks, labels, taskLabels]).get();
@@ -270,6 +263,14 @@ describe.each([true, false])('many-to-many, with rules: %s', (hasRules) => {
     expect([ann, bob].flatMap(refusedOn)).toEqual([]);
   });
 
+  test("the undo of a link leaves the other user's", async () => {
+    const { ann, bob, concurrently, bothShow } = await setUp();
+    const history = undoHistory(ann);
+    await concurrently(async () => [await link(bob), await link(ann), await history.undo()]);
+    await bothShow('Tea', 'Urgent');
+    expect([ann, bob].flatMap(refusedOn)).toEqual([]);
+  });
+
   test.each([
     ['task', (store: Store) => collection(store, tasks).delete('t'), 'labels/l'],
     ['label', (store: Store) => collection(store, labels).delete('l'), 'tasks/t'],
@@ -288,5 +289,52 @@ describe.each([true, false])('many-to-many, with rules: %s', (hasRules) => {
     await concurrently(() => Promise.all([link(ann), remove(bob)]));
     await bothShow();
     await until(() => refusedOn(ann).length === 1);
+  });
+});
+
+describe('two offline users insert one id, under rules without update', () => {
+  const labels = defineCollection('labels', { name: unique(''), color: '', uses: counter() });
+  const links = defineCollection('links', { label: ref(labels, { onDelete: 'cascade' }) });
+  const rules = [rowRules(labels, { insert: yes }), rowRules(links, { insert: yes })];
+  const BUG = { id: 'bug', name: 'Bug' };
+  const reasonsOn = (store: Store): string[] =>
+    refusedActions(store)
+      .get()
+      .map(({ reason }) => reason);
+
+  test('equal labels become one, with the links of both', async () => {
+    const { ann, bob, concurrently } = await openDevices(rules);
+    await concurrently(async () => {
+      for (const store of [ann, bob]) await collection(store, labels).insert(BUG);
+      for (const store of [ann, bob]) await collection(store, links).insert({ label: 'bug' });
+    });
+    const countsOn = (store: Store) => [
+      collection(store, labels).count().get(),
+      collection(store, links).count().get(),
+    ];
+    await expect.poll(() => [ann, bob].flatMap(countsOn)).toEqual([1, 2, 1, 2]);
+    expect([ann, bob].flatMap(reasonsOn)).toEqual([]);
+  });
+
+  test.each([
+    ['another value', { color: 'red' }, { color: 'blue' }],
+    ['a value in place of a default', {}, { color: 'blue' }],
+    ['a default that loses', { color: 'red' }, {}],
+    ['an equal addition', { uses: 1 }, { uses: 1 }],
+  ])('%s is an update', async (_, first, second) => {
+    const { ann, bob, concurrently } = await openDevices(rules);
+    await concurrently(async () => {
+      await collection(bob, labels).insert({ ...BUG, ...first });
+      await collection(ann, labels).insert({ ...BUG, ...second });
+    });
+    expect([ann, bob].map(reasonsOn)).toEqual([['The rows of labels cannot be changed.'], []]);
+  });
+
+  test('an equal row still needs the right to insert', async () => {
+    const { ann, bob, concurrently } = await openDevices([
+      rowRules(labels, { insert: ({ user }) => user === 'bob' || 'No.' }),
+    ]);
+    await concurrently(() => Promise.all([ann, bob].map((store) => collection(store, labels).insert(BUG))));
+    expect([ann, bob].map(reasonsOn)).toEqual([['No.'], []]);
   });
 });
