@@ -106,7 +106,7 @@ export class Copy {
   open(data: Store | Space, version: Version, hasUndo: boolean): Opened {
     const undo = hasUndo ? new UndoCheck(data, this.space.ledger, version) : undefined;
     if (undo !== undefined) this.undoChecks.push(undo);
-    if (!this.#followed.has(sourceOf(data))) this.#follow(data, version);
+    if (!this.#followed.has(sourceOf(data))) this.#follow(sourceOf(data).store, version);
     countRefusedTakes(data, this.space.ledger, (name) => this.#parts.note(null, name));
     const [tab, opened] = [this.#parts.tab(), { data, undo }];
     for (const list of [refusedWrites(data), withheldWrites(data)])
@@ -115,7 +115,8 @@ export class Copy {
     return opened;
   }
 
-  #follow(data: Store | Space, version: Version): void {
+  /** `data` must outlive the app's handles of the space. */
+  #follow(data: object, version: Version): void {
     const { space, who, note } = this.#parts;
     this.#followed.add(sourceOf(data));
     space.ledger.follow(data, who + space.where, (batch, write) => {
