@@ -135,6 +135,13 @@ const isTrashField = ({ fields }: Write): boolean => fields.length === 1 && fiel
 /** A restore writes false. */
 export const isTrashing = (write: Write): boolean => isTrashField(write) && ![NOTHING, 'false'].includes(write.after);
 
+const erasedBy = ({ intended }: Batch): string[] =>
+  intended.filter((write) => isRowId(write) && write.after === NOTHING).map(({ key }) => key);
+
+/** Whether `refused` is a refused delete of a row that `batch` erases too. Its correction can show the row again (F13, F56). */
+export const wasRefusedDelete = (refused: Batch, batch: Batch): boolean =>
+  refused.isRefused && erasedBy(refused).some((key) => erasedBy(batch).includes(key));
+
 export const engineOf = (store: object): Engine => hostOf(store).context?.observed?.engine as Engine;
 
 /** Oldest first. */

@@ -9,7 +9,7 @@
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Definition } from '../../app/collections/schema/definition.ts';
 import { violation } from './laws.ts';
-import { type Batch, isRowId, isTrashing, type Write } from './ledger.ts';
+import { type Batch, isRowId, isTrashing, type Write, wasRefusedDelete } from './ledger.ts';
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, rowNamed, type StoredRows } from './stored-rows.ts';
 import { NOTHING } from './values.ts';
@@ -68,5 +68,8 @@ export function checkMoves(batches: readonly Batch[]): void {
         throw violation(
           5,
           `A member refused ${write.batch.name}, which moves ${write.key} out of a row. But it accepted the delete of that row, ${batch.name}.`,
+          batches.some((first) => first.number < write.batch.number && wasRefusedDelete(first, batch))
+            ? 'F13'
+            : undefined,
         );
 }

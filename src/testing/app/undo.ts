@@ -28,7 +28,7 @@ import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import { violation } from './laws.ts';
-import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write } from './ledger.ts';
+import { type Batch, engineOf, isEditedFlag, isRowId, type Ledger, type Write, wasRefusedDelete } from './ledger.ts';
 import type { Version } from './options.ts';
 import { cascadingOf, pathOfField, rowAt, type RowName, rowNamed, StoredRows } from './stored-rows.ts';
 import { isCounter, isDocument, nameOf, NOTHING, shown, stockChangeOf, textOfBody, textOfSum } from './values.ts';
@@ -271,7 +271,12 @@ export class UndoCheck {
   }
 
   #checkCertain(step: Step, expected: ReadonlyMap<Path, readonly string[]>, undo: Batch | undefined): void {
-    const failure = (text: string): Error => violation(4, `The undo must revert ${step.batch.name}, but ${text}.`);
+    const failure = (text: string): Error =>
+      violation(
+        4,
+        `The undo must revert ${step.batch.name}, but ${text}.`,
+        this.#isCorrectedOver(step) ? 'F56' : undefined,
+      );
     if (undo === undefined) throw failure('it does nothing');
     const stray = changesOf(undo).find((write) => !isPartOf(step, write));
     if (stray !== undefined) throw failure(`it changes ${nameOf(stray.path)} to ${stray.after}`);
@@ -281,6 +286,16 @@ export class UndoCheck {
       if (!isAmong(values, path, actual)) throw failure(`${nameOf(path)} is then ${actual}, not ${values[0]}`);
     }
     this.#undos.push({ step, undo });
+  }
+
+  /** Whether the step is a delete, and the correction of another user's refused delete shows its row again. */
+  #isCorrectedOver({ batch }: Step): boolean {
+    const isShown = ({ key }: Write): boolean => {
+      const row = rowAt(this.#version, key);
+      return row !== undefined && StoredRows.of(this.#store).hasId(row);
+    };
+    const isCause = (other: Batch): boolean => other.author !== batch.author && wasRefusedDelete(other, batch);
+    return batch.writes.filter(isRowId).some(isShown) && this.#ledger.batches.some(isCause);
   }
 
   /** Call at the end. The device may have undone a step before it could know that a member would refuse it. */

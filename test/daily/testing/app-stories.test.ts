@@ -113,3 +113,11 @@ test('a saved row goes with a later delete of its parent, although an earlier on
   const story = { seed: 1_410_800_002, runs: 1, replay: [6, 7, 21, 23, 24, 33, 34, 36] };
   expect((await testBoard({ relations: 'all', hasRules: false }, story)).counts['batches accepted']).toBe(20);
 });
+
+test.each([
+  ['F13', 'Law5', { trash: 'none' }, 5_512_014],
+  ['F56', 'Law4', { relations: 'all' }, 5_512_096],
+] as const)('a failure names the known fault %s', async (knownFault, violation, options, seed) => {
+  const story = { seed, runs: 1, replay: Array.from({ length: 40 }, (_, i) => i + 1) };
+  await expect(testBoard(options, story)).rejects.toMatchObject({ facts: { violation, knownFault } });
+});
