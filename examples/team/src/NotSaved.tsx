@@ -1,14 +1,11 @@
 /** Hands back the work that the server did not take: a rule refused it, or the user was removed from the team. */
 import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
-import { collection as rowsIn, type Definition } from 'hearsay/collections';
 import { type FileInfo, filesOf } from 'hearsay/files';
-import { SpaceProvider, useLive, useRow, useSpace, useStatus, useUnsavedSpaces, useValue } from 'hearsay/react';
+import { SpaceProvider, useLive, useSpace, useStatus, useUnsavedSpaces, useValue } from 'hearsay/react';
 import { lazy, Suspense, useEffect, useState } from 'react';
-import { NOTE, TEAM_NAME, teamSchema, userSchema } from './schema.ts';
-import { download, useAction, useNameOf } from './ui.tsx';
-
-const SCHEMAS = [teamSchema, userSchema];
-const COLLECTIONS = SCHEMAS.flatMap(({ collections }): Definition[] => Object.values(collections));
+import { RowNotSaved, SCHEMAS } from './RowNotSaved.tsx';
+import { NOTE, TEAM_NAME } from './schema.ts';
+import { download, useAction } from './ui.tsx';
 
 const NoteDraft = lazy(async () => ({ default: (await import('./Note.tsx')).NoteDraft }));
 
@@ -49,6 +46,18 @@ function NotSavedInSpace() {
       ...unsentFiles.map(({ key }) => files.dismiss(key)),
     ]);
 
+  /** Returns a function that dismisses a row's changes, unless other work would go with them. */
+  function dismissalOf(head: UnsavedRow) {
+    const isOwn = (row: UnsavedRow) => headOf(row) === head;
+    const own = actions.filter(({ rows }) => rows.some(isOwn));
+    const isAlone = own.every(
+      ({ rows, documents, files, writes }) =>
+        rows.every(isOwn) && documents.length + files.length + writes.length === 0,
+    );
+    const isRefused = changes.filter(isOwn).every((row) => own.some(({ rows }) => rows.includes(row)));
+    return isInTeam && isAlone && isRefused ? () => Promise.all(own.map(({ id }) => refused.dismiss(id))) : undefined;
+  }
+
   const downloadButton = ({ key, name, file }: { key: string; name: string | undefined; file: string }) => (
     <button key={key} className="link" onClick={() => run(async () => download((await files.get(key, { file }))!))}>
       Download {name}
@@ -60,9 +69,15 @@ function NotSavedInSpace() {
       <h2>Some changes {team && `in ${team}`} were not saved</h2>
       {items.map(({ reason, rows, documents, files, writes }, index) => (
         <div key={index} className="stack">
-          <small>{reason}</small>
-          {rows.map((row) => (
-            <RowChange key={keyOf(row)} changes={changes.filter((each) => headOf(each) === row)} />
+          {rows.length === 0 && <small>{reason}</small>}
+          {rows.map((row, at) => (
+            <RowNotSaved
+              key={keyOf(row)}
+              changes={changes.filter((each) => headOf(each) === row)}
+              reason={reason}
+              showsReason={at === 0}
+              dismiss={dismissalOf(row)}
+            />
           ))}
           {files.map(({ key, kind, name, file }) =>
             file ? (
@@ -78,7 +93,7 @@ function NotSavedInSpace() {
                 <NoteDraft space={space.name} />
               </Suspense>
             ) : (
-              <p key={at}>A change to {key}</p>
+              <p key={at}>A change to the team's {key.split('/')[0]}</p>
             ),
           )}
         </div>
@@ -91,45 +106,3 @@ function NotSavedInSpace() {
 }
 
 const keyOf = ({ collection, id }: UnsavedRow) => `${collection}/${id}`;
-
-/** Lists what the user has entered in a row of any collection. The collection's first field names the row. */
-function RowChange({ changes: [{ collection, id, kind, values }, ...later] }: { changes: UnsavedRow[] }) {
-  const definition = COLLECTIONS.find(({ name }) => name === collection)!;
-  const [label] = Object.keys(definition.fields);
-  const space = useSpace();
-  const trashed = definition.trash && rowsIn(space, definition).trashed.get();
-  const stored = (useRow(definition, id) ?? trashed?.find(({ row }) => row.id === id)?.row)?.[label];
-  const nameOf = useNameOf();
-
-  function textOf(value: unknown, isLabel = true): string {
-    if (value === undefined || value === null || value === '') return 'none';
-    if (typeof value === 'boolean') return value ? 'yes' : 'no';
-    if (typeof value === 'string') return (!isLabel && nameOf(value)) || `“${value}”`;
-    if (typeof value === 'number' || typeof value === 'bigint' || value instanceof Date) return value.toLocaleString();
-    if (Array.isArray(value)) return value.map((each) => textOf(each, isLabel)).join(' ');
-    const parts = Object.entries(value).map(([name, part]) => `${name} ${textOf(part, isLabel)}`);
-    return parts.join(' ');
-  }
-
-  const noun = collection.replace(/s$/, '');
-  const name = stored === undefined ? `a ${noun}` : `${noun} ${textOf(stored)}`;
-  if (kind === 'delete') return <p>{`Deleting ${name}`}</p>;
-  if (kind === 'purge') return <p>{`Deleting ${name} for good`}</p>;
-  if (kind === 'restore') return <p>{`Restoring ${name}`}</p>;
-
-  const isNew = kind === 'insert';
-  // The app has filled in the defaults, the author and the references of a new row.
-  const isEntered = ([field, value]: [string, unknown]) =>
-    !isNew ||
-    !(field === label || field === 'author' || isReference(definition, field) || value === '' || value === false);
-  const fields = [...Object.entries(values).filter(isEntered), ...later.flatMap((row) => Object.entries(row.values))];
-  const details = fields.map(([field, value]) => `${field}: ${textOf(value, field === label)}`);
-  return (
-    <p>
-      {isNew ? `New ${noun} ${textOf(values[label])}` : `Change to ${name}`}
-      {details.length > 0 && ` (${details.join(', ')})`}
-    </p>
-  );
-}
-
-const isReference = ({ fields }: Definition, name: string) => 'onDelete' in Object(fields[name]);

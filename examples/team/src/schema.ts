@@ -2,7 +2,7 @@
  * The app's data, for the page and the server. Each team has a space, and so has each user.
  *
  * To add a collection, list it in a schema below and give it rules in server/rules.ts. Rights, undo, the list of refused
- * work and the mirror then cover it. Put its main text first: that is how NotSaved.tsx names a row.
+ * work and the mirror then cover it. Give it a `title`: that is how NotSaved.tsx names a row.
  */
 import { defineCollection, defineSchema, ref, type RowOf, set } from 'hearsay/collections';
 import * as z from 'zod';
@@ -51,6 +51,7 @@ export const tasks = defineCollection(
     tags: set(z.string().min(1).max(30)),
   },
   {
+    title: 'title',
     indexes: ['tags', ['assignee', 'done']],
     search: ['title', 'tags'],
     files: ['files'],
@@ -63,11 +64,15 @@ export const canDelete = (role: Role | undefined, isAuthor: boolean) => canManag
 export const filesPrefix = (task: string) => `tasks/${task}/files/`;
 export const taskOfFile = (key: string) => key.split('/')[1];
 
-export const comments = defineCollection('comments', {
-  text: z.string().trim().min(1, 'Enter a comment.').max(2_000, 'A comment has at most 2,000 characters.'),
-  task: ref(tasks, { onDelete: 'cascade' }),
-  author: z.string().max(USER_BYTES_MAX),
-});
+export const comments = defineCollection(
+  'comments',
+  {
+    text: z.string().trim().min(1, 'Enter a comment.').max(2_000, 'A comment has at most 2,000 characters.'),
+    task: ref(tasks, { onDelete: 'cascade' }),
+    author: z.string().max(USER_BYTES_MAX),
+  },
+  { title: 'text' },
+);
 
 export const TEAM_NAME = 'name';
 export const NOTE = 'note';
@@ -86,11 +91,15 @@ export const teamWork = teamSchema.without('name', 'members', 'invitations');
 /** The user's list of teams. It gives no rights: only a team's `members` do. */
 export const teams = defineCollection('teams', { name: Name });
 
-export const notifications = defineCollection('notifications', {
-  title: z.string(),
-  team: z.string(),
-  atMs: z.number(),
-  isRead: false,
-});
+export const notifications = defineCollection(
+  'notifications',
+  {
+    title: z.string(),
+    team: z.string(),
+    atMs: z.number(),
+    isRead: false,
+  },
+  { title: 'title' },
+);
 
 export const userSchema = defineSchema({ teams, notifications }, { spaces: 'user:' });

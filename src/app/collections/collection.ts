@@ -50,7 +50,7 @@ import { editableOf } from './writing/inputs.ts';
 import { liveLoadedRows, type LoadedRows } from './queries/loaded-rows.ts';
 import { afterIn, type ManualOrder, type Placement, unordered } from './writing/order.ts';
 import type { Page } from './queries/page-cursor.ts';
-import { type Parts, partsOf } from './parts.ts';
+import { keepTitles, type Parts, partsOf } from './parts.ts';
 import { LiveQuery, type Query, Sorted } from './queries/query.ts';
 import { deleteRow } from './writing/row-delete.ts';
 import { keyOfQuery } from './queries/query-key.ts';
@@ -310,6 +310,7 @@ export class Collection<F extends Fields> {
     if (mayExist && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
     checkEdits(this.#parts, 'insert', id, fields);
+    keepTitles(this.#parts, id, fields);
     if (definition.isOrdered || after !== undefined)
       for (const edit of this.#place(id, after))
         edits.push(after === undefined ? { ...edit, origin: 'default' } : edit);
@@ -356,6 +357,7 @@ export class Collection<F extends Fields> {
   /** Moves a row in the manual order. Does nothing if there is no such row. Throws `ItemUnknown`, `InvalidOption`. */
   readonly move = (id: string, placement: Placement): Write => {
     const after = afterIn(placement);
+    this.#parts.titles.keep(id);
     return this.#edit(id, after === id || !this.#table.exists(id) ? [] : this.#place(id, after));
   };
 
@@ -368,6 +370,7 @@ export class Collection<F extends Fields> {
    */
   readonly delete = (id: string): Write => {
     if (!isId(id)) return this.#host.write([]);
+    this.#parts.titles.keep(id);
     return (this.definition.trash === undefined ? deleteRow : trashRow)(this.#host, this.#parts, id);
   };
 
@@ -400,6 +403,7 @@ export class Collection<F extends Fields> {
   #update(target: Target, given: object, fields: readonly FieldEdit[]): Write {
     const { id, map } = target;
     checkEdits(this.#parts, 'update', id, fields);
+    keepTitles(this.#parts, id, fields);
     const edits = fields.filter(isRecordEdit).map((edit) => editOf(map, edit));
     const stocks = fields.filter(isStockEdit);
     if (stocks.length === 0) {

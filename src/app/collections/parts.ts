@@ -1,16 +1,19 @@
 /** What all users of one collection in one store share. Using a collection also starts those that it is related to. */
+import type { FieldEdit } from '../../../crdts/rows/row-layout.ts';
 import type { Hub } from '../live/hub.ts';
 import { hostOf } from '../live/source.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Definition } from './schema/definition.ts';
 import { Indexes } from './indexes/finder.ts';
 import { ManualOrder } from './writing/order.ts';
+import { KeptTitles } from './orphans/kept-titles.ts';
 import { OrphanDocuments } from './orphans/orphan-documents.ts';
 import { OrphanFiles } from './orphans/orphan-files.ts';
 import { OrphanRows } from './orphans/orphan-rows.ts';
 import { Orphans } from './orphans/orphans.ts';
 import { parentsOf } from './relations/parents.ts';
-import { isCascading } from './relations/relations.ts';
+import { isCascading, parentIdOf } from './relations/relations.ts';
+import { writtenIn } from './relations/unique-groups.ts';
 import { outlineOf } from './schema-description/outline.ts';
 import { Table } from './reading/table.ts';
 import { UnsentMoves } from './orphans/unsent-moves.ts';
@@ -20,6 +23,7 @@ export interface Parts {
   readonly indexes: Indexes;
   readonly order: ManualOrder;
   readonly moves: UnsentMoves;
+  readonly titles: KeptTitles;
   /** The live values, so that asking twice gives the same one. */
   readonly values: WeakCache<object>;
   /** What has to live as long as the collection. */
@@ -35,7 +39,15 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   const table = new Table(hub, definition);
   const indexes = new Indexes(table);
   const [order, moves] = [new ManualOrder(table, indexes), new UnsentMoves(table)];
-  const parts: Parts = { table, indexes, order, moves, values: new WeakCache(), held: [] };
+  const parts: Parts = {
+    table,
+    indexes,
+    order,
+    moves,
+    titles: new KeptTitles(table),
+    values: new WeakCache(),
+    held: [],
+  };
   all.get(hub)!.set(definition, parts);
   for (const reference of definition.references) {
     const lookup = indexes.lookupOf(reference.column);
@@ -52,6 +64,18 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (mayBePurged(definition)) trash?.use({ description: outlineOf(definition) });
   else trash?.useWithoutTrash(definition.name);
   return parts;
+}
+
+/** Call before a write to the row `id`. Keeps its title, and those of the rows that it refers to, or will after `edits`. */
+export function keepTitles({ table, titles }: Parts, id: string, edits: readonly FieldEdit[] = []): void {
+  const { definition, hub } = table;
+  if (!hub.source.isLeaf) return;
+  titles.keep(id);
+  for (const reference of definition.references) {
+    if (reference.parent.title === undefined) continue;
+    const parent = writtenIn(edits, reference.column)?.value ?? parentIdOf(parentsOf(hub).records, reference, id);
+    if (typeof parent === 'string') partsOf(hub, reference.parent).titles.keep(parent);
+  }
 }
 
 /** True if the collection has a trash, or refers to one that has, also through others. */

@@ -34,7 +34,8 @@ import { keepIndexes } from '../indexes/member-indexes.ts';
 import { describeCollection } from '../schema-description/describe.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
 import { checkNotMoved, checkParents, checkUnique, discardsWithRestore, followsParent } from './relation-rules.ts';
-import { checkPurge, isTrashRemains, onlyMarks, PURGED_REASON, trashActionsOf } from './trash-rules.ts';
+import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf } from './trash-rules.ts';
+import { NO_ROW_REASON, PURGED_REASON } from '../relations/relations.ts';
 import { describe, type Issue } from '../schema/validation.ts';
 
 export interface RowRequest {
@@ -205,7 +206,7 @@ class RowChecker {
       !row.changes.every((change) => isRemoval(change) || isTake(change) || isTrashRemains(row, change))
     ) {
       if (trashActionsOf(row).includes('restore')) return PURGED_REASON;
-      const reason = `${name} has no such row. It may have been deleted, or its insert may have been refused.`;
+      const reason = `${name} ${NO_ROW_REASON}`;
       // Apps show the reason for a collection's update, or for a row's document or file, to their users.
       const isUpdate = row.changes.some(({ path }) => path.endsWith(EDITED_SUFFIX));
       return isUpdate || row.changed.every((each) => each.startsWith('/') && each !== '/')

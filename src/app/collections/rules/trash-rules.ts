@@ -10,9 +10,8 @@ import type { Change, ProposedBatch } from '../../../core/replica/rules/rule.ts'
 import { except } from '../../../core/replica/rules/values.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { isEdited, onlyAdds } from './relation-rules.ts';
-import { isPurged, isTrashed, mapOf } from '../relations/relations.ts';
+import { isPurged, isTrashed, mapOf, PURGED_REASON } from '../relations/relations.ts';
 
-export const PURGED_REASON = 'It was removed from the trash for good, and cannot be restored.';
 const RESTORED = 'Somebody has restored it from the trash meanwhile.';
 const NOT_IN_TRASH = 'Only a row in the trash can be purged.';
 const ONLY_MEMBERS_CLOSE = 'The mark of the trash cannot be a default.';

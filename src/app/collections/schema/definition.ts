@@ -58,6 +58,8 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   readonly documents?: readonly string[] | undefined;
   /** The names of each row's folders of files. `files` stands for the keys under `<name>/<id>/files/`. They are deleted with the row. */
   readonly files?: readonly string[] | undefined;
+  /** The text field that names a row to users. A leaf keeps it for the rows that it writes, so that `explainRow` can name a deleted one. */
+  readonly title?: (keyof F & string) | undefined;
   /** With a trash, `delete` only hides a row and its children, and `restore` brings them back. Default: no trash. */
   readonly trash?: TrashOptions | undefined;
 }
@@ -90,6 +92,7 @@ export class Definition<F extends Fields = Fields> {
   readonly documents: readonly string[];
   readonly files: readonly string[];
   readonly trash: TrashOptions | undefined;
+  readonly title: string | undefined;
   /** Internal. */
   readonly columns: ReadonlyMap<string, Column>;
   /** Internal. The declared indexes, and one for each reference or unique group that none of those begins with, and for the manual order. */
@@ -141,6 +144,9 @@ export class Definition<F extends Fields = Fields> {
       throw invalid(`The option search of ${name} must be an array with the names of its text fields.`);
     this.search = [...new Set<string>(search)];
     this.searchWeights = checkedWeights(name, this.search, options.searchWeights);
+    this.title = options.title;
+    if (this.title !== undefined && this.columns.get(this.title)?.type !== 'register')
+      throw invalid(`The option title of ${name} must be the name of one of its text fields.`);
     const unique = checkedGroups(this, options.unique ?? []);
     this.unique = unique;
     this.uniques = allGroups(this, unique);
@@ -150,7 +156,15 @@ export class Definition<F extends Fields = Fields> {
     if (this.indexes.length > INDEXES_MAX + +isOrdered)
       throw invalid(`${name} can have at most ${INDEXES_MAX} indexes, with those of references and unique fields.`);
     const checked = { indexes: this.indexes, unique, search: this.search, trash: this.trash };
-    this.#options = { isOrdered, indexVersion, documents, files, searchWeights: this.searchWeights, ...checked };
+    this.#options = {
+      isOrdered,
+      indexVersion,
+      documents,
+      files,
+      searchWeights: this.searchWeights,
+      title: this.title,
+      ...checked,
+    };
     this.#origin = origin;
     this.references = [...this.columns.values()].flatMap((column) => this.#referenceOf(column) ?? []);
     for (const each of origin === undefined ? this.references : [])
@@ -254,6 +268,7 @@ const OPTIONS = [
   'searchWeights',
   'documents',
   'files',
+  'title',
   'trash',
 ];
 

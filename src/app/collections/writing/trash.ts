@@ -68,11 +68,12 @@ export function trashRow(host: WritingHost, parts: Parts, id: string): Write {
 }
 
 /** Throws `InvalidOption`, `NotFound`. */
-export function restoreRow(host: WritingHost, { table }: Parts, id: string): Write {
+export function restoreRow(host: WritingHost, { table, titles }: Parts, id: string): Write {
   checkHasTrash(table.definition);
   if (!table.canHave(id) || !table.exists(id)) throw notInTrash(table.definition, id);
   if (!isInOwnTrash(table, id)) return host.write([]);
   if (isClosed(table, id)) throw notInTrash(table.definition, id);
+  titles.keep(id);
   const map = table.pathOf(id);
   return host.write([setRegister(map + TRASHED_SUFFIX, false, 0), turnOn(map + EDITED_SUFFIX, 0)]);
 }

@@ -206,10 +206,28 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await hasStatus(ann, /^Saved$/);
   line.mend();
   const notSaved = bob.getByRole('region', { name: 'Not saved' });
-  await has(notSaved, /was deleted[^“]*New comment “Where is the broom\?”Dismiss$/);
-  await click(bob, 'Dismiss');
+  await has(notSaved, 'Your new comment “Where is the broom?” was not saved, because “Sweep” was deleted.');
+  // The name outlives a reload, and the comment can go to another task.
+  await bob.reload();
+  await has(notSaved, 'because “Sweep” was deleted.');
+  await notSaved.getByLabel('Another task').selectOption({ label: 'Order <b>tea</b>' });
+  await click(bob, 'Save there');
+  await has(ann.locator('.task .title'), '2 comments');
+  await notSaved.waitFor({ state: 'detached' });
 
-  // So is a restore.
+  // Two users who add the same tag offline end with one.
+  for (const page of [ann, bob]) await click(page, 'Open: Order <b>tea</b>');
+  await hasStatus(bob, /^Saved$/);
+  line.cut();
+  await enter(bob, 'New tag', 'Bug');
+  await enter(ann, 'New tag', 'bug');
+  await hasStatus(bob, /^Offline, changes on this device$/);
+  line.mend();
+  for (const page of [bob, ann]) await hasStatus(page, /^Saved$/);
+  for (const page of [ann, bob]) await click(page, 'Open: Order <b>tea</b>');
+  for (const page of [ann, bob]) expect(await page.locator('.task .tag').allTextContents()).toEqual(['bug']);
+
+  // A restore that comes after the purge is handed back.
   await enter(bob, 'New task', 'Dust');
   await click(bob, 'Open: Dust');
   await click(bob, 'Delete task');
@@ -220,7 +238,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await click(ann, 'Delete for good: Dust');
   await hasStatus(ann, /^Saved$/);
   line.mend();
-  await has(notSaved, /Restoring a taskDismiss$/);
+  await has(notSaved, /Your restore of “Dust” was not saved, because it was deleted\.Dismiss$/);
   await click(bob, 'Dismiss');
 
   for (const page of [ann, bob]) await go(page, 'Note');
@@ -244,7 +262,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   line.mend();
   await has(notSaved, /in Kitchen were not saved.*A viewer can only.*Your version of the note/);
   expect(await notSaved.locator('.stack > p').allTextContents()).toEqual([
-    'New task “Buy cups” (done: yes, priority: 2, assignee: Ann)',
+    'Your new task “Buy cups” (done: yes, priority: 2, assignee: Ann) was not saved.',
   ]);
   expect(await notSaved.textContent()).not.toContain('no such row');
   await hasStatus(bob, /^Needs attention$/);
@@ -316,7 +334,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await go(bob, /Teams and inbox/);
   await go(bob, 'My tasks');
   const mine = bob.getByRole('list', { name: 'My tasks' });
-  await has(mine, /^MowGardenOrder <b>tea<\/b>Kitchen1 comment$/);
+  await has(mine, /^MowGardenOrder <b>tea<\/b>Kitchen2 comments$/);
   await bob.getByLabel('Done: Order').uncheck();
   await has(mine, /^Order.*MowGarden$/);
 

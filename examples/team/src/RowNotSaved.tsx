@@ -1,0 +1,124 @@
+/** Says in one sentence which change to a row of any collection was not saved, and offers to make it again. */
+import { explainRow, type NamedRow, saveAgain, type UnsavedRow } from 'hearsay/accounts';
+import type { Definition } from 'hearsay/collections';
+import { useLive, useQuery, useSpace } from 'hearsay/react';
+import { teamSchema, userSchema } from './schema.ts';
+import { useAction, useNameOf } from './ui.tsx';
+
+export const SCHEMAS = [teamSchema, userSchema];
+const COLLECTIONS = SCHEMAS.flatMap(({ collections }): Definition[] => Object.values(collections));
+const definitionOf = (collection: string) => COLLECTIONS.find(({ name }) => name === collection)!;
+
+/** The fields that hold a user's id. */
+const USER_FIELDS = ['author', 'assignee'];
+const WORK = {
+  update: 'change to',
+  move: 'move of',
+  delete: 'delete of',
+  purge: 'permanent delete of',
+  restore: 'restore of',
+};
+
+const nounOf = (collection: string) => collection.replace(/s$/, '');
+const nameOf = ({ title, collection }: NamedRow) => (title === undefined ? `a ${nounOf(collection)}` : `“${title}”`);
+
+interface Props {
+  /** A change, and the later ones that were refused with it. */
+  changes: UnsavedRow[];
+  reason: string;
+  showsReason: boolean;
+  /** Undefined if the changes cannot be made again by themselves. */
+  dismiss: (() => Promise<unknown>) | undefined;
+}
+
+export function RowNotSaved({ changes, reason, showsReason, dismiss }: Props) {
+  const space = useSpace();
+  const [first, ...later] = changes;
+  const { kind } = first;
+  const definition = definitionOf(first.collection);
+  // A new row is shown with its latest references.
+  const isReference = (field: string) => 'onDelete' in Object(definition.fields[field]);
+  const edits = later.flatMap(({ values }) => Object.entries(values));
+  const values = { ...first.values, ...Object.fromEntries(edits.filter(([field]) => isReference(field))) };
+  const { row, references, cause, canSaveAgain } = useLive(explainRow(space, SCHEMAS, { ...first, values }, reason));
+  const userNameOf = useNameOf();
+  const { run, isBusy, problem } = useAction();
+
+  function textOf(field: string, value: unknown): string {
+    if (value === undefined || value === null || value === '') return 'none';
+    if (field in references) return nameOf(references[field]);
+    if (USER_FIELDS.includes(field)) return userNameOf(value) ?? 'a former member';
+    if (typeof value === 'boolean') return value ? 'yes' : 'no';
+    if (typeof value === 'string') return `“${value}”`;
+    if (typeof value === 'number' || typeof value === 'bigint' || value instanceof Date) return value.toLocaleString();
+    if (Array.isArray(value)) return value.map((each) => textOf(field, each)).join(' ');
+    const parts = Object.entries(value).map(([name, part]) => `${name} ${textOf(field, part)}`);
+    return parts.join(' ');
+  }
+
+  // The app has filled in the defaults and the author of a new row. The sentence names its title and the cause.
+  const isEntered = ([field, value]: [string, unknown]) =>
+    kind !== 'insert' || !(field === definition.title || field === 'author' || value === '' || value === false);
+  const details = [...Object.entries(values).filter(isEntered), ...edits.filter(([field]) => !isReference(field))]
+    .filter(([field]) => cause === undefined || references[field]?.id !== cause.id)
+    .map(([field, value]) => `${field}: ${textOf(field, value)}`);
+
+  const isMove = kind === 'update' && Object.keys(values).length === 1 && Object.keys(references).length === 1;
+  const work =
+    kind === 'insert'
+      ? `new ${nounOf(row.collection)}${row.title === undefined ? '' : ` ${nameOf(row)}`}`
+      : `${WORK[isMove ? 'move' : kind]} ${nameOf(row)}`;
+  const subject =
+    cause?.id === row.id ? 'it' : cause?.title === undefined ? `its ${nounOf(cause?.collection ?? '')}` : nameOf(cause);
+  const because = cause && `, because ${subject} ${cause.state === 'unsaved' ? 'was not saved' : 'was deleted'}`;
+
+  const gone = Object.entries(references).filter(([, { state }]) => state !== 'shown');
+  async function save(form: FormData) {
+    const chosen = Object.fromEntries(form);
+    await saveAgain(space, SCHEMAS, { ...first, values }, chosen);
+    for (const change of later) {
+      const others = Object.entries(change.values).filter(([field]) => !isReference(field));
+      await saveAgain(space, SCHEMAS, { ...change, values: Object.fromEntries(others) });
+    }
+    await dismiss?.();
+  }
+
+  return (
+    <>
+      {showsReason && cause === undefined && <small>{reason}</small>}
+      <p>{`Your ${work}${details.length > 0 ? ` (${details.join(', ')})` : ''} was not saved${because ?? ''}.`}</p>
+      {canSaveAgain && dismiss && later.every((change) => change.kind === 'update') && (
+        <form
+          className="row"
+          onSubmit={(event) => {
+            event.preventDefault();
+            const form = new FormData(event.currentTarget);
+            run(() => save(form));
+          }}
+        >
+          {gone.map(([field, { collection }]) => (
+            <Choice key={field} field={field} definition={definitionOf(collection)} />
+          ))}
+          <button disabled={isBusy}>{gone.length > 0 ? 'Save there' : 'Try again'}</button>
+        </form>
+      )}
+      {problem}
+    </>
+  );
+}
+
+/** Picks a row in place of one that is gone. */
+function Choice({ field, definition }: { field: string; definition: Definition }) {
+  const rows = useQuery(definition);
+  const noun = nounOf(definition.name);
+  return (
+    <select name={field} aria-label={`Another ${noun}`} required>
+      <option value="">{`Another ${noun}`}</option>
+      {rows.map((row, at) => (
+        <option key={row.id} value={row.id}>
+          {definition.title === undefined ? `${noun} ${at + 1}` : String(row[definition.title])}
+        </option>
+      ))}
+    </select>
+  );
+}

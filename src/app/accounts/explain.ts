@@ -1,0 +1,149 @@
+/** Names the rows that a change which was not saved concerns, finds the missing row that has caused it, and makes the change again. */
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import { ID } from '../../../crdts/rows/row-layout.ts';
+import type { AppStore } from '../../api/store/app-store.ts';
+import { refusalsOf } from '../../api/store/space/refusals.ts';
+import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import { collection } from '../collections/collection.ts';
+import { partsOf } from '../collections/parts.ts';
+import { keyOfQuery } from '../collections/queries/query-key.ts';
+import { isOrphan } from '../collections/reading/rows.ts';
+import { parentsOf } from '../collections/relations/parents.ts';
+import {
+  isCascading,
+  isOrphanReason,
+  NO_ROW_REASON,
+  parentIdOf,
+  PURGED_REASON,
+} from '../collections/relations/relations.ts';
+import type { Definition } from '../collections/schema/definition.ts';
+import type { Schema } from '../collections/schema/schema.ts';
+import { invalidRow } from '../collections/writing/edits.ts';
+import { type Hub, hubOf } from '../live/hub.ts';
+import { type Live, LiveValue } from '../live/live.ts';
+import { share } from '../live/sharing.ts';
+import { hostOf } from '../live/source.ts';
+import { declaredIn, type UnsavedRow } from './describe.ts';
+
+/** A row as its user knows it. */
+export interface NamedRow extends Pick<UnsavedRow, 'collection' | 'id'> {
+  /** The value of the collection's `title` field. Undefined without that option, and for a missing row whose title was not kept. */
+  readonly title: string | undefined;
+  /** A `hidden` row is stored, but it is in a trash or its parent is missing. The insert of an `unsaved` row was refused. */
+  readonly state: 'shown' | 'hidden' | 'deleted' | 'unsaved';
+}
+
+export interface RowExplanation {
+  readonly row: NamedRow;
+  /** The rows that the change's values refer to, by field. */
+  readonly references: { readonly [field: string]: NamedRow };
+  /** The missing row for whose lack the change was not saved: `row` itself, or a parent. Undefined for any other reason. */
+  readonly cause: NamedRow | undefined;
+  /** True if `saveAgain` can repeat the change. It needs another value for each reference whose row is not shown. */
+  readonly canSaveAgain: boolean;
+}
+
+/**
+ * Returns a live explanation of an element of `rows`. `reason` is that of its action. It is safe to call in a render. Throws
+ * `InvalidOption`.
+ */
+export function explainRow(
+  store: AppStore<Write>,
+  collections: Schema | readonly (Schema | Definition)[],
+  change: UnsavedRow,
+  reason = '',
+): Live<RowExplanation> {
+  const hub = hubOf(store);
+  const definition = definitionOf(collections, change);
+  return partsOf(hub, definition).values.get(`explained ${keyOfQuery([change, reason])}`, () => {
+    let value: RowExplanation | undefined;
+    return new LiveValue(
+      () => (value = share(value, explanationOf(hub, definition, change, reason))),
+      (wake) => {
+        const stops = [hub.source.onStep(wake), refusalsIn(hub).subscribe(wake)];
+        return () => stops.forEach((stop) => stop());
+      },
+    );
+  });
+}
+
+/**
+ * Makes the change again, as a new write that members judge anew. `values` replace some of its values, such as a reference to
+ * a deleted row. It does not dismiss the item. Throws `InvalidOption` unless `canSaveAgain`, and the errors of the collection's write.
+ */
+export function saveAgain(
+  store: AppStore<Write>,
+  collections: Schema | readonly (Schema | Definition)[],
+  change: UnsavedRow,
+  values: UnsavedRow['values'] = {},
+): Write {
+  const definition = definitionOf(collections, change);
+  const { table } = partsOf(hubOf(store), definition);
+  const { id, kind } = change;
+  const isStored = table.exists(id);
+  if (kind === 'move' || (kind !== 'insert' && !isStored)) {
+    const why = kind === 'move' ? 'its place was not kept' : 'the row is deleted';
+    throw new HearsayError('InvalidOption', `The ${kind} of ${definition.name}/${id} cannot be repeated: ${why}.`);
+  }
+  const rows = collection(store, definition);
+  if (kind !== 'insert' && kind !== 'update') return rows[kind](id);
+  const all = { ...change.values, ...values };
+  // An orphan has its reference already, so `update` would write nothing and succeed.
+  for (const { column } of definition.references) {
+    const parent = all[column.name];
+    if (typeof parent === 'string' && table.isMissing(column, parent))
+      throw invalidRow(definition, [{ field: column.name, message: `there is no row with the id ${parent}` }]);
+  }
+  if (kind === 'update') return rows.update(id, all);
+  // An orphan has its values already, and its stock must not be added twice. Any other row with this id is somebody else's.
+  const stored = table.get(id);
+  return stored !== undefined && isOrphan(stored) ? rows.update(id, values) : rows.insert({ ...all, id });
+}
+
+function definitionOf(collections: Schema | readonly (Schema | Definition)[], change: UnsavedRow): Definition {
+  const found = declaredIn(collections).definitions.find(({ name }) => name === change?.collection);
+  if (found !== undefined) return change.prefix === '' ? found : found.under(change.prefix);
+  throw new HearsayError('InvalidOption', 'Pass an element of `rows`, with the collections that have described it.');
+}
+
+const refusalsIn = (hub: Hub): ReturnType<typeof refusalsOf> => refusalsOf(hostOf(hub.source.store).context);
+
+function explanationOf(hub: Hub, definition: Definition, change: UnsavedRow, reason: string): RowExplanation {
+  const { id, kind, values } = change;
+  const stored = nameOf(hub, definition, id);
+  const entered = definition.title === undefined ? undefined : values[definition.title];
+  const isEntered = typeof entered === 'string' && entered !== '' && (kind === 'insert' || stored.title === undefined);
+  const row = { ...stored, collection: change.collection, title: isEntered ? entered : stored.title };
+  const references: Record<string, NamedRow> = {};
+  const parents: NamedRow[] = [];
+  for (const reference of definition.references) {
+    const given = values[reference.column.name];
+    const parentId = typeof given === 'string' ? given : parentIdOf(parentsOf(hub).records, reference, id);
+    if (parentId === undefined) continue;
+    const named = nameOf(hub, reference.parent, parentId);
+    const parent = { ...named, collection: named.collection.slice(change.prefix.length) };
+    if (parentId === given) references[reference.column.name] = parent;
+    if (isCascading(reference)) parents.push(parent);
+  }
+  const isGone = row.state === 'deleted' || row.state === 'unsaved';
+  const lacksRow = reason === ROW_DELETED || reason === PURGED_REASON || reason.includes(NO_ROW_REASON);
+  const missing = isOrphanReason(reason) ? parents.find(({ state }) => state !== 'shown') : undefined;
+  return {
+    row,
+    references,
+    cause: lacksRow && isGone ? row : missing,
+    canSaveAgain: kind === 'insert' ? row.state !== 'shown' : kind !== 'move' && !isGone && reason !== PURGED_REASON,
+  };
+}
+
+function nameOf(hub: Hub, definition: Definition, id: string): NamedRow {
+  const { table, titles } = partsOf(hub, definition);
+  const name = { collection: definition.name, id, title: titles.of(id) };
+  if (table.canHave(id) && table.exists(id))
+    return { ...name, state: parentsOf(hub).isMissing(definition, id) ? 'hidden' : 'shown' };
+  const isUnsaved = refusalsIn(hub).list.some(
+    ({ key, fields, value }) => key === `${definition.name}/${id}` && fields[0] === ID && value.length > 0,
+  );
+  return { ...name, state: isUnsaved ? 'unsaved' : 'deleted' };
+}

@@ -1,0 +1,121 @@
+/**
+ * Keeps on a leaf the titles of the rows that it has written or referred to. A refusal often comes with the delete that has
+ * caused it, and the store then no longer knows what the user called the row (src/app/accounts/explain.ts).
+ *
+ * The titles are stored as one unlisted refusal per collection, so they outlive a restart, and go with the space. Only
+ * collections with the option `title` have any. A title that the user may no longer read is removed while the collection is in use.
+ *
+ * Known limit: if two tabs add titles at the same moment, those of one may be lost.
+ */
+import { hasCode } from '../../../../crdts/errors/error.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { decodeValue, encodeValue, registerValue } from '../../../../crdts/types/register.ts';
+import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
+import { UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { onRights, rightsOf } from '../../live/rights.ts';
+import { hostOf, type Source } from '../../live/source.ts';
+import { hashOf } from '../indexes/signature.ts';
+import type { Table } from '../reading/table.ts';
+
+/** Each new title rewrites all of its collection, so these keep that to some kilobytes. The oldest titles are dropped. */
+const TITLES_MAX = 200;
+const CHARACTERS_MAX = 100;
+
+const forgotten = new FinalizationRegistry<() => void>((stop) => stop());
+
+export class KeptTitles {
+  readonly #table: Table;
+  readonly #refusals: Refusals;
+  readonly #id: string;
+  readonly #isKeeping: boolean;
+  /** By the id of the row, oldest first. A follower tab reads its note only once the leader has it. */
+  readonly #unstored = new Map<string, string>();
+  #isDue = false;
+
+  constructor(table: Table) {
+    const { definition, hub } = table;
+    this.#table = table;
+    const mayKeep = definition.title !== undefined && hub.source.isLeaf;
+    this.#refusals = refusalsOf(mayKeep ? hostOf(hub.source.store).context : undefined);
+    this.#id = `${UNLISTED}titles-${hashOf(definition.name, 1)}-${hashOf(definition.name, 2)}`;
+    this.#isKeeping = this.#refusals.isOfLeaf;
+    if (!this.#isKeeping) return;
+    KeptTitles.#followRights(hub.source.store, new WeakRef(this));
+    this.#storeSoon();
+  }
+
+  /** The store must not keep every collection that was ever used. */
+  static #followRights(store: Source['store'], weak: WeakRef<KeptTitles>): void {
+    const stop = onRights(store, () => {
+      const titles = weak.deref();
+      if (titles !== undefined) titles.#storeSoon();
+    });
+    forgotten.register(weak.deref()!, stop);
+  }
+
+  /** Returns the title of a stored row, also a hidden one, or else the one that was kept. */
+  of(id: string): string | undefined {
+    if (this.#table.canHave(id) && this.#table.exists(id)) return this.#current(id);
+    return this.#isKeeping && this.#mayRead()(id) ? (this.#unstored.get(id) ?? this.#stored().get(id)) : undefined;
+  }
+
+  keep(id: string): void {
+    const title = this.#isKeeping && this.#table.canHave(id) ? this.#current(id) : undefined;
+    if (title === undefined) return;
+    const characters = Array.from(title.slice(0, 2 * CHARACTERS_MAX + 1));
+    const isLong = characters.length > CHARACTERS_MAX;
+    this.#unstored.set(id, isLong ? `${characters.slice(0, CHARACTERS_MAX - 1).join('')}…` : title);
+    if (this.#unstored.size > TITLES_MAX) this.#unstored.delete(this.#unstored.keys().next().value!);
+    this.#storeSoon();
+  }
+
+  #current(id: string): string | undefined {
+    const { definition, hub } = this.#table;
+    if (definition.title === undefined) return undefined;
+    const path = this.#table.pathOf(id) + suffixOf(definition.columns.get(definition.title)!.storedName, 'register');
+    try {
+      const title = registerValue(hub.source.entries(path), Date.now());
+      return typeof title === 'string' && title !== '' ? title : undefined;
+    } catch (error) {
+      if (hasCode(error, ['RecordDamaged', 'Malformed'])) return undefined;
+      throw error;
+    }
+  }
+
+  #mayRead(): (id: string) => boolean {
+    const { definition, hub } = this.#table;
+    const { store } = hub.source;
+    const prefixes = (store.status().local?.state ?? 'held') === 'held' ? (rightsOf(store)?.read ?? ['']) : [];
+    return (id) => prefixes.some((prefix) => `${definition.name}/${id}`.startsWith(prefix));
+  }
+
+  #stored(): Map<string, string> {
+    const note = this.#refusals.unlistedWith(this.#id);
+    const isWhole = note?.key === `${this.#table.definition.name}/`;
+    return new Map(isWhole ? (decodeValue(note.value) as [string, string][]) : []);
+  }
+
+  /** The titles of one turn are stored together, after its batch. */
+  #storeSoon(): void {
+    if (this.#isDue) return;
+    this.#isDue = true;
+    // The store reports its own failure.
+    queueMicrotask(() => void this.#store().catch(() => {}));
+  }
+
+  async #store(): Promise<void> {
+    this.#isDue = false;
+    const [stored, added] = [this.#stored(), [...this.#unstored]];
+    const mayRead = this.#mayRead();
+    const titles = [...new Map([...stored, ...added])].filter(([id]) => mayRead(id)).slice(-TITLES_MAX);
+    if (titles.length !== stored.size || titles.some(([id, title]) => stored.get(id) !== title)) {
+      const key = `${this.#table.definition.name}/`;
+      const record = { id: this.#id, key, fields: [], type: 'register', slot: '', element: NO_BYTES } as const;
+      const verdict = { reason: '', atMs: Date.now(), batchSize: 1, batchCount: 1, missingCount: 0 };
+      // With `isDropped`, no other reader of notes decodes the value.
+      await this.#refusals.change([], [{ ...record, ...verdict, value: encodeValue(titles), isDropped: true }]);
+    }
+    for (const [id, title] of added) if (this.#unstored.get(id) === title) this.#unstored.delete(id);
+  }
+}
