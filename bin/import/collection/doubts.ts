@@ -3,7 +3,6 @@
  * a `field(new Date(0))`. They get a warning and no error, because an export may have such values.
  */
 import { type FileColumn, markedText } from '../../../src/api/text/collection-file.ts';
-import { nameOfType, valueKindOf } from '../../../src/core/schema/value-types.ts';
 import type { Value } from '../../../src/index.ts';
 import { shellQuote } from '../../formats/format.ts';
 import { jsonText } from '../../output/controls.ts';
@@ -14,6 +13,27 @@ import { type Cells, isListed, type ValueOptions } from './values.ts';
 /** A formula that has failed, a column that was too narrow, and NULL as databases dump it. */
 const PLACEHOLDER =
   /^(?:#(?:N\/A|NV|DIV\/0!|NULL!|(?:VALUE|WERT|VALEUR|REF|BEZUG|NUM|ZAHL|SPILL)!|(?:NAME|NOM)\?)|#{5,}|Err:5\d\d|\\N|NULL)$/;
+
+type Kind = FileColumn['kinds'][number];
+
+const KIND_NAMES: Readonly<Record<Kind, string>> = {
+  string: 'text',
+  number: 'a number',
+  bigint: 'a bigint',
+  boolean: 'true or false',
+  date: 'a date',
+  bytes: 'bytes',
+  array: 'an array',
+  object: 'an object',
+  null: 'null',
+};
+
+/** `value` must not be null. */
+function kindOf(value: Value): Kind {
+  if (value instanceof Date) return 'date';
+  if (value instanceof Uint8Array) return 'bytes';
+  return Array.isArray(value) ? 'array' : (typeof value as Kind);
+}
 
 /** The doubtful cells of one column. */
 export class Doubts {
@@ -58,9 +78,9 @@ export class Doubts {
     }
     // A column without `storedName` has the result of a transform, whose kind is only a guess.
     const [expected] = isUntyped && storedName !== undefined ? kinds : [];
-    const kind = valueKindOf(value);
+    const kind = kindOf(value);
     if (expected === undefined || kinds.includes(kind)) return undefined;
-    const problem = `is stored as ${nameOfType([{ kind }])}, but the field's default is ${nameOfType([{ kind: expected }])}.`;
+    const problem = `is stored as ${KIND_NAMES[kind]}, but the field's default is ${KIND_NAMES[expected]}.`;
     if (expected === 'date' && typeof value === 'number' && isSerialDate(String(value)))
       return `${problem} If it is a spreadsheet's serial number of a date, import the file with --date ${header}`;
     const flag = { string: '--text', number: '--number', date: '--date' }[expected as string];
