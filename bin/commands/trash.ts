@@ -1,5 +1,8 @@
 /** `hearsay trash`: lists, restores and purges the deleted rows of a collection. */
+import { sendInGroups } from '../../src/api/text/purge-groups.ts';
+import { counted } from '../../src/api/diagnosis/text.ts';
 import { TRASHED } from '../../src/api/text/internal-fields.ts';
+import { confirm } from '../input/confirm.ts';
 import { jsonText } from '../output/controls.ts';
 import { EXIT, Failure } from '../output/failure.ts';
 import { type Json, note, oneLine, print, printJson, valueCell } from '../output/output.ts';
@@ -14,12 +17,21 @@ interface Row {
   readonly isDamaged?: true;
 }
 
-export async function list(name: string, options: NodeOptions): Promise<void> {
+export interface EmptyOptions extends NodeOptions {
+  readonly yes?: boolean;
+}
+
+async function prefixOfTrash(name: string, options: NodeOptions): Promise<string> {
   const prefix = `${name.replace(/\/$/, '')}/`;
   if (collectionAt(await collectionsFor(options), prefix)?.trash === undefined)
     throw new Failure(EXIT.failed, 'NotFound', `The node knows no collection ${jsonText(name)} with a trash.`, {
       hint: 'See: hearsay schema',
     });
+  return prefix;
+}
+
+export async function list(name: string, options: NodeOptions): Promise<void> {
+  const prefix = await prefixOfTrash(name, options);
   await using source = await sourceOf(options);
   await checkFreshness(source, options);
   const lines: string[][] = [];
@@ -59,4 +71,22 @@ export async function change(op: 'restore' | 'purge', keys: readonly string[], o
     else if (answer.dots.length === 0) note(`Nothing to ${op}: ${jsonText(key)} is not in the trash.`);
     else for (const warning of answer.warnings ?? []) note(`Restored, but not shown: ${warning}.`);
   }
+}
+
+/** Purges the rows that `list` shows before the confirmation. The first error ends the command, which is safe to repeat. */
+export async function empty(name: string, options: EmptyOptions): Promise<void> {
+  const prefix = await prefixOfTrash(name, options);
+  await using source = await sourceOf(options);
+  const keys: string[] = [];
+  for await (const { key } of trashedRows(source, prefix)) keys.push(key);
+  const rows = `${counted(keys.length, 'row')} of ${jsonText(name)}`;
+  if (keys.length > 0 && !options.yes) {
+    note(`This erases ${rows} for good, with their children, documents and files.`);
+    await confirm(`Purging ${rows}`, 'purge');
+  }
+  await sendInGroups(keys, (group) =>
+    source.ask('POST', '/v1/batch', {}, { operations: group.map((key) => ({ key, type: 'row', op: 'purge' })) }),
+  );
+  if (options.json) await printJson({ rowCount: keys.length });
+  else note(keys.length === 0 ? 'The trash is empty.' : `Purged ${rows}.`);
 }

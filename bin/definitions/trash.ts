@@ -1,6 +1,7 @@
 /** Definitions of the commands for the trash of a collection. */
 import type { Command } from 'commander';
 import type { NodeOptions } from '../access/source.ts';
+import type { EmptyOptions } from '../commands/trash.ts';
 import { examples, listingCommand, nodeCommand, withSpace } from './common.ts';
 
 const trash = () => import('../commands/trash.ts');
@@ -30,4 +31,10 @@ export function defineTrash(program: Command): void {
     .argument('<keys...>', KEYS)
     .addHelpText('after', examples('hearsay trash purge projects/7'))
     .action(async (keys: string[], options: NodeOptions) => (await trash()).change('purge', keys, options));
+
+  withSpace(nodeCommand(commands, 'empty', 'Purge all rows in the trash of a collection.'))
+    .argument('<collection>', 'its name, with any prefix, as in user:7/projects')
+    .option('--yes', 'do not ask for confirmation')
+    .addHelpText('after', examples('hearsay trash empty projects'))
+    .action(async (name: string, options: EmptyOptions) => (await trash()).empty(name, options));
 }

@@ -11,6 +11,10 @@ export function Trash({ onRestore }: { onRestore: (id: string) => void }) {
   function purge(id: string) {
     if (confirm('Delete this note for good, for everyone?')) void list.purge(id);
   }
+  function empty() {
+    if (confirm('Delete all these notes for good, for everyone?'))
+      void list.purgeMany(trashed.map(({ row }) => row.id));
+  }
   if (trashed.length === 0) return null;
   return (
     <details className="trash">
@@ -25,6 +29,7 @@ export function Trash({ onRestore }: { onRestore: (id: string) => void }) {
           </li>
         ))}
       </ul>
+      <button onClick={empty}>Empty the trash</button>
     </details>
   );
 }

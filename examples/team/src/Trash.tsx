@@ -12,6 +12,12 @@ export function Trash({ me }: { me: Member }) {
     if (confirm(`Delete “${title}” for good, with its comments and files?`)) run(() => rows.purge(id));
   }
 
+  const mine = trashed.filter(({ row }) => canDelete(me.role, row.author === me.user)).map(({ row }) => row.id);
+  function empty() {
+    if (confirm(`Delete ${mine.length} tasks for good, with their comments and files?`))
+      run(() => rows.purgeMany(mine));
+  }
+
   return (
     <>
       <small>{`A deleted task stays here for ${TRASH_DAYS} days. Its author or an admin can restore it.`}</small>
@@ -40,6 +46,11 @@ export function Trash({ me }: { me: Member }) {
           </li>
         ))}
       </ul>
+      {mine.length > 1 && (
+        <button className="quiet danger" onClick={empty}>
+          {mine.length === trashed.length ? 'Empty the trash' : 'Empty my part of the trash'}
+        </button>
+      )}
       {trashed.length === 0 && <p className="empty">No deleted tasks.</p>}
     </>
   );

@@ -25,7 +25,7 @@ import { hostOf } from '../live/source.ts';
 import { share } from '../live/sharing.ts';
 import type { WeakCache } from '../live/weak-cache.ts';
 import { overLeftovers } from '../../core/replica/outcomes/lost-rows.ts';
-import type { Write } from '../../runtime/node/write.ts';
+import type { Receipt, Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { liveCount, liveSum } from './queries/aggregates.ts';
@@ -69,7 +69,7 @@ import { Readings } from './reading/readings.ts';
 import { isRemote, type Remote, RemoteCollection } from './remote/remote-collection.ts';
 import type { Problem, TrashedRow } from './reading/rows.ts';
 import type { Table } from './reading/table.ts';
-import { checkIdIsFree, liveTrash, purgeRow, restoreRow, trashRow } from './writing/trash.ts';
+import { checkIdIsFree, liveTrash, purgeRow, purgeRows, restoreRow, trashRow } from './writing/trash.ts';
 import { warnOfUndefined } from './queries/undefined-filter.ts';
 import { type Duplicate, holdersOf, liveDuplicates } from './relations/unique.ts';
 
@@ -385,6 +385,13 @@ export class Collection<F extends Fields> {
    * does nothing if the row is not in the trash. Throws `InvalidOption` inside a batch or without a trash, and the errors of any write.
    */
   readonly purge = (id: string): Write => purgeRow(this.#host, this.#parts, id);
+
+  /**
+   * Purges many rows, as to empty the trash, and notifies each live value once. It writes batches of up to 100 rows, and resolves
+   * with their receipts. A member refuses each batch as a whole. Throws like `purge`.
+   */
+  readonly purgeMany = (ids: readonly string[]): Promise<Receipt[]> =>
+    Promise.all(purgeRows(this.#host, this.#parts, ids));
 
   /** Internal. */
   targetOf(id: string): Target {

@@ -93,6 +93,22 @@ export class Hub {
 
   #step(paths: readonly Path[] | null): void {
     this.#note(paths, this.#due);
+    this.#wake();
+  }
+
+  /** Runs `write`, which may make several batches, and then wakes each live value once. */
+  wakingOnce<Result>(write: () => Result): Result {
+    const wasWaking = this.#isWaking;
+    this.#isWaking = true;
+    try {
+      return write();
+    } finally {
+      this.#isWaking = wasWaking;
+      this.#wake();
+    }
+  }
+
+  #wake(): void {
     // A listener has written. The loop that called it continues with the new step.
     if (this.#isWaking) return;
     this.#isWaking = true;

@@ -19,6 +19,8 @@ import type { ReadOptions, WriteOptions } from '../../../api/client/places.ts';
 import type { RemoteRows, RowWritten } from '../../../api/client/rows.ts';
 import type { Written } from '../../../api/types/responses.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
+import { checkedIds } from '../writing/trash.ts';
+import { sendInGroups } from '../../../api/text/purge-groups.ts';
 import type { Definition } from '../schema/definition.ts';
 import { idToInsert, insertEdits, invalidRow, updateEdits } from '../writing/edits.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
@@ -340,10 +342,31 @@ export class RemoteCollection<F extends Fields> {
   readonly purge = async (id: string, options: WriteOptions = {}): Promise<Written> => {
     this.#checkHasTrash();
     if (!canHave(this.definition, id)) return { dots: [] };
+    return this.#purge([id], options);
+  };
+
+  /**
+   * Purges many rows, with one request for up to 100. The first error ends it, and the earlier requests stand. It is safe to
+   * repeat. Throws `InvalidOption`.
+   */
+  readonly purgeMany = async (
+    ids: readonly string[],
+    options: Omit<WriteOptions, 'operationId'> = {},
+  ): Promise<Written[]> => {
+    this.#checkHasTrash();
+    const possible = checkedIds(ids).filter((id) => canHave(this.definition, id));
+    const shared = snapshotOfOptions(options);
+    return sendInGroups(possible, (group) => this.#purge(group, shared));
+  };
+
+  #purge(ids: readonly string[], options: WriteOptions): Promise<Written> {
     const { documents, files, referrers } = this.definition;
     const dependents = { documents, files, hasReferrers: referrers.length > 0 };
-    return this.#rows.batch([{ ...this.#operation('purge', id), dependents }], options);
-  };
+    return this.#rows.batch(
+      ids.map((id) => ({ ...this.#operation('purge', id), dependents })),
+      options,
+    );
+  }
 
   /** Runs the reads and the write of one call: in a new session, or as one turn of the caller's. */
   #inOneSession<Result>(

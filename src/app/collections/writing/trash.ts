@@ -14,12 +14,13 @@
  * A device never removes children, because its view of them may be stale. It may also lack a part of a document. So it leaves `~purged` in place of the row, and members do
  * the rest (src/api/store/features/trash-purge.ts).
  */
-import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { closuresIn } from '../../../../crdts/rows/closed-mark.ts';
 import { EDITED_SUFFIX, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import type { WritingHost } from '../../../api/store/space/store-host.ts';
+import { purgeGroupsOf } from '../../../api/text/purge-groups.ts';
 import type { Write } from '../../../runtime/node/write.ts';
 import { type Live, LiveValue } from '../../live/live.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
@@ -80,17 +81,48 @@ export function restoreRow(host: WritingHost, { table, titles }: Parts, id: stri
 
 /** Throws `InvalidOption`. */
 export function purgeRow(host: WritingHost, parts: Parts, id: string): Write {
+  checkMayPurge(parts.table, 'purge');
+  return isInOwnTrash(parts.table, id) ? purgeInOneBatch(host, parts, [id]) : host.write([]);
+}
+
+/** Returns the batches. Throws `InvalidOption`. */
+export function purgeRows(host: WritingHost, parts: Parts, ids: readonly string[]): Write[] {
   const { table } = parts;
-  const { definition, hub } = table;
+  checkMayPurge(table, 'purgeMany');
+  const purge = (group: readonly string[]): Write[] => {
+    try {
+      return [purgeInOneBatch(host, parts, group)];
+    } catch (error) {
+      if (group.length === 1 || !hasCode(error, ['BatchTooLarge'])) throw error;
+      return group.flatMap((id) => purge([id]));
+    }
+  };
+  const trashed = checkedIds(ids).filter((id) => isInOwnTrash(table, id));
+  return table.hub.wakingOnce(() => purgeGroupsOf(trashed).flatMap(purge));
+}
+
+/** Returns them without repeats. Throws `InvalidOption`. */
+export function checkedIds(ids: readonly string[]): string[] {
+  if (!Array.isArray(ids) || !ids.every((id) => typeof id === 'string'))
+    throw invalidOption('purgeMany() takes an array of ids.');
+  return [...new Set<string>(ids)];
+}
+
+function checkMayPurge({ definition, hub }: Table, call: string): void {
   checkHasTrash(definition);
   // An undo of the batch would bring the row back without the children that members have removed since.
-  if (hub.source.isWriting) throw invalidOption('purge() cannot be called inside a batch.');
-  if (!isInOwnTrash(table, id)) return host.write([]);
-  const dependsOn = movesOutOf(parts, id);
-  return unrecorded(hub.source, () =>
+  if (hub.source.isWriting) throw invalidOption(`${call}() cannot be called inside a batch.`);
+}
+
+function purgeInOneBatch(host: WritingHost, parts: Parts, ids: readonly string[]): Write {
+  const { table } = parts;
+  const rows = ids.map((id) => ({ id, dependsOn: movesOutOf(parts, id) }));
+  return unrecorded(table.hub.source, () =>
     host.batch(() => {
-      eraseRow(host, table, id, dependsOn);
-      if (hasDependents(definition)) void host.write([turnOn(table.pathOf(id) + PURGED_SUFFIX, 0)]);
+      for (const { id, dependsOn } of rows) {
+        eraseRow(host, table, id, dependsOn);
+        if (hasDependents(table.definition)) void host.write([turnOn(table.pathOf(id) + PURGED_SUFFIX, 0)]);
+      }
     }),
   );
 }

@@ -206,6 +206,22 @@ describe.each(['rules', 'a push'] as const)('a script, with a schema from %s', (
   });
 });
 
+test.each(['the client', 'the command'])('%s empties a trash of several batches', async (who) => {
+  const { store, client, command } = await memberWith('rules');
+  const ids = Array.from({ length: 150 }, (_, at) => `t${at}`);
+  const local = collection(store, tasks);
+  await store.batch(() => ids.map((id) => [local.insert({ id, project: 'a' }), local.delete(id)]));
+  const rows = collection(client, tasks);
+  if (who === 'the client') expect(await rows.purgeMany([...ids, 'a', 'no/id'])).toHaveLength(2);
+  else {
+    await expect(command('trash', 'empty', 'tasks')).rejects.toThrow(/150 rows/);
+    expect(await rows.trashed()).toHaveLength(150);
+    expect(await command('trash', 'empty', 'tasks', '--yes')).toContain('150 rows');
+  }
+  expect(await rows.trashed()).toEqual([]);
+  expect(await rows.count()).toBe(2);
+});
+
 test('the rule delete judges the trash, and not a PUT of a restored row', async () => {
   const actions: unknown[] = [];
   const { client, put } = await memberWith('rules', ({ action }: { action?: string }) => {

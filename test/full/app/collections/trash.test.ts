@@ -28,6 +28,7 @@ import { undoHistory } from '../../../../src/app/live/index.ts';
 import { hostOf } from '../../../../src/app/live/source.ts';
 import { PURGE_CLOCKS, PurgeClocks } from '../../../../src/core/replica/data/purge-clocks.ts';
 import { RewriteBudget } from '../../../../src/core/sync/rewrite-budget.ts';
+import { BATCH_OPERATIONS_MAX } from '../../../../src/runtime/node/limits.ts';
 import { LocalSpace } from '../../../../src/api/store/space/local-space.ts';
 import { open as openPage } from '../../../../src/browser/open.ts';
 import { generateKey, issueToken, type OpenOptions, restore, type Store, type Write } from '../../../../src/index.ts';
@@ -232,6 +233,39 @@ test('a delete has no limit on children, and neither the list of the trash nor a
   const first = reading(store, () => tasks.query({ orderBy: 'rank', limit: 1 }).ids.get());
   expect(first.result).toEqual(['other']);
   expect(first.rowCount).toBeLessThanOrEqual(2);
+});
+
+test('purgeMany takes only the given rows of the trash, in few batches, and notifies once', async () => {
+  const { member, ann } = await setUp(rulesOf(SCHEMA), 250);
+  const { tasks } = tablesOf(ann);
+  const ids = Array.from({ length: 250 }, (_, at) => `t${at}`);
+  await ann.batch(() => ids.map(tasks.delete));
+  const listener = vi.fn<() => void>();
+  later(tasks.trashed.subscribe(listener));
+  expect(tasks.trashed.get()).toHaveLength(250);
+  listener.mockClear();
+  const purged = tasks.purgeMany([...ids.slice(1), 't1', 'other', 'absent']);
+  expect(listener).toHaveBeenCalledTimes(1);
+  expect(tasks.trashed.get().map(({ row }) => row.id)).toEqual(['t0']);
+  expect(await purged).toHaveLength(3);
+  await eventually(() => expect([...member.keys('comments/')]).toEqual(['comments/c0']));
+  expect(tasks.get('other')).toBeDefined();
+  expect(listedOn(ann)).toEqual([]);
+  expect(codeThrown(() => tasks.purgeMany('t0' as never))).toBe('InvalidOption');
+  expect(codeThrown(() => ann.batch(() => void tasks.purgeMany(['t0'])))).toBe('InvalidOption');
+});
+
+test('purgeMany splits rows that are too large for one batch', async () => {
+  const store = await openStore();
+  const rows = collection(store, defineCollection('wide', {}, { trash: { retentionMs: DAY_MS } }));
+  const ids = ['a', 'b', 'c'];
+  for (const id of ids) {
+    void rows.insert({ id });
+    for (let at = 0; at < 0.4 * BATCH_OPERATIONS_MAX; at++) void store.map(`wide/${id}`).set(`f${at}`, 1);
+    await rows.delete(id);
+  }
+  expect(await rows.purgeMany(ids)).toHaveLength(3);
+  expect([...store.keys()]).toEqual([]);
 });
 
 test('a wrong option, and the calls of a trash without one, are errors', async () => {
