@@ -32,7 +32,9 @@ import { liveCount, liveSum } from './queries/aggregates.ts';
 import { liveProblems, onChange, type RowChange } from './reading/changes.ts';
 import { type Conflicts, liveConflicts, resolveEdits } from './reading/conflicts.ts';
 import { checkEdits } from './relations/constraints.ts';
+import { isDevelopment } from './development.ts';
 import type { Definition } from './schema/definition.ts';
+import { erasingWarnings, printErasingWarnings } from './schema/erasing-delete.ts';
 import {
   idToInsert,
   insertEdits,
@@ -78,7 +80,11 @@ const collections = new WeakMap<object, WeakMap<Definition, object>>();
 function cached(owner: object, definition: Definition, create: () => object): object {
   const items = collections.get(owner) ?? new WeakMap<Definition, object>();
   collections.set(owner, items);
-  if (!items.has(definition)) items.set(definition, create());
+  if (!items.has(definition)) {
+    items.set(definition, create());
+    // Children are defined after their parent, so `defineCollection` is too early.
+    if (isDevelopment()) printErasingWarnings(erasingWarnings([definition]));
+  }
   return items.get(definition) as object;
 }
 

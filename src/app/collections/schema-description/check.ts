@@ -8,6 +8,8 @@ import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
 import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
 import type { CollectionDescription, KnownCollection } from '../../../core/schema/description.ts';
 import { hasId, hasTrashMark } from '../remote/remote-parents.ts';
+import { erasingWarnings } from '../schema/erasing-delete.ts';
+import { definitionsIn, isSchema } from '../schema/schema.ts';
 import { type Difference, differencesOf, removalOf } from './differences.ts';
 import { Prober } from './probes.ts';
 import { describeAll, readSchema, type SchemaInput } from './publish.ts';
@@ -31,6 +33,8 @@ export interface SchemaCheck {
   /** The number of rows that were read. */
   readonly rowCount: number;
   readonly changes: readonly SchemaChange[];
+  /** Advice on the schema itself, such as a collection that needs the option `trash`. Absent if there is none. */
+  readonly warnings?: readonly string[];
 }
 
 export interface CheckSchemaOptions {
@@ -54,7 +58,9 @@ export async function checkSchema(
   );
   await comparison.read(client.rows, undefined);
   for await (const space of spacesOf(client, options.signal)) await comparison.read(client.space(space).rows, space);
-  return { isPublished: published.length > 0, rowCount: comparison.rowCount, changes: comparison.changes() };
+  const warnings = erasingWarnings([schema].flat().flatMap((each) => (isSchema(each) ? definitionsIn(each) : each)));
+  const check = { isPublished: published.length > 0, rowCount: comparison.rowCount, changes: comparison.changes() };
+  return warnings.length === 0 ? check : { ...check, warnings };
 }
 
 /** `isUnderAnyPrefix` is an option of the rules, which are assumed to stay. */

@@ -60,8 +60,11 @@ export interface DefinitionOptions<F extends Fields = Record<never, never>> {
   readonly files?: readonly string[] | undefined;
   /** The text field that names a row to users. A leaf keeps it for the rows that it writes, so that `explainRow` can name a deleted one. */
   readonly title?: (keyof F & string) | undefined;
-  /** With a trash, `delete` only hides a row and its children, and `restore` brings them back. Default: no trash. */
-  readonly trash?: TrashOptions | undefined;
+  /**
+   * With a trash, `delete` only hides a row and its children, and `restore` brings them back. With false, it erases them. So it
+   * does by default, with a warning in development if rows have children, documents, files or a stock.
+   */
+  readonly trash?: TrashOptions | false | undefined;
 }
 
 export type { Column };
@@ -155,7 +158,7 @@ export class Definition<F extends Fields = Fields> {
     this.indexes = this.#withImplied(indexes.map((index: OrderBy<Fields>) => this.#checkedIndex(index)));
     if (this.indexes.length > INDEXES_MAX + +isOrdered)
       throw invalid(`${name} can have at most ${INDEXES_MAX} indexes, with those of references and unique fields.`);
-    const checked = { indexes: this.indexes, unique, search: this.search, trash: this.trash };
+    const checked = { indexes: this.indexes, unique, search: this.search, trash: this.trash ?? options.trash };
     this.#options = {
       isOrdered,
       indexVersion,
@@ -189,6 +192,12 @@ export class Definition<F extends Fields = Fields> {
       ({ child, column }) => child.under(origin.prefix).references.find((each) => each.column.name === column.name)!,
     );
     return [...this.#referrers.values(), ...(moved ?? [])];
+  }
+
+  /** Internal: the definition without any prefix, if it has neither a trash nor `trash: false`. */
+  get withoutChoiceOfTrash(): Definition | undefined {
+    if (this.#options.trash !== undefined) return undefined;
+    return this.#origin?.base.withoutChoiceOfTrash ?? (this as unknown as Definition);
   }
 
   #withImplied(declared: readonly Sorts[]): Sorts[] {
@@ -274,8 +283,8 @@ const OPTIONS = [
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 
-function checkedTrash(name: string, trash: TrashOptions | undefined): TrashOptions | undefined {
-  if (trash === undefined) return undefined;
+function checkedTrash(name: string, trash: DefinitionOptions['trash']): TrashOptions | undefined {
+  if (trash === undefined || trash === false) return undefined;
   const retentionMs = trash?.retentionMs;
   if (Number.isSafeInteger(retentionMs) && retentionMs >= 0) return Object.freeze({ retentionMs });
   throw invalid(`The trash of ${name} needs a whole number of ms, as in trash: { retentionMs: 30 * 86_400_000 }.`);

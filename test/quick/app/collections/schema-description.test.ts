@@ -445,7 +445,7 @@ describe('checkSchema', () => {
   test('without a published schema, it still checks the stored rows', async () => {
     const { store, client } = await member();
     await collection(store, projects).insert({ name: 'Roof' });
-    expect(await checkSchema(client, projects)).toEqual({ isPublished: false, rowCount: 1, changes: [] });
+    expect(await checkSchema(client, projects)).toMatchObject({ isPublished: false, rowCount: 1, changes: [] });
     expect(await foundBy(client, defineCollection('projects', { name: 0 }))).toEqual(['breaking name 1']);
   });
 });
