@@ -58,9 +58,12 @@ export class Stacks {
   }
 
   /** Returns an event of each batch that an undo of `step` depends on, if it writes to these keys. */
-  dependencies(step: Step, keys: ReadonlySet<string>): Dot[] {
+  dependencies(step: Step, keys: ReadonlySet<string>, marks: ReadonlyMap<string, Path>): Dot[] {
     const writers = new Set(unrefused(step).map(({ writer }) => writer));
-    for (const { changes } of [...keys].flatMap((key) => [...this.tracesOf(key)])) {
+    const traces = [...keys].flatMap((key) =>
+      [...this.tracesOf(key)].filter(({ path }) => path === (marks.get(key) ?? path)),
+    );
+    for (const { changes } of traces) {
       // An earlier undo depends on everything before it.
       const from = changes.findLastIndex(({ writer }) => writer.isReversal && !writer.isRefused);
       for (const { writer } of changes.slice(Math.max(0, from))) if (!writer.isRefused) writers.add(writer);

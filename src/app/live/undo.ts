@@ -7,6 +7,7 @@
  *    inserted or, if the step created it, changed (undo-plan.ts). Its result lists them.
  * 3. The batch depends on the step, and on this history's unjudged writes to the same keys. If one is refused, the undo
  *    is refused too. It is never corrected afterwards. A step whose own undo is refused twice is given up.
+ *    The mark of a trash copies no other field, so its undo depends only on the writes of that mark.
  *
  * The history is in memory and ends with the page. Edits inside documents are not recorded: editors undo those.
  */
@@ -16,6 +17,8 @@ import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { endOfPrefix, keysPrefix, nameAt, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { EMPTY_RECORD, type Entry, type StoredRecord } from '../../../crdts/records/record.ts';
+import type { Edit } from '../../../crdts/records/records.ts';
+import { TRASHED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import { isLedgerPath } from '../../../crdts/stocks/stock-path.ts';
 import { NODES, recordOf } from '../../core/cluster/node-record.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
@@ -195,7 +198,7 @@ export class UndoHistory {
       return undefined;
     }
     const keys = new Set(edits.map(({ path }) => nameAt(path, 0)));
-    const earlier = this.#refusals && [...this.#stacks.dependencies(step, keys), ...plan.origins];
+    const earlier = this.#refusals && [...this.#stacks.dependencies(step, keys, this.#marksIn(edits)), ...plan.origins];
     const batch = edits.map((edit, index) =>
       earlier && index === 0 ? { ...edit, dependsOn: earlier.concat(edit.dependsOn ?? []) } : edit,
     );
@@ -210,6 +213,14 @@ export class UndoHistory {
       this.#wake();
     });
     return write.waitingFor(restored.then(() => ({ acknowledged: [], missing: [] })));
+  }
+
+  /** Returns the paths of the trash's marks, by the keys in which `edits` change nothing else. */
+  #marksIn(edits: readonly Edit[]): Map<string, Path> {
+    const paths = edits.map(({ path }) => path).filter((path) => !isEditedFlag(this.#source, path));
+    const marks = new Map(paths.filter((path) => path.endsWith(TRASHED_SUFFIX)).map((path) => [nameAt(path, 0), path]));
+    for (const path of paths) if (marks.get(nameAt(path, 0)) !== path) marks.delete(nameAt(path, 0));
+    return marks;
   }
 
   #written(touched: Records, write: Write): void {

@@ -110,9 +110,10 @@ export interface AppTestOptions<
   readonly faults?: readonly ('outage' | 'storage' | 'deletedSpace')[] | undefined;
   /**
    * With `restore`, each story loses all members, and restores them from a backup. That checks law 15 in place of the other
-   * laws. It cannot be combined with `faults`. Default: `everyday`.
+   * laws. With `mistake`, offline users delete rows into a trash and undo that, which checks law 16 instead. Neither can be combined with
+   * `faults`. Default: `everyday`.
    */
-  readonly scenario?: 'everyday' | 'restore' | undefined;
+  readonly scenario?: 'everyday' | 'restore' | 'mistake' | undefined;
   /** Writes the initial data on a member, once for each of `spaces`. */
   readonly setup?: ((member: AppMember<D>) => unknown) | undefined;
   /** Checked on a member at the end of each run, when all devices have synced, once for each of `spaces`. */
@@ -233,8 +234,11 @@ function eventsOf(options: AppTestOptions): Pick<App, 'hasRedo' | 'tabs' | 'faul
   refuse(!areKnown, `\`faults\` takes a list with any of ${FAULTS.join(', ')}.`);
   refuse(faults.includes('storage') && tabs === undefined, 'The fault `storage` needs `tabs`.');
   refuse(faults.includes('deletedSpace') && spaces === undefined, 'The fault `deletedSpace` needs `spaces`.');
-  refuse(scenario !== 'everyday' && scenario !== 'restore', '`scenario` must be everyday or restore.');
-  refuse(scenario === 'restore' && faults.length > 0, 'The scenario `restore` has its own faults. Omit `faults`.');
+  refuse(!['everyday', 'restore', 'mistake'].includes(scenario), '`scenario` must be everyday, restore or mistake.');
+  refuse(
+    scenario !== 'everyday' && faults.length > 0,
+    `The scenario \`${scenario}\` has its own faults. Omit \`faults\`.`,
+  );
   return { hasRedo, tabs: tabs ?? 0, faults, scenario };
 }
 

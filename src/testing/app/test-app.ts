@@ -21,7 +21,7 @@ import { fewerSteps } from '../core/shrink.ts';
 import { type App, type AppTestOptions, checkApp, type Definitions } from './options.ts';
 import { currentProcess } from './scheduler.ts';
 import { storyOf } from './story.ts';
-import { twinStoryOf, Twins } from './twins/twins.ts';
+import { mistakeStoryOf, twinStoryOf, Twins } from './twins/twins.ts';
 import { World } from './world.ts';
 
 export interface AppTestReport {
@@ -49,6 +49,7 @@ interface Player {
 const SCENARIOS = {
   everyday: { storyOf, Player: World, proof: 'batches accepted' },
   restore: { storyOf: twinStoryOf, Player: Twins, proof: 'records that the backup lacks' },
+  mistake: { storyOf: mistakeStoryOf, Player: Twins, proof: 'deletes undone' },
 };
 
 interface Failed {
@@ -67,7 +68,7 @@ let queue: Promise<unknown> = Promise.resolve();
 
 /**
  * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
- * facts are `seed`, `replay` and `violation`: `Law1` to `Law15`, `Invariant`, `Threw`, `Stuck` or `Unrepeatable`. If code threw an error,
+ * facts are `seed`, `replay` and `violation`: `Law1` to `Law16`, `Invariant`, `Threw`, `Stuck` or `Unrepeatable`. If code threw an error,
  * that is its `cause`. `knownFault` is the id of a known fault of hearsay, if the check has recognised one.
  */
 export async function testApp<
@@ -101,7 +102,11 @@ async function runAll(app: App): Promise<AppTestReport> {
     for (const [name, count] of world.counts) counts[name] = (counts[name] ?? 0) + count;
   }
   if (replay === undefined && runs * app.steps >= STEPS_ENOUGH && counts[scenario.proof] === undefined) {
-    const text = `No write of any action was accepted, so nothing was tested. Check the rights and the rules. Counts: ${JSON.stringify(counts)}`;
+    const why =
+      app.scenario === 'mistake'
+        ? 'No user had a row of a collection with a trash'
+        : 'No write of any action was accepted';
+    const text = `${why}, so nothing was tested. Check the rights and the rules. Counts: ${JSON.stringify(counts)}`;
     throw new HearsayError('InvalidOption', text, { counts });
   }
   return { runs, seed: first, counts, excused: excusedIn(Object.entries(counts)) };

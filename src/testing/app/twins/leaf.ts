@@ -36,6 +36,7 @@ export interface View {
   readonly process: Process;
   readonly data: Store | Space;
   readonly collections: AppDevice['collections'];
+  readonly history: UndoHistory | undefined;
 }
 
 export const whereOf = (space: string | undefined): string => (space === undefined ? '' : ` in ${space}`);
@@ -65,8 +66,8 @@ export class Leaf {
     return this.#tabs.flatMap(({ process, opened }, index) => {
       const name = `the device of ${this.user}${this.#tabs.length > 1 ? `, tab ${index + 1}` : ''}`;
       const all = process.isDead ? [] : [...opened];
-      return all.map(([space, { context }]) => {
-        return { name, space, process, data: context.space, collections: context.collections };
+      return all.map(([space, { context, history }]) => {
+        return { name, space, process, data: context.space, collections: context.collections, history };
       });
     });
   }
@@ -146,7 +147,8 @@ export class Leaf {
       if (fileKey === undefined) this.expected.push({ space, what, isKept });
     };
     const context = { user, store, space: data, collections, random: process.random, expectSaved };
-    const history = this.#stage.app.hasUndo ? undoHistory(data, { groupMs: 0 }) : undefined;
+    const { hasUndo, scenario } = this.#stage.app;
+    const history = hasUndo || scenario === 'mistake' ? undoHistory(data, { groupMs: 0 }) : undefined;
     try {
       opened.set(space, { context: { ...context, state: await version.start?.(context) }, history });
     } catch (error) {

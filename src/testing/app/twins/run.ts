@@ -11,6 +11,7 @@ import { FAST, SLOW } from '../network.ts';
 import { differenceOf, differing, type Facts, nameOfRefusal, recordsOf, shownIn, stocksOf } from './facts.ts';
 import { Leaf, whereOf } from './leaf.ts';
 import { type Member, Members, type Way } from './members.ts';
+import { makeMistakes } from './mistake.ts';
 import type { Stage } from './stage.ts';
 import { isUnder, type Phase, type Return, spacesOf, type TwinStep } from './story.ts';
 
@@ -82,6 +83,7 @@ export class Run {
     await stage.process.sleep(OUTAGE_MS);
     for (const { name, space, data } of this.#leaves.flatMap(({ views }) => views))
       for (const fact of recordsOf(data, [''], `${whereOf(space)} on ${name}`)) before.set(...fact);
+    await take('mistake');
     // No step has this seed, so the new members get new ids.
     stage.step.seed = 2 ** 33;
     stage.note(this.#way === 'restore' ? 'the cluster is restored' : 'the members restart');
@@ -157,6 +159,9 @@ export class Run {
         else await leaf.close();
         await leaf.start();
         await leaf.openSpaces();
+        break;
+      case 'mistake':
+        makeMistakes(stage, leaf, this.#leaves, step.seed);
         break;
       case 'return':
         await this.#return(leaf, step);

@@ -8,11 +8,11 @@ import { accessFrom, type Authorization } from '../../../runtime/spaces/rights/a
 import { Random } from '../../kit/random.ts';
 import type { App, Version } from '../options.ts';
 
-export type Phase = 'early' | 'late' | 'outage' | 'return';
+export type Phase = 'early' | 'late' | 'outage' | 'mistake' | 'return';
 
 type Event =
   | { readonly type: 'act'; readonly count: number }
-  | { readonly type: 'script' | 'undo' | 'redo' | 'online' }
+  | { readonly type: 'script' | 'undo' | 'redo' | 'online' | 'mistake' }
   /** Without `isAbrupt`, the device first waits for the verdicts on its writes. */
   | { readonly type: 'offline'; readonly isAbrupt: boolean }
   | { readonly type: 'restart'; readonly isCrash: boolean }
@@ -96,6 +96,17 @@ export function twinStoryOf(app: App, seed: number): TwinStep[] {
     if (type === 'offline') return { ...base, type, isAbrupt: random.chance(0.2) };
     return type === 'restart' ? { ...base, type, isCrash: random.chance(0.6) } : { ...base, type };
   });
+}
+
+/** The same story, in which each user makes mistakes at the end of the outage (mistake.ts). */
+export function mistakeStoryOf(app: App, seed: number): TwinStep[] {
+  const story = twinStoryOf(app, seed);
+  const mistakes = story
+    .filter(({ phase }) => phase === 'return')
+    .map(({ number, user, seed, pauseMs }): TwinStep => {
+      return { type: 'mistake', phase: 'mistake', number: number + app.users.size, user, seed, pauseMs };
+    });
+  return [...story, ...mistakes];
 }
 
 const returnOf = ({ spaces, tabs }: App, random: Random): Return => ({

@@ -4,7 +4,9 @@
  * It needs no oracle. A story (story.ts) is played twice. Once the members restart from their disks, and once they are
  * restored from an earlier backup. The two ends must be equal (facts.ts).
  *
- * Known limit: a device may return before the others have brought back what its unsent writes are judged on. If those writes
+ * Law 16 compares two restarts in the same way. In the second, users also delete rows and undo that (mistake.ts).
+ *
+ * Known limit of law 15: a device may return before the others have brought back what its unsent writes are judged on. If those writes
  * then get other verdicts, that is excused as F138, and the ends are not compared. Each run must still converge.
  */
 import { excuseOf } from '../../kit/excuses.ts';
@@ -14,11 +16,12 @@ import type { App } from '../options.ts';
 import type { PageCode } from '../world.ts';
 import { differenceOf, differing } from './facts.ts';
 import type { Way } from './members.ts';
+import { withoutMarks } from './mistake.ts';
 import { type Outcome, Run } from './run.ts';
 import { Stage } from './stage.ts';
 import type { TwinStep } from './story.ts';
 
-export { twinStoryOf } from './story.ts';
+export { mistakeStoryOf, twinStoryOf } from './story.ts';
 
 export class Twins {
   readonly #newStage: () => Stage;
@@ -39,19 +42,40 @@ export class Twins {
   }
 
   /** Rejects with the first failure. */
-  async run(story: readonly TwinStep[]): Promise<void> {
-    const play = (way: Way): Promise<Outcome> => new Run((this.#stage = this.#newStage()), way).play(story);
-    const restarted = await play('restart');
-    const restored = await play('restore');
-    const drift = differenceOf(restored.before, restarted.before, 'in the first run');
-    if (drift !== undefined) {
-      const text = `The story played differently the second time. The app must take all randomness from \`random\`.${drift}`;
-      throw new SimulationFailure('Unrepeatable', text);
-    }
+  run(story: readonly TwinStep[]): Promise<void> {
+    return this.#stage.app.scenario === 'mistake' ? this.#compareMistakes(story) : this.#compareRestore(story);
+  }
+
+  #play(way: Way, story: readonly TwinStep[]): Promise<Outcome> {
+    return new Run((this.#stage = this.#newStage()), way).play(story);
+  }
+
+  async #compareRestore(story: readonly TwinStep[]): Promise<void> {
+    const restarted = await this.#play('restart', story);
+    const restored = await this.#play('restore', story);
+    checkRepeated(restarted, restored);
     const isDoubtful = (name: string): boolean => restarted.doubtful.has(name) || restored.doubtful.has(name);
     if (differing(restored.end, restarted.end).some(isDoubtful)) return this.#stage.note(null, excuseOf('F138'));
     const difference = differenceOf(restored.end, restarted.end, 'after a restart');
     if (difference !== undefined) throw violation(15, `In the end:${difference}`);
     this.#stage.note(null, 'restores compared');
   }
+
+  async #compareMistakes(story: readonly TwinStep[]): Promise<void> {
+    const plain = await this.#play(
+      'restart',
+      story.filter(({ type }) => type !== 'mistake'),
+    );
+    const mistaken = await this.#play('restart', story);
+    checkRepeated(plain, mistaken);
+    const difference = differenceOf(withoutMarks(mistaken.end), withoutMarks(plain.end), 'without those deletes');
+    if (difference !== undefined) throw violation(16, `In the end:${difference}`);
+  }
+}
+
+function checkRepeated(first: Outcome, second: Outcome): void {
+  const drift = differenceOf(second.before, first.before, 'in the first run');
+  if (drift === undefined) return;
+  const text = `The story played differently the second time. The app must take all randomness from \`random\`.${drift}`;
+  throw new SimulationFailure('Unrepeatable', text);
 }

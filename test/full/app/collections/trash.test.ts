@@ -327,6 +327,20 @@ describe.each([
     await until(() => isPurged(member));
   });
 
+  test('the undo of a delete stands although an earlier edit of the row is refused', async () => {
+    const { member, proxy, ann } = await setUp(rulesOf(SCHEMA, { tasks: { update: () => 'No.' } }));
+    const { tasks } = tablesOf(ann);
+    const history = undoHistory(ann);
+    proxy.cut();
+    await tasks.update('t0', { title: 'Coffee' });
+    await tasks.delete('t0');
+    await history.undo();
+    proxy.mend();
+    await ann.synced();
+    await eventually(() => expect(listedOn(ann)).toEqual(['update t0']));
+    expect(tablesOf(member).tasks.get('t0')?.title).toBe('Tea');
+  });
+
   test('an insert can be undone after the undo of its delete', async () => {
     const { member, ann } = await setUp(validate);
     const [{ projects }, history] = [tablesOf(ann), undoHistory(ann, { groupMs: 0 })];
