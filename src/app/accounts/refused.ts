@@ -2,9 +2,11 @@
 import { addToGroup } from '../../../crdts/ordered/groups.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import { batchOf, type Notice } from '../../core/cluster/notices.ts';
+import { batchOf, type Notice, type RefusedRecord } from '../../core/cluster/notices.ts';
+import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
+import { copiedRecords } from '../collections/orphans/moved-copies.ts';
 import type { Definition } from '../collections/schema/definition.ts';
-import { ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
+import { NO_ROW_REASON, ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
 import type { Schema } from '../collections/schema/schema.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
@@ -14,7 +16,15 @@ import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
-import { type Declared, declaredIn, describe, inStockTerms, type Unsaved, type UnsavedWrite } from './describe.ts';
+import {
+  type Declared,
+  declaredIn,
+  describe,
+  inStockTerms,
+  type Unsaved,
+  type UnsavedRow,
+  type UnsavedWrite,
+} from './describe.ts';
 
 /** One batch that a member refused, or several that continue each other. */
 export interface RefusedAction extends Unsaved {
@@ -26,6 +36,11 @@ export interface RefusedAction extends Unsaved {
   readonly batchCount: number;
   /** The number of records whose content was dropped at a limit. Normally 0. */
   readonly missingCount: number;
+  /**
+   * Present if a purge has erased a row that this device had moved out: that row and its children as inserts, parents first.
+   * They have the values from the time of the move.
+   */
+  readonly erased?: readonly UnsavedRow[];
 }
 
 /** One record of a batch that a member refused. */
@@ -69,13 +84,14 @@ export function refusedActions(
   const { source, values } = hubOf(store);
   const declared = declaredIn(collections);
   const { definitions, areas } = declared;
+  const refusals = refusalsOf(hostOf(source.store).context);
   for (const each of definitions) if (!numbers.has(each)) numbers.set(each, numberCount++);
   return values.get(
     `refused actions ${definitions.map((each) => numbers.get(each)).join()} ${JSON.stringify(areas)}`,
     () =>
       listOf(
-        refusalsOf(hostOf(source.store).context),
-        (stored) => groupsOf(stored).all.map((records) => actionOf(records, declared)),
+        refusals,
+        (stored) => groupsOf(stored).all.map((records) => actionOf(records, declared, refusals)),
         // The edits of a document may have grown since the app read the item.
         (stored, id) =>
           (groupsOf(stored).byBatch.get(id) ?? []).map((each) => each.id).filter((each) => batchOf(each) <= id),
@@ -148,13 +164,14 @@ function groupsOf(stored: readonly StoredRefusal[]): Groups {
 const isDocumentDelete = ({ slot, value, isDropped }: StoredRefusal): boolean =>
   slot !== '' && value.length === 0 && !isDropped;
 
-function actionOf(records: readonly StoredRefusal[], declared: Declared): RefusedAction {
+function actionOf(records: readonly StoredRefusal[], declared: Declared, refusals: Refusals): RefusedAction {
   const [{ reason, atMs }] = records as [StoredRefusal];
   const batches = [...new Map(records.map((each) => [batchOf(each.id), each])).values()];
   const lost = records.filter(({ isDropped, type, slot }) => isDropped || (type === 'document' && slot === ''));
   const writes = records.map((each) =>
     each.type === 'document' && !isDocumentDelete(each) ? { ...writeOf(each), value: true } : writeOf(each),
   );
+  const erased = erasedWith(records, declared, refusals);
   return {
     id: batchOf((records.at(-1) as StoredRefusal).id),
     reason,
@@ -162,10 +179,19 @@ function actionOf(records: readonly StoredRefusal[], declared: Declared): Refuse
     ...describe(writes, declared, reason === ORPHAN_FILE_REASON),
     batchCount: batches.reduce((sum, { batchCount }) => sum + batchCount, 0),
     missingCount: batches.reduce((sum, { missingCount }) => sum + missingCount, lost.length),
+    ...(erased.length > 0 && { erased }),
   };
 }
 
-const writeOf = ({ key, fields, type, element, value, isDropped }: StoredRefusal): UnsavedWrite => ({
+/** Returns the copies of the moved rows among `records`, if the batch was not saved for lack of its row. */
+function erasedWith(records: readonly StoredRefusal[], declared: Declared, refusals: Refusals): readonly UnsavedRow[] {
+  const [{ reason }] = records as [StoredRefusal];
+  if (reason !== ROW_DELETED && !reason.includes(NO_ROW_REASON)) return [];
+  const keys = [...new Set(records.map(({ key }) => key))];
+  return describe(keys.flatMap((key) => copiedRecords(refusals, key)).map(writeOf), declared).rows;
+}
+
+const writeOf = ({ key, fields, type, element, value, isDropped }: RefusedRecord): UnsavedWrite => ({
   key,
   fields,
   type,

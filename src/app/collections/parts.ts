@@ -7,6 +7,7 @@ import type { Definition } from './schema/definition.ts';
 import { Indexes } from './indexes/finder.ts';
 import { ManualOrder } from './writing/order.ts';
 import { KeptTitles } from './orphans/kept-titles.ts';
+import { MovedRows } from './orphans/moved-rows.ts';
 import { OrphanDocuments } from './orphans/orphan-documents.ts';
 import { OrphanFiles } from './orphans/orphan-files.ts';
 import { OrphanRows } from './orphans/orphan-rows.ts';
@@ -38,7 +39,10 @@ export function partsOf(hub: Hub, definition: Definition): Parts {
   if (known !== undefined) return known;
   const table = new Table(hub, definition);
   const indexes = new Indexes(table);
-  const [order, moves] = [new ManualOrder(table, indexes), new UnsentMoves(table)];
+  const isPurgedWithParent = definition.references.some((each) => isCascading(each) && mayBePurged(each.parent));
+  const moved =
+    hub.source.isLeaf && isPurgedWithParent ? new MovedRows(table, (each) => partsOf(hub, each)) : undefined;
+  const [order, moves] = [new ManualOrder(table, indexes), new UnsentMoves(table, (id) => moved?.keep(id))];
   const parts: Parts = {
     table,
     indexes,

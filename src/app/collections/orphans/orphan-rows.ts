@@ -8,13 +8,12 @@
  * one that a trash hides.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
-import { isPresent, removalsUnder } from '../../../../crdts/handles/host.ts';
-import { endOfName, endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
-import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
-import { EDITED, ID_SUFFIX, ORDER, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { removalsUnder } from '../../../../crdts/handles/host.ts';
+import { endOfName, type Path } from '../../../../crdts/encoding/path.ts';
+import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
-import { counterValue } from '../../../../crdts/types/counter.ts';
-import { encodeValue, rivals } from '../../../../crdts/types/register.ts';
+import { rivals } from '../../../../crdts/types/register.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
 import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
 import { savedIdentity } from '../../../core/cluster/identity.ts';
@@ -22,7 +21,7 @@ import { pathOfNode, recordOf } from '../../../core/cluster/node-record.ts';
 import { idOf } from '../../../core/cluster/notices.ts';
 import { hostOf } from '../../live/source.ts';
 import type { Reference } from '../schema/definition.ts';
-import type { Orphan, OrphanFinder, OrphanRecord } from './orphans.ts';
+import type { Orphan, OrphanFinder } from './orphans.ts';
 import { decidesExistence, parentsOf } from '../relations/parents.ts';
 import {
   belongingsOf,
@@ -35,6 +34,7 @@ import {
   parentIdOf,
   suffixOfReference,
 } from '../relations/relations.ts';
+import { recordsUnder } from './row-records.ts';
 import { SavedReferences } from './saved-references.ts';
 import type { Table } from '../reading/table.ts';
 
@@ -174,12 +174,12 @@ export class OrphanRows implements OrphanFinder {
     const isInsert = isEntered(entry) && ids.every(({ actor, time }) => actor === entry.actor && time === entry.time);
     const name = idOf(entry.time, entry);
     if (!isInsert)
-      return { name, reason: HIDDEN_REASON, records: () => this.#recordsUnder(map + suffixOfReference(reference)) };
+      return { name, reason: HIDDEN_REASON, records: () => recordsUnder(table, map + suffixOfReference(reference)) };
     const prefixes = [map, ...belongingsOf(table.definition, id)];
     return {
       name,
       reason: ORPHAN_REASON,
-      records: () => this.#recordsUnder(map),
+      records: () => recordsUnder(table, map),
       removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)),
     };
   }
@@ -196,20 +196,6 @@ export class OrphanRows implements OrphanFinder {
   /** What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that. */
   staysListed(id: string): boolean {
     return !this.#table.exists(id);
-  }
-
-  #recordsUnder(start: Path): OrphanRecord[] {
-    const nowMs = Date.now();
-    return [...this.#table.hub.source.scan(start, endOfPrefix(start))].flatMap(([path, entries]) => {
-      const { key, fields, type, element } = parsePath(path);
-      if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs))
-        return [];
-      const value =
-        type === 'register'
-          ? Uint8Array.from(rivals(entries, nowMs)[0]!.body)
-          : encodeValue(type !== 'counter' || Number(counterValue(entries)));
-      return { key, fields, type, element: element === undefined ? NO_BYTES : encodeValue(element), value };
-    });
   }
 }
 

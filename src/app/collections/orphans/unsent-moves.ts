@@ -47,13 +47,16 @@ const UNKNOWN: Move = { left: null, write: undefined };
 export class UnsentMoves {
   readonly #table: Table;
   readonly #references: readonly Reference[];
+  readonly #onMove: ((id: string) => void) | undefined;
   /** By the path of the reference. It may have moves that are judged by now. */
   readonly #moves = new Map<Path, Move>();
   /** The unsent events that were searched for moves. */
   #searched = new Clock();
   #pruneAt = PRUNED_FROM;
 
-  constructor(table: Table) {
+  /** `onMove` is called with the id of each row that this tab moves. */
+  constructor(table: Table, onMove?: (id: string) => void) {
+    this.#onMove = onMove;
     this.#table = table;
     this.#references = table.hub.source.isLeaf ? table.definition.references.filter(isCascading) : [];
   }
@@ -71,6 +74,7 @@ export class UnsentMoves {
       return earlier === null ? null : [...new Set([...(earlier ?? []), ...(parent === undefined ? [] : [parent])])];
     });
     const written = write();
+    this.#onMove?.(id);
     if (this.#moves.size >= this.#pruneAt) this.#prune(unsent);
     for (const [at, reference] of changed.entries()) this.#note(pathOf(reference), left[at]!, written);
     return written;

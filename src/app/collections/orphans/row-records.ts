@@ -1,0 +1,22 @@
+/** Reads the stored values of a row in the form in which they are handed back. That leaves out its position and its stocks. */
+import { isPresent } from '../../../../crdts/handles/host.ts';
+import { endOfPrefix, parsePath, type Path } from '../../../../crdts/encoding/path.ts';
+import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import { EDITED, ORDER } from '../../../../crdts/rows/row-layout.ts';
+import { counterValue } from '../../../../crdts/types/counter.ts';
+import { encodeValue, rivals } from '../../../../crdts/types/register.ts';
+import type { Table } from '../reading/table.ts';
+import type { OrphanRecord } from './orphans.ts';
+
+export function recordsUnder(table: Table, start: Path): OrphanRecord[] {
+  const nowMs = Date.now();
+  return [...table.hub.source.scan(start, endOfPrefix(start))].flatMap(([path, entries]) => {
+    const { key, fields, type, element } = parsePath(path);
+    if (fields.length > 1 || fields[0] === EDITED || fields[0] === ORDER || !isPresent(path, entries, nowMs)) return [];
+    const value =
+      type === 'register'
+        ? Uint8Array.from(rivals(entries, nowMs)[0]!.body)
+        : encodeValue(type !== 'counter' || Number(counterValue(entries)));
+    return { key, fields, type, element: element === undefined ? NO_BYTES : encodeValue(element), value };
+  });
+}
