@@ -1,6 +1,7 @@
 /** Where the shares of a stock are after members have closed one after another: in spaces, and beside an earlier release. */
 import { describe, expect, test, vi } from 'vitest';
 import type * as Hearsay from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { buildRelease, hasRelease } from '../../../support/released.ts';
 import { openCluster, openMember, PATIENT } from '../../../support/spaces.ts';
 import { afterEachTidy, later, openStore, until } from '../../../support/stores.ts';
@@ -49,14 +50,23 @@ describe.skipIf(!hasRelease('0.4.0'))('a member of 0.4.0', () => {
     const current = await openMember({}, [last]);
     const [first, second] = at === 0 ? [released, current] : [current, released];
     const members = [first, second, last];
-    await until(() => members.every((member) => member.status().links.length === 2));
+    // A member that is still joining gets no share, and later only enough to keep the others below half.
+    const knowsAll = (member: Store): boolean => {
+      const { links, members: known } = member.status();
+      return (
+        links.filter(({ state }) => state === 'equal').length === 2 &&
+        known.filter(({ status }) => status === 'up').length === 3
+      );
+    };
+    await until(() => members.every(knowsAll));
     await last.stock('ticket').add(30);
-    await until(() => members.every((member) => member.stock('ticket').share === 10));
+    const sharesOf = (stores: readonly Store[]): number[] => stores.map((member) => member.stock('ticket').share);
+    await eventually(() => expect(sharesOf(members)).toEqual([10, 10, 10]));
     const { holder } = second.stock('ticket');
 
     await closePatiently(first);
     // The released member gives all to one member. That one evens the shares out.
-    await until(() => second.stock('ticket').share === 15 && last.stock('ticket').share === 15);
+    await eventually(() => expect(sharesOf([second, last])).toEqual([15, 15]));
     await second.close();
     expect(last.stock('ticket').shares()).toEqual({ [holder]: 15, [last.stock('ticket').holder]: 15 });
   });
