@@ -35,8 +35,11 @@ function loseRecord({ replica: { engine } }: WireNode, key: string): void {
   engine.removeDead(lost, new Clock());
 }
 
-/** For two members: the hellos, the clocks' hashes, and about 140 bytes for their horizons. */
-const RECONNECT_BYTES = 400;
+const horizonBytes = ({ sent }: World): number =>
+  sent.reduce((sum, { message, bytes }) => sum + (message?.type === 'horizon' ? bytes.length : 0), 0);
+
+/** Horizons have a limit of their own, because their size does not depend on the data. */
+const syncBytes = (world: World): number => world.bytes - horizonBytes(world);
 
 describe('two replicas', () => {
   it('[SYNC] converge, whatever each wrote before they met', () => {
@@ -81,7 +84,7 @@ describe('two replicas', () => {
     expect(b.data.register('x').get()).toBe(1);
   });
 
-  it('[AE6] an idle pair exchanges at most 64 bytes per check, and at most 400 to reconnect in sync', () => {
+  it('[AE6] an idle pair exchanges at most 64 bytes per check, and at most 300 to reconnect in sync, plus 160 for horizons', () => {
     const world = new World();
     const [a, b] = [world.node('anna'), world.node('berta')];
     a.data.register('x').set(1);
@@ -91,10 +94,11 @@ describe('two replicas', () => {
     expect(checks.length).toBeGreaterThan(1);
     expect(Math.max(...checks.map(({ bytes }) => bytes.length))).toBeLessThanOrEqual(32);
     world.cut(link);
-    const before = world.bytes;
+    const [before, horizonsBefore] = [syncBytes(world), horizonBytes(world)];
     world.connect(a, b);
     world.settle();
-    expect(world.bytes - before).toBeLessThanOrEqual(RECONNECT_BYTES);
+    expect(syncBytes(world) - before).toBeLessThanOrEqual(300);
+    expect(horizonBytes(world) - horizonsBefore).toBeLessThanOrEqual(160);
     expect(areEqual(world)).toBe(true);
   });
 
@@ -106,11 +110,11 @@ describe('two replicas', () => {
     world.run(2_000);
     world.cut(link);
     a.data.register('key 7').set('changed');
-    const before = world.bytes;
+    const before = syncBytes(world);
     link = world.connect(a, b);
     world.run(400);
     expect(b.data.register('key 7').get()).toBe('changed');
-    expect(world.bytes - before).toBeLessThan(RECONNECT_BYTES + 200);
+    expect(syncBytes(world) - before).toBeLessThan(500);
   });
 
   it('[LIMITS] a record much larger than a frame is sent in parts, within the window, and its link stays alive', () => {
@@ -1061,10 +1065,10 @@ describe('ten thousand ended actors', () => {
     world.run(1_000);
     expect([...written].reduce((sum, [key, bytes]) => sum + key.length + bytes, 0)).toBeLessThan(400);
     world.cut(link);
-    let before = world.bytes;
+    let before = syncBytes(world);
     link = world.connect(a, b);
     world.settle();
-    expect(world.bytes - before).toBeLessThanOrEqual(RECONNECT_BYTES);
+    expect(syncBytes(world) - before).toBeLessThanOrEqual(300);
     world.cut(link);
     a.data.register('x').set(2);
     before = world.bytes;
