@@ -339,7 +339,7 @@ function checkVoting(status: Status, agreement: AgreementReport, nameOf: (id: st
   return [...(agreement.state === 'available' ? [checkLeader(agreement, nameOf)] : []), skipped(offText)];
 }
 
-/** Says what follows from voters that are only switched off. Null if there are none, or something else needs attention. */
+/** Lists the voters that are switched off, and the effect on agreement. Returns null if none is, or if there is another problem. */
 export function votersOffText(status: Status, nameOf: (id: string) => string): string | null {
   const { agreement, freshness } = status;
   if (agreement === undefined || !freshness?.isRestSwitchedOff) return null;
