@@ -62,7 +62,8 @@ describe('a feed of named spaces', () => {
 
   test('loads no idle space, neither to list it nor to resume', async () => {
     // The scrub keeps a space loaded half of the time, so the four members might never all have none.
-    const stores = await cluster(4, { limits: { ...quickFeeds(), scrubMs: 3_600_000 } });
+    // Its first step comes after `dueMs`, and holds a space until the second.
+    const stores = await cluster(4, { limits: { ...quickFeeds(), dueMs: 3_600_000 } });
     const [a, b] = stores as [Store, Store];
     for (let i = 0; i < 40; i++) await set(a, `team:${i}`, 'title', i);
     await eventually(() => expect(stores.map((store) => store.spaces.placement().local.loaded)).toEqual([0, 0, 0, 0]));
