@@ -8,11 +8,9 @@
 import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import { soon } from '../../platform/system/timers.ts';
-import { storeClosed } from '../../platform/storage/refusals.ts';
 import { withOrigin } from '../live/file-origin.ts';
 import { type Live, reportErrors } from '../live/live.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
-import { keepFiles } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { live } from '../live/values.ts';
 import { WeakCache } from '../live/weak-cache.ts';
@@ -35,9 +33,9 @@ import type { Store } from '../../api/store/store.ts';
 import { blockOf, type Contents, Hasher, sizeOf } from './blocks.ts';
 import { blocksOf } from './download.ts';
 import { type FileInfo, infoOf, listOf, liveConflicts, liveList, versionsOf } from './listing.ts';
-import { Members, type Wait } from './members.ts';
+import type { Members, Wait } from './members.ts';
 import { PageFiles } from './page-files.ts';
-import { Restorer } from './restorer.ts';
+import { type Restorer, restorerOf } from './restorer.ts';
 import {
   abandon,
   described,
@@ -106,38 +104,29 @@ export class Files {
   readonly #hasher: Hasher;
   readonly #page: PageFiles | undefined;
   readonly #restorer: Restorer;
-  /** Reports a change to the undo histories. */
-  readonly #changed: ReturnType<typeof keepFiles>;
   readonly #lists = new WeakCache<Live<readonly FileInfo[]>>();
-  readonly #closed = new AbortController();
+  readonly #closed: AbortSignal;
   /** One for each running call. They abort when the store closes. */
   readonly #calls = new Set<AbortController>();
   /** The keys of the running calls of `put`, by file id. */
   readonly #putting = new Map<string, string>();
-  #storedMs = 0;
 
   /** Internal: use `filesOf`. */
   constructor(store: SpaceApi, access: FilesFeature) {
     const { name } = access;
-    const members = new Members(store, access);
+    const restorer = restorerOf(store, access);
+    const { members, closed } = restorer;
     const hasher = new Hasher(access);
-    const closed = this.#closed.signal;
     this.#store = store;
+    this.#restorer = restorer;
     this.#members = members;
     this.#hasher = hasher;
-    const close = (): void => {
-      this.#closed.abort(storeClosed());
+    this.#closed = closed;
+    closed.addEventListener('abort', () => {
       for (const call of this.#calls) call.abort(closed.reason);
-      members.close();
-    };
-    store.on('closing', close);
-    if (/^clos/.test(store.status().state)) close();
-    else if (typeof name === 'string')
-      this.#page = new PageFiles({ name, tab: randomId(), store, members, hasher, closed });
-    const listed = (key: string): FileDescription | undefined => descriptionIn(this.#infoOf(key));
-    const nextMs = (key: string): number => this.#nextMs(key);
-    this.#restorer = new Restorer({ store, members, page: this.#page, closed, listed, nextMs });
-    this.#changed = keepFiles(sourceOf(store), this.#restorer);
+    });
+    if (!closed.aborted && typeof name === 'string')
+      this.#page = restorer.page = new PageFiles({ name, tab: randomId(), store, members, hasher, closed });
   }
 
   /** Internal: use `filesOf`. */
@@ -165,7 +154,7 @@ export class Files {
     if (w !== undefined) requiredCount(w, null, 'w');
     const source = contentsOf(contents, this.#page !== undefined);
     const size = sizeOf(source);
-    const storedMs = this.#nextMs(key);
+    const storedMs = this.#restorer.nextMs(key);
     const name = givenName ?? (source as Partial<File>).name ?? defaultNameOf(key);
     const type = givenType ?? (source as Partial<Blob>).type ?? '';
     for (const [option, label] of Object.entries({ name, type }))
@@ -183,7 +172,7 @@ export class Files {
       const description = await (page === undefined
         ? this.#putOnMember(key, source, draft, seen, wait, progressed)
         : page.put(key, source, draft, seen, wait.signal, progressed));
-      this.#changed(key, before, description);
+      this.#restorer.changed(key, before, description);
       if (w !== undefined) {
         await this.#sent(key, wait);
         await replicate(this.#members, key, description, w, wait);
@@ -210,7 +199,7 @@ export class Files {
       if (chosen === undefined)
         throw new HearsayError('FileUnavailable', `${JSON.stringify(key)} has no file ${file}.`, { key });
       const before = this.#current(key);
-      const description = { ...chosen, storedMs: this.#nextMs(key) };
+      const description = { ...chosen, storedMs: this.#restorer.nextMs(key) };
       // A member writes the choice, because only it can tell that the contents still exist.
       if (this.#page !== undefined) await this.#page.restore(key, description, seen);
       else {
@@ -218,7 +207,7 @@ export class Files {
         const shown = onceChosen(this.#store, live(this.#store.register(key)), { key, description, replaces: seen });
         await described(this.#store, shown, this.#members, idOf(key, description), wait).catch(() => {});
       }
-      if (before[0]?.file !== file) this.#changed(key, before, description);
+      if (before[0]?.file !== file) this.#restorer.changed(key, before, description);
     }).finally(ended);
   }
 
@@ -261,15 +250,6 @@ export class Files {
     }
   }
 
-  #nextMs(key: string): number {
-    const earlier = [
-      ...descriptionsAmong(this.#store.register(key).conflicts()),
-      this.#page?.uploader.shown.get(key)?.description,
-    ];
-    const ownMs = (this.#storedMs = Math.max(Date.now(), this.#storedMs + 1));
-    return Math.max(ownMs, ...earlier.map((each) => (each?.storedMs ?? 0) + 1));
-  }
-
   /** Deletes a field that does not exist. That changes nothing, but fails as any write to the key would. */
   async #checkWritable(key: string, field: string): Promise<void> {
     await unrecorded(sourceOf(this.#store), () => this.#store.map(key).field(field).register().delete());
@@ -294,7 +274,7 @@ export class Files {
       const blockAt = (index: number): Promise<Uint8Array> => blockOf(contents, index);
       await upload(this.#store, this.#members, { key, description, replaces, hashes, blockAt }, wait, progressed);
     } catch (error) {
-      abandon(this.#members, id, this.#closed.signal);
+      abandon(this.#members, id, this.#closed);
       throw error;
     }
     // The file is stored. If the connection breaks now, its description arrives later.
@@ -333,7 +313,7 @@ export class Files {
       const before = this.#current(key);
       const write = store.batch(() => {
         void store.register(key).delete();
-        this.#changed(key, before, undefined);
+        this.#restorer.changed(key, before, undefined);
       });
       // An enclosing batch may still fail, and the upload may have the only copy of the contents.
       if (isInBatch) queueMicrotask(source.onWrite((_, ended) => void (ended === write && cancel())));
@@ -358,7 +338,7 @@ export class Files {
    * deleted. `get` with their `file` returns their contents. They count in `status().device.withheld`. In Node, the list is empty.
    */
   async withheld(): Promise<FileInfo[]> {
-    this.#closed.signal.throwIfAborted();
+    this.#closed.throwIfAborted();
     const uploader = this.#page?.uploader;
     await uploader?.reload();
     return listOf('', [], new Map(uploader?.withheld.map((upload) => [upload.key, upload])));
@@ -408,7 +388,7 @@ export class Files {
 
   /** Includes what another tab has just stored. Files on members can be read even if the page's database fails. */
   async #reload(): Promise<void> {
-    this.#closed.signal.throwIfAborted();
+    this.#closed.throwIfAborted();
     await this.#page?.uploader.reload().catch(() => {});
   }
 
@@ -506,7 +486,7 @@ export class Files {
   #begin(options: TransferOptions, controller: AbortController): { wait: Wait; report: Report; end: () => void } {
     checkTransfer(options);
     const { onProgress, signal, timeoutMs = TIMEOUT_MS } = options;
-    this.#closed.signal.throwIfAborted();
+    this.#closed.throwIfAborted();
     signal?.throwIfAborted();
     const stopListening = abortWith(controller, signal);
     this.#calls.add(controller);

@@ -8,12 +8,15 @@
  * The exception is a delete that is undone before any member was connected. The members cannot have freed the contents
  * because of it, so the history writes the description back. Somebody else may have deleted the file meanwhile, so
  * the leaf remembers the file (src/app/live/written-back.ts) until a member has said whether it has the contents.
+ *
+ * An undo history starts the restorer by itself, so this file must not import the code of a page's outbox and cache. Until
+ * `filesOf` provides those, a page brings files back as a leaf in Node does.
  */
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { keyPrefix, typed } from '../../../crdts/encoding/path.ts';
 import { live } from '../live/values.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
-import { type FileKeeper, type Losers, removalOfFiles } from '../live/undo-files.ts';
+import { type FileKeeper, keepFiles, type Losers, removalOfFiles } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { forgetWrittenBack, reportLost, type WrittenBack, writtenBackIn } from '../live/written-back.ts';
 import {
@@ -25,10 +28,12 @@ import {
   groupOf,
   REPLACES_MAX,
 } from '../../core/protocol/files.ts';
+import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
+import { storeClosed } from '../../platform/storage/refusals.ts';
 import { idle } from '../../platform/system/timers.ts';
-import { gone, isGone, type Members, type Wait } from './members.ts';
-import { nameOf } from './page-database.ts';
+import { infoOf } from './listing.ts';
+import { gone, isGone, Members, type Wait } from './members.ts';
 import type { PageFiles } from './page-files.ts';
 import { described, hasVersion, idOf, restoreOnMember } from './upload.ts';
 
@@ -41,17 +46,7 @@ const SYNC_WAIT_MS = 5_000;
 
 const NO_LOSERS: Losers = { before: [], after: [] };
 
-export interface RestorerParts {
-  readonly store: SpaceApi;
-  readonly members: Members;
-  readonly page: PageFiles | undefined;
-  /** Aborts when the store closes. */
-  readonly closed: AbortSignal;
-  /** The file that is listed under `key`. */
-  readonly listed: (key: string) => FileDescription | undefined;
-  /** Returns a `storedMs` that is later than that of any file known under `key`. */
-  readonly nextMs: (key: string) => number;
-}
+const nameOf = (key: string, file: string): string => file + key;
 
 /** A file that no member has been asked to keep yet. */
 interface PendingKeep {
@@ -68,6 +63,8 @@ interface Call {
   readonly files: readonly string[];
   /** The files that they take the place of. */
   readonly replaces: readonly string[];
+  /** This call or one before it began without an outbox, so a member may have its request. */
+  readonly isDirect: boolean;
   readonly controller: AbortController;
   readonly ended: Promise<unknown>;
   /** Stops counting the call as unwritten work. */
@@ -76,8 +73,26 @@ interface Call {
   isQueued?: true;
 }
 
+const restorers = new WeakMap<SpaceApi, Restorer>();
+
+/** Returns the one restorer of a store or a space. The first call makes it the keeper of the undo histories. */
+export function restorerOf(store: SpaceApi, access: FilesFeature): Restorer {
+  const restorer = restorers.get(store) ?? new Restorer(store, access);
+  restorers.set(store, restorer);
+  return restorer;
+}
+
 export class Restorer implements FileKeeper {
-  readonly #parts: RestorerParts;
+  readonly store: SpaceApi;
+  readonly members: Members;
+  /** Aborts when the store closes. */
+  readonly closed: AbortSignal;
+  /** Reports a change to the undo histories. */
+  readonly changed: ReturnType<typeof keepFiles>;
+  /** In a page with a persistent store, `filesOf` sets it. */
+  page: PageFiles | undefined;
+  readonly #mayHaveCache: boolean;
+  #storedMs = 0;
   /** By `nameOf`, oldest first. */
   readonly #pendingKeeps = new Map<string, PendingKeep>();
   /** Those of them that no request for many files has named yet. The others each need a request of their own. */
@@ -87,21 +102,45 @@ export class Restorer implements FileKeeper {
   #state: 'idle' | 'offline' | 'asking' = 'idle';
   #isChecking = false;
 
-  constructor(parts: RestorerParts) {
-    this.#parts = parts;
-    if (parts.closed.aborted) return;
-    const timer = parts.store.status().leaf && idle(setInterval(() => void this.#checkAll(), CHECK_MS));
-    parts.closed.addEventListener('abort', () => {
+  /** Internal: use `restorerOf`. */
+  constructor(store: SpaceApi, access: FilesFeature) {
+    const closing = new AbortController();
+    const { leaf, state } = store.status();
+    this.store = store;
+    this.#mayHaveCache = typeof access.name === 'string';
+    this.members = new Members(store, access);
+    this.closed = closing.signal;
+    this.changed = keepFiles(sourceOf(store), this);
+    const timer = leaf && idle(setInterval(() => void this.#checkAll(), CHECK_MS));
+    const close = (): void => {
+      closing.abort(storeClosed());
       clearInterval(timer);
-      for (const { controller } of this.#calls.values()) controller.abort(parts.closed.reason);
-    });
+      for (const { controller } of this.#calls.values()) controller.abort(this.closed.reason);
+      this.members.close();
+    };
+    store.on('closing', close);
+    if (/^clos/.test(state)) close();
+  }
+
+  /** Returns a `storedMs` that is later than that of any file known under `key`. */
+  nextMs(key: string): number {
+    const earlier = [
+      ...descriptionsAmong(this.store.register(key).conflicts()),
+      this.page?.uploader.shown.get(key)?.description,
+    ];
+    const ownMs = (this.#storedMs = Math.max(Date.now(), this.#storedMs + 1));
+    return Math.max(ownMs, ...earlier.map((each) => (each?.storedMs ?? 0) + 1));
+  }
+
+  #listed(key: string): FileDescription | undefined {
+    return descriptionIn(infoOf(key, this.store.register(key).get(), this.page?.uploader.shown.get(key)));
   }
 
   current(key: string): FileDescription | undefined {
     const call = this.#calls.get(key);
-    if (call === undefined || call.isQueued) return this.#parts.listed(key);
+    if (call === undefined || call.isQueued) return this.#listed(key);
     // A page still lists an upload while it is being cancelled.
-    return this.#isReturning(key) ? call.version : descriptionIn(this.#parts.store.register(key).get());
+    return this.#isReturning(key) ? call.version : descriptionIn(this.store.register(key).get());
   }
 
   /** Whether a file is on its way back, or is being stopped on that way. */
@@ -112,7 +151,7 @@ export class Restorer implements FileKeeper {
   // ---------------------------------------------------------------- keeping
 
   keep(key: string, description: FileDescription): void {
-    const { members, page } = this.#parts;
+    const { members, page } = this;
     const isPending = this.#isReturning(key) || page?.uploader.shown.has(key) === true;
     const isDeleteUnsent = !isPending && !members.isAnyConnected && this.#state !== 'asking';
     const [name, pendingKeep] = [nameOf(key, description.file), { key, description, isDeleteUnsent }];
@@ -126,19 +165,19 @@ export class Restorer implements FileKeeper {
     page?.cache.keep(key, description).catch(() => {});
     if (this.#state !== 'idle') return;
     this.#state = 'offline';
-    this.#parts.store.on('status', this.#askMembers);
+    this.store.on('status', this.#askMembers);
     this.#askMembers();
   }
 
   takeBackDelete(key: string, { file }: FileDescription): boolean {
     const pendingKeep = this.#pendingKeeps.get(nameOf(key, file));
-    return pendingKeep?.isDeleteUnsent === true && !this.#isReturning(key) && !this.#parts.members.isAnyConnected;
+    return pendingKeep?.isDeleteUnsent === true && !this.#isReturning(key) && !this.members.isAnyConnected;
   }
 
   /** Waits for a connection, and then asks for all files to be kept. */
   readonly #askMembers = (): void => {
-    if (!this.#parts.members.isAnyConnected) return;
-    this.#parts.store.off('status', this.#askMembers);
+    if (!this.members.isAnyConnected) return;
+    this.store.off('status', this.#askMembers);
     void this.#askAll();
   };
 
@@ -165,8 +204,8 @@ export class Restorer implements FileKeeper {
   async #keepGroup(group: readonly PendingKeep[]): Promise<void> {
     const [first, ...others] = group.map(({ key, description }) => idOf(key, description));
     if (first === undefined) return;
-    const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: this.#parts.closed };
-    const answer = await this.#parts.members
+    const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: this.closed };
+    const answer = await this.members
       .attempt(first.key, wait, (ask) => ask({ ...first, type: 'keep', others }))
       .catch(() => undefined);
     for (const [index, { key, description }] of group.entries()) {
@@ -182,7 +221,7 @@ export class Restorer implements FileKeeper {
   }
 
   #keepOnMember(key: string, description: FileDescription, timeoutMs: number): Promise<void> {
-    return this.#parts.members.find(key, { timeoutMs, signal: this.#parts.closed }, (ask) =>
+    return this.members.find(key, { timeoutMs, signal: this.closed }, (ask) =>
       ask({ ...idOf(key, description), type: 'keep' }),
     );
   }
@@ -191,8 +230,9 @@ export class Restorer implements FileKeeper {
 
   /** A file that cannot be decided now is checked again in the next pass. */
   async #checkAll(): Promise<void> {
-    const { store, members, closed } = this.#parts;
-    if (this.#isChecking) return;
+    const { store, members, closed } = this;
+    // The cache may have the only copy of the contents.
+    if (this.#isChecking || (this.#mayHaveCache && this.page === undefined)) return;
     this.#isChecking = true;
     try {
       const files = writtenBackIn(store);
@@ -208,7 +248,7 @@ export class Restorer implements FileKeeper {
   }
 
   async #check(file: WrittenBack): Promise<void> {
-    const { store, members, page, closed } = this.#parts;
+    const { store, members, page, closed } = this;
     const { key, description } = file;
     const [id, wait] = [idOf(key, description), { timeoutMs: 0, signal: closed }];
     const isListed = (): boolean => this.current(key)?.file === description.file || this.#isConflict(id);
@@ -231,7 +271,7 @@ export class Restorer implements FileKeeper {
   }
 
   #isConflict({ key, file }: ContentsId): boolean {
-    return descriptionsAmong(this.#parts.store.register(key).conflicts().slice(1)).some((each) => each.file === file);
+    return descriptionsAmong(this.store.register(key).conflicts().slice(1)).some((each) => each.file === file);
   }
 
   // ---------------------------------------------------------------- bringing back
@@ -247,20 +287,21 @@ export class Restorer implements FileKeeper {
     earlier?.controller.abort();
     const controller = new AbortController();
     const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: controller.signal };
-    const description = version && { ...version, storedMs: this.#parts.nextMs(key) };
+    const description = version && { ...version, storedMs: this.nextMs(key) };
     const idsOf = (all: readonly (FileDescription | undefined)[], others: readonly string[] = []): string[] => [
       ...new Set([...all.flatMap((each) => each?.file ?? []), ...others]),
     ];
     const files = idsOf([version, ...losers.before], earlier?.files).slice(0, CANCELLED_IDS_MAX);
     const replaces = idsOf([replaced, ...losers.after], earlier?.replaces).slice(0, REPLACES_MAX);
-    const release = hostOf(this.#parts.store).context?.unwritten.hold();
+    const isDirect = this.page === undefined || earlier?.isDirect === true;
+    const release = hostOf(this.store).context?.unwritten.hold();
     const run = async (): Promise<void> => {
       try {
         // This also lets an enclosing batch end, whose history must keep the contents first.
         await earlier?.ended;
-        this.#parts.closed.throwIfAborted();
+        this.closed.throwIfAborted();
         await (description === undefined
-          ? this.#remove(key, files, wait)
+          ? this.#remove(key, files, isDirect, wait)
           : this.#restoreContents(key, description, replaces, wait));
         for (const loser of losers.before) await this.#restoreLoser(key, loser, wait);
       } catch (error) {
@@ -271,7 +312,7 @@ export class Restorer implements FileKeeper {
       }
     };
     const done = run();
-    this.#calls.set(key, { version, files, replaces, controller, release, ended: done.catch(() => {}) });
+    this.#calls.set(key, { version, files, replaces, isDirect, controller, release, ended: done.catch(() => {}) });
     return done;
   }
 
@@ -281,7 +322,7 @@ export class Restorer implements FileKeeper {
     replaces: readonly string[],
     wait: Wait,
   ): Promise<void> {
-    const { store, members, page } = this.#parts;
+    const { store, members, page } = this;
     if (page === undefined) {
       await restoreOnMember(store, members, key, description, wait, replaces);
       return described(store, live(store.register(key)), members, idOf(key, description), wait);
@@ -300,20 +341,20 @@ export class Restorer implements FileKeeper {
     this.#calls.get(key)?.release?.();
     // Only a member can tell whether the file is back.
     await page.uploader.emptied(key, wait.signal, () => {});
-    const isOvertaken = (this.#parts.listed(key)?.storedMs ?? 0) >= description.storedMs;
+    const isOvertaken = (this.#listed(key)?.storedMs ?? 0) >= description.storedMs;
     if (!isOvertaken && !hasVersion(store, idOf(key, description))) throw gone(key);
   }
 
   /** A page's outbox has one file per key, so a loser returns only from the members, after its winner. */
   async #restoreLoser(key: string, loser: FileDescription, wait: Wait): Promise<void> {
-    const { store, members, page, closed, nextMs } = this.#parts;
+    const { store, members, page, closed } = this;
     const release = hostOf(store).context?.unwritten.hold();
     try {
       await page?.uploader.emptied(key, wait.signal, () => {});
       wait.signal.throwIfAborted();
       // A later call must find the file in the store to remove it, so it does not abort this request.
       const [description, toTheEnd] = [
-        { ...loser, storedMs: nextMs(key) },
+        { ...loser, storedMs: this.nextMs(key) },
         { ...wait, signal: closed },
       ];
       await restoreOnMember(store, members, key, description, toTheEnd, []);
@@ -327,8 +368,8 @@ export class Restorer implements FileKeeper {
     }
   }
 
-  async #remove(key: string, files: readonly string[], wait: Wait): Promise<void> {
-    const { store, members, page } = this.#parts;
+  async #remove(key: string, files: readonly string[], isDirect: boolean, wait: Wait): Promise<void> {
+    const { store, members, page } = this;
     if (page !== undefined) {
       const pending = await page.delete(key);
       // The upload may have finished in the meantime.
@@ -337,10 +378,9 @@ export class Restorer implements FileKeeper {
         const [host, path] = [hostOf(store), typed(keyPrefix(key), 'register')];
         await unrecorded(sourceOf(store), () => host.write([removalOfFiles(path, host.entries(path), isOwn)]));
       }
-      return;
     }
     const [file] = files;
-    if (file === undefined) return;
+    if (file === undefined || !isDirect) return;
     // The hash only names an unfinished upload, which the member frees in any case.
     await members.attempt(key, wait, (ask) => ask({ key, file, hash: '0'.repeat(64), type: 'cancel', deletes: files }));
   }

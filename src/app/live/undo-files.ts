@@ -1,7 +1,7 @@
 /**
  * Files in an undo history. Members free the contents of a deleted or replaced file, so writing its description back
- * would list a file that cannot be read. The history therefore asks a *keeper*, which `hearsay/files` provides, to keep
- * the contents and to bring the file back.
+ * would list a file that cannot be read. The history therefore asks a *keeper*, src/app/files/restorer.ts, to keep
+ * the contents and to bring the file back. `filesOf` starts it, and so does the first file change.
  *
  * A step has a file change if `files.put` or `files.delete` reports one, or if any write removes a description.
  */
@@ -22,9 +22,6 @@ import { descriptionIn, descriptionsAmong, type FileDescription } from '../../co
 import { hostOf, type Source } from './source.ts';
 import { isUnrecorded } from './unrecorded.ts';
 import { noteWrittenBack, type WrittenBack } from './written-back.ts';
-
-/** Without a keeper, a connected store writes a description back for this long. Members free contents after 60 s. */
-const WRITE_BACK_MS = 30_000;
 
 /** Undefined stands for no file. */
 type Version = FileDescription | undefined;
@@ -121,10 +118,13 @@ export interface Reversal {
 export class UndoFiles {
   readonly #source: Source;
   readonly #shared: Shared;
+  readonly #startFiles: () => void;
   /** The changes that were reported during the running batch. */
   readonly #reported = new Map<Path, FileChange>();
 
-  constructor(source: Source) {
+  /** `startFiles` provides the keeper, if the store can have files. */
+  constructor(source: Source, startFiles: () => void = () => {}) {
+    this.#startFiles = startFiles;
     this.#source = source;
     this.#shared = sharedOf(source);
   }
@@ -164,6 +164,7 @@ export class UndoFiles {
   }
 
   keep(changes: readonly FileChange[]): void {
+    if (changes.length > 0 && this.#shared.keeper === undefined) this.#startFiles();
     for (const { key, before, losers } of changes)
       for (const file of before ? [before, ...losers.before] : []) this.#shared.keeper?.keep(key, file);
   }
@@ -183,21 +184,20 @@ export class UndoFiles {
       const entries = host.entries(path);
       const stored = fileIn(path, entries, nowMs);
       const hasOtherValue = stored === undefined && liveEntries(entries, nowMs).length > 0 && !edited.has(path);
-      if (hasOtherValue || (keeper === undefined ? stored : keeper.current(key))?.file !== after?.file) continue;
+      if (hasOtherValue || keeper === undefined || keeper.current(key)?.file !== after?.file) continue;
       if (before === undefined) {
         const isOwn = (each: FileDescription): boolean =>
           [after, ...losers.after].some((own) => own?.file === each.file);
         if (!edited.has(path)) edits.push(removalOfFiles(path, entries, isOwn));
         restored.push(file);
-      } else if (keeper ? after === undefined && keeper.takeBackDelete(key, before) : this.#isUnfreed(atMs, nowMs)) {
+      } else if (after === undefined && keeper.takeBackDelete(key, before)) {
         for (const [rank, description] of [before, ...losers.before].entries()) {
           const edit =
             rank === 0 ? setRegister(path, description, 0) : addValue(path, encodeValue({ ...description }), 0);
           edits.push({ ...edit, origin: { time: (Math.floor(atMs) - rank) * 1_000 } });
           writtenBack.push({ key, description, atMs: nowMs });
         }
-      } else if (keeper === undefined) continue;
-      else restored.push(file);
+      } else restored.push(file);
       changes.push({
         key,
         path,
@@ -213,11 +213,5 @@ export class UndoFiles {
         ? Promise.all(restored.map(({ key, before, losers }) => keeper.restore(key, before, losers)))
         : undefined;
     return { edits, changes, start };
-  }
-
-  /** Without a keeper: whether a description that is written now reaches the members before they free its contents. */
-  #isUnfreed(deletedMs: number, nowMs: number): boolean {
-    const offlineSinceMs = this.#source.store.status().leaf?.offlineSinceMs ?? null;
-    return offlineSinceMs === null ? nowMs - deletedMs < WRITE_BACK_MS : offlineSinceMs <= deletedMs;
   }
 }

@@ -71,10 +71,6 @@ interface Reverting {
 
 type Records = ReadonlyMap<Path, readonly Entry[]>;
 
-/** Starts recording the writes to `store`, which may be a view or a session. Throws `InvalidOption`. */
-export const undoHistory = (store: AppStore<Write>, options: UndoOptions = {}): UndoHistory =>
-  new UndoHistory(store, options);
-
 /** The methods are bound, so they can be passed as event handlers. */
 export class UndoHistory {
   readonly canUndo: Live<boolean>;
@@ -100,7 +96,7 @@ export class UndoHistory {
   readonly #stops: readonly (() => void)[];
 
   /** Internal: use `undoHistory`. */
-  constructor(store: AppStore<Write>, options: UndoOptions) {
+  constructor(store: AppStore<Write>, options: UndoOptions, startFiles: () => void) {
     check('options', options, typeof options === 'object' && options !== null, 'an object');
     checkNames(options, ['prefixes', 'groupMs', 'stepsMax', 'bytesMax']);
     const { prefixes = [''], groupMs = 500, stepsMax = 100, bytesMax = 16 * 2 ** 20 } = options;
@@ -116,7 +112,7 @@ export class UndoHistory {
     const refusals = this.#source.store.status().leaf && refusalsOf(this.#host.context);
     this.#refusals = refusals;
     this.#stacks = new Stacks({ stepsMax, bytesMax, mayBeRefused: refusals !== undefined });
-    this.#files = new UndoFiles(this.#source);
+    this.#files = new UndoFiles(this.#source, startFiles);
     const follow = (wake: () => void): (() => void) => {
       this.#wakes.add(wake);
       return () => void this.#wakes.delete(wake);

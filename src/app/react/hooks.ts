@@ -21,7 +21,8 @@ import {
 } from '../collections/index.ts';
 import type { NumberName } from '../collections/schema/fields.ts';
 import type { Include, Including, Nothing, RowWith } from '../collections/queries/include.ts';
-import { live, type LiveItem, type LiveKey, type LiveStatus, liveStatus } from '../live/index.ts';
+import { type LiveStatus, liveStatus } from '../live/status.ts';
+import { live, type LiveItem, type LiveKey } from '../live/values.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
 import { useData, useStore } from './provider.ts';

@@ -23,7 +23,7 @@ import type { Reference } from '../../app/collections/schema/definition.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
 import { type FileChange, UndoFiles } from '../../app/live/undo-files.ts';
 import { isUnrecorded } from '../../app/live/unrecorded.ts';
-import { type UndoHistory, undoHistory } from '../../app/live/undo.ts';
+import { type UndoHistory, undoHistory } from '../../app/live/index.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import type { StoreStatus } from '../../api/types/status.ts';

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { describe, expect, expectTypeOf, test, vi } from 'vitest';
 import { counter, defineCollection, defineRules, defineSchema } from '../../../src/app/collections/index.ts';
 import { latest } from '../../../src/platform/system/row-ids.ts';
-import { undoHistory } from '../../../src/app/live/undo.ts';
+import { undoHistory } from '../../../src/app/live/index.ts';
 import type { HearsayError, Space } from '../../../src/index.ts';
 import { positions } from '../../../src/api/store/space/positions.ts';
 import { type AppTestOptions, testApp } from '../../../src/testing/index.ts';

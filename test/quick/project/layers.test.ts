@@ -68,6 +68,7 @@ const LAYERS = [
   'src/app/collections/',
   'src/app/accounts/',
   'src/app/files/',
+  'src/app/live/index.ts',
   'src/app/mirror/',
   'src/app/react/',
   'src/app/vite/',

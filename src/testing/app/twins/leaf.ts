@@ -7,7 +7,7 @@ import { replacePositions } from '../../../api/store/space/positions.ts';
 import type { Space } from '../../../api/store/space/space-api.ts';
 import type { Store } from '../../../api/store/store.ts';
 import { type RefusedWrite, refusedWrites } from '../../../app/accounts/refused.ts';
-import { type UndoHistory, undoHistory } from '../../../app/live/undo.ts';
+import { type UndoHistory, undoHistory } from '../../../app/live/index.ts';
 import { issueToken } from '../../../platform/auth/issuer.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
 import { Random } from '../../kit/random.ts';

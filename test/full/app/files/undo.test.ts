@@ -17,15 +17,7 @@ import { CHUNK_BYTES, KEEP_MS } from '../../../../src/core/protocol/files.ts';
 import type { AskMember } from '../../../../src/api/store/features/feature.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { drain } from '../../../support/feeds.ts';
-import {
-  contentsOf,
-  digestOf,
-  digestOfBlob,
-  fileRecordsIn,
-  openLeaf,
-  openMember,
-  openProxied,
-} from '../../../support/files.ts';
+import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openMember, openProxied } from '../../../support/files.ts';
 import { fakeLocalStorage } from '../../../support/local-storage.ts';
 import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../../../support/stores.ts';
 
@@ -509,22 +501,74 @@ test('a member that is cut off from the others does not report contents as gone'
   await eventually(async () => expect(await ask(request)).toEqual({ isGone: false }));
 });
 
-test('without `filesOf`, an undo waits offline only together with its delete', async () => {
-  const { member, proxy } = await openProxied({ pace });
-  for (const name of ['sent', 'unsent']) await filesOf(member).put(name, ONE);
-  const store = await openLeaf(proxy.url);
-  const history = undoHistory(store);
-  await store.delete('sent');
-  await store.synced();
-  await swept(member);
-  proxy.cut();
-  await until(() => !isOnline(store));
-  await store.delete('unsent');
-  while (await history.undo());
-  proxy.mend();
-  await store.synced();
-  expect([member.has('sent'), await read(member, 'unsent')]).toEqual([false, 'one']);
-});
+describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])(
+  'without `filesOf`, on %s',
+  { timeout: 60_000 },
+  (device) => {
+    async function withFiles(...names: string[]) {
+      pageCount++;
+      const { member, proxy } = await openProxied({ pace });
+      for (const name of names) await filesOf(member).put(name, ONE);
+      const store = await DEVICES[device]({ join: [proxy.url] });
+      await until(() => names.every((name) => store.has(name)));
+      const history = undoHistory(store);
+      const asked = vi.spyOn(FileContents.prototype, 'ask');
+      /** Resolves once the member keeps the contents, and would otherwise have freed them. */
+      const deleteLongAgo = async (name: string): Promise<void> => {
+        await store.delete(name);
+        await store.synced();
+        await until(() => asked.mock.calls.some(([request]) => request.type === 'keep'));
+        await swept(member);
+      };
+      const goOffline = async (): Promise<void> => {
+        proxy.cut();
+        await until(() => !isOnline(store));
+      };
+      return { member, proxy, store, history, deleteLongAgo, goOffline };
+    }
+
+    test('an undo brings a file back long after, and a redo deletes it again', async () => {
+      const { member, store, history, deleteLongAgo } = await withFiles('a/f');
+      await deleteLongAgo('a/f');
+      vi.spyOn(Date, 'now').mockImplementation(() => realNow() + 40_000);
+      await history.undo();
+      expect([store.has('a/f'), await read(member)]).toEqual([true, 'one']);
+      await history.redo();
+      await store.synced();
+      expect(member.has('a/f')).toBe(false);
+    });
+
+    test('an offline undo brings files back, whether or not their delete was sent', async () => {
+      const { member, proxy, store, history, deleteLongAgo, goOffline } = await withFiles('sent', 'unsent');
+      await deleteLongAgo('sent');
+      await goOffline();
+      await store.delete('unsent');
+      await history.undo();
+      expect(store.has('unsent')).toBe(true);
+      const undone = history.undo();
+      proxy.mend();
+      await undone;
+      await store.synced();
+      expect([await read(member, 'sent'), await read(member, 'unsent')]).toEqual(['one', 'one']);
+    });
+
+    test('a later `filesOf` takes over an undo that waits for a member', async () => {
+      const { member, proxy, store, history, deleteLongAgo, goOffline } = await withFiles('a/f');
+      await deleteLongAgo('a/f');
+      await goOffline();
+      const undone = history.undo();
+      const files = filesOf(store);
+      const redone = history.redo();
+      proxy.mend();
+      await Promise.all([undone, redone]);
+      await store.synced();
+      expect(member.has('a/f')).toBe(false);
+      await history.undo();
+      await files.uploaded();
+      expect([await read(member), await read(store)]).toEqual(['one', 'one']);
+    });
+  },
+);
 
 describe('in a page', { timeout: 60_000 }, () => {
   test('files that were never uploaded come back, offline and long after', async () => {
