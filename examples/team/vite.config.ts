@@ -18,9 +18,11 @@ export default defineConfig(({ command, mode, isSsrBuild }) => {
   const { HEARSAY_OIDC_ISSUER: issuer, HEARSAY_OIDC_AUDIENCE: audience, OIDC_CLIENT_ID: clientId } = env;
   const { OIDC_SCOPE: scope = 'openid profile offline_access', OIDC_RESOURCE: resource } = env;
   const provider = issuer && audience && clientId ? { issuer, audience, clientId, scope, resource } : null;
-  const define = { OIDC: JSON.stringify(provider) };
-  if (provider === null && (command === 'build' || issuer))
-    throw new Error('Set HEARSAY_OIDC_ISSUER, HEARSAY_OIDC_AUDIENCE and OIDC_CLIENT_ID. README.md explains them.');
+  const define = { OIDC: JSON.stringify(provider), IS_BUILD: command === 'build' };
+  if (provider === null && (issuer || (command === 'build' && (audience || clientId))))
+    throw new Error(
+      'Set HEARSAY_OIDC_ISSUER, HEARSAY_OIDC_AUDIENCE and OIDC_CLIENT_ID, or none of them. README.md explains them.',
+    );
   if (command === 'build')
     return {
       define,

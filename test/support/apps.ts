@@ -1,13 +1,14 @@
 /** Apps made by `hearsay new`, installed without a download. */
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { promisify } from 'node:util';
 import { repository } from './package.ts';
 import { later } from './stores.ts';
 
-type Manifest = Record<'dependencies' | 'devDependencies', Record<string, string>>;
+type Manifest = Record<'dependencies' | 'devDependencies' | 'scripts', Record<string, string>>;
 
 export const manifestOf = (dir: string): Manifest & { name: string } =>
   JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'));
@@ -30,6 +31,18 @@ export const VITE = join(repository, 'node_modules', 'vite', 'bin', 'vite.js');
 
 /** Vitest's NODE_ENV would turn a production build into a development one. */
 export const appEnvironment = { ...process.env, NODE_ENV: undefined, NO_COLOR: '1' };
+
+/** Runs a script of the app with our own tools, and returns its output. A failure has all of the output in its message. */
+export async function npmRun(app: string, args: readonly string[], variables = {}): Promise<string> {
+  const PATH = [join(repository, 'node_modules', '.bin'), process.env['PATH']].join(delimiter);
+  const options = { cwd: app, env: { ...appEnvironment, PATH, ...variables }, shell: process.platform === 'win32' };
+  const { stdout } = await promisify(execFile)('npm', ['run', '--silent', ...args], options).catch(
+    (error: { stdout: string; stderr: string }) => {
+      throw new Error(error.stdout + error.stderr, { cause: error });
+    },
+  );
+  return stdout;
+}
 
 /** Runs the app's `dev` script, or another command of Vite, on a free port. Resolves when Vite and the node both listen. */
 export async function startDev(

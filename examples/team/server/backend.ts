@@ -1,9 +1,13 @@
 /** The app's server code. Every member of the cluster runs it: `hearsay start --backend dist/server/backend.js`. */
-import type { Backend, FunctionCall, Store } from 'hearsay';
-import { USER_BYTES_MAX } from '../src/schema.ts';
+import { type Backend, type FunctionCall, HearsayError, type Store } from 'hearsay';
+import { QUOTA_BYTES, USER_BYTES_MAX } from '../src/schema.ts';
+import { isGuest, functions as linkFunctions } from './links.ts';
 import { notifyAssignees } from './notify.ts';
 import { rules } from './rules.ts';
-import { authorize, functions } from './teams.ts';
+import { authorize, functions as teamFunctions } from './teams.ts';
+
+const functions = { ...teamFunctions, ...linkFunctions };
+export type Functions = typeof functions;
 
 let opened: (store: Store) => void;
 // A request can arrive before `onOpen`.
@@ -11,11 +15,18 @@ const store = new Promise<Store>((resolve) => (opened = resolve));
 
 export default {
   validate: rules,
-  // The token names only the user. The quota applies to each space, with its files.
-  identify: ({ claims }) => Buffer.byteLength(claims.sub) <= USER_BYTES_MAX && { quotaBytes: 1_000_000_000 },
-  authorize: async ({ user, space }) => authorize(await store, user, space),
+  // The token names only the user.
+  identify: ({ claims }) => Buffer.byteLength(claims.sub) <= USER_BYTES_MAX && { quotaBytes: QUOTA_BYTES },
+  authorize: async ({ user, claims, space }) => (isGuest(claims) ? null : authorize(await store, user, space)),
   functions: Object.fromEntries(
-    Object.entries(functions).map(([name, run]) => [name, async (call: FunctionCall) => run(await store, call)]),
+    Object.entries(functions).map(([name, run]) => [
+      name,
+      async (call: FunctionCall) => {
+        if (isGuest(call.claims) && name !== 'signUp')
+          throw new HearsayError('NotPermitted', 'Accept the invitation first.');
+        return run(await store, call);
+      },
+    ]),
   ),
   onOpen(store) {
     opened(store);

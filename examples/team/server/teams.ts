@@ -25,7 +25,7 @@ import {
   userSpace,
 } from '../src/schema.ts';
 
-const INVITATION_MS = 7 * 24 * 3_600_000;
+export const INVITATION_MS = 7 * 24 * 3_600_000;
 const TEAMS_MAX = 100;
 const INVITATIONS_MAX = 100;
 export const QUORUM = { w: 'quorum' } as const;

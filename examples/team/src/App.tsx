@@ -2,8 +2,9 @@
 import { HearsayError } from 'hearsay';
 import { SpaceProvider, useCollection, useQuery, useStatus, useStore } from 'hearsay/react';
 import { useState } from 'react';
+import { AddDevice } from './AddDevice.tsx';
 import { call } from './api.ts';
-import { auth } from './auth/index.ts';
+import { auth, isByLink } from './auth/index.ts';
 import { forgetDrafts } from './drafts.ts';
 import { MyTasks } from './MyTasks.tsx';
 import { NotSaved } from './NotSaved.tsx';
@@ -26,6 +27,7 @@ export function App() {
   }
 
   async function signOut() {
+    if (isByLink && !confirm('To sign in again, you need a new link. Sign out?')) return;
     try {
       await store.destroy();
     } catch (error) {
@@ -52,6 +54,11 @@ export function App() {
         <a href="#/mine" aria-current={screen === 'mine' && 'page'}>
           My tasks
         </a>
+        {isByLink && (
+          <a href="#/device" aria-current={screen === 'device' && 'page'}>
+            Add a device
+          </a>
+        )}
         <nav aria-label="My teams">
           <h2>My teams</h2>
           {myTeams.map(({ id, name }) => (
@@ -87,6 +94,8 @@ export function App() {
           <Inbox />
         ) : screen === 'mine' ? (
           <MyTasks />
+        ) : screen === 'device' && isByLink ? (
+          <AddDevice />
         ) : (
           <p className="empty start">Choose a team, or create one.</p>
         )}

@@ -2,8 +2,9 @@
 import { useQuery } from 'hearsay/react';
 import { useState } from 'react';
 import { call } from './api.ts';
+import { isByLink } from './auth/index.ts';
 import { canManage, GrantedRole, invitations, type Member } from './schema.ts';
-import { Avatar, useAction } from './ui.tsx';
+import { Avatar, CopyLink, useAction } from './ui.tsx';
 
 const ROLES = { owner: 'Owner', admin: 'Admin', editor: 'Editor', viewer: 'Viewer' };
 const roleOptions = GrantedRole.options.map((role) => (
@@ -70,7 +71,8 @@ function Invitations({ team }: { team: string }) {
   );
   async function invite() {
     setLink('');
-    setLink(`${location.origin}/#/join/${team}/${await call('invite', { team, role })}`);
+    const guest = isByLink ? `/${await call('guestToken', {})}` : '';
+    setLink(`${location.origin}/#/join/${team}/${await call('invite', { team, role })}${guest}`);
   }
   return (
     <section className="card stack" aria-label="Invitations">
@@ -87,12 +89,7 @@ function Invitations({ team }: { team: string }) {
           Create invitation
         </button>
       </div>
-      {link !== '' && (
-        <div className="row">
-          <input aria-label="Invitation link" readOnly value={link} onFocus={(event) => event.target.select()} />
-          <button onClick={() => run(() => navigator.clipboard.writeText(link))}>Copy</button>
-        </div>
-      )}
+      {link !== '' && <CopyLink label="Invitation link" link={link} />}
       {problem}
       {unused.map(({ id, role, expiresMs }) => (
         <div key={id} className="row">

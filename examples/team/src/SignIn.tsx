@@ -1,8 +1,11 @@
-import { auth, isLocal } from './auth/index.ts';
-import { Problem, TextForm, useAction } from './ui.tsx';
+import { auth, isByLink, isLocal } from './auth/index.ts';
+import { hasLink } from './auth/link.ts';
+import { Problem, TextForm, useAction, useRoute } from './ui.tsx';
 
 export function SignIn({ problem: earlier }: { problem?: string }) {
   const { run, isBusy, problem } = useAction();
+  // The user may paste a link into this tab.
+  useRoute();
   return (
     <main className="card welcome">
       <img src="/icon.svg" alt="" />
@@ -13,6 +16,12 @@ export function SignIn({ problem: earlier }: { problem?: string }) {
           <TextForm label="Your name" button="Sign in" maxLength={40} submit={(name) => auth.signIn(name)} />
           <small>In development, any name works. Open a private window to be a second user.</small>
         </>
+      ) : isByLink && hasLink() ? (
+        <TextForm label="Your name" button="Sign in" maxLength={40} submit={(name) => auth.signIn(name)} />
+      ) : isByLink ? (
+        <small>
+          To sign in, open an invitation, or a link from “Add a device” on a device where you are signed in.
+        </small>
       ) : (
         <button className="primary" disabled={isBusy} onClick={() => run(() => auth.signIn(''))}>
           Sign in

@@ -1,9 +1,7 @@
-/** Calls the functions of server/teams.ts, with their result types. They need a connection. */
+/** Calls the functions of server/backend.ts, with their result types. They need a connection. */
 import { Client, ClientError } from 'hearsay/client';
-import type { functions } from '../server/teams.ts';
+import type { Functions } from '../server/backend.ts';
 import { auth } from './auth/index.ts';
-
-type Functions = typeof functions;
 
 const client = new Client(location.origin, { token: auth.getToken });
 

@@ -13,6 +13,9 @@ export const userSpace = (user: string) => `user:${user}`;
 /** A user's id must fit the name of a space. */
 export const USER_BYTES_MAX = 190;
 
+/** How much one user may store in each space, with files. */
+export const QUOTA_BYTES = 1_000_000_000;
+
 export const Name = z.string().trim().min(1, 'Enter a name.').max(60, 'A name has at most 60 characters.');
 
 /** The roles that an admin can give. Whoever creates a team is its owner: an admin who cannot be removed. */

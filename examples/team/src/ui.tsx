@@ -97,6 +97,19 @@ export function TextForm({ label, button, maxLength, submit }: TextFormProps) {
   );
 }
 
+export function CopyLink({ label, link }: { label: string; link: string }) {
+  const { run, problem } = useAction();
+  return (
+    <>
+      <div className="row">
+        <input aria-label={label} readOnly value={link} onFocus={(event) => event.target.select()} />
+        <button onClick={() => run(() => navigator.clipboard.writeText(link))}>Copy</button>
+      </div>
+      {problem}
+    </>
+  );
+}
+
 const COLORS = ['#c2410c', '#15803d', '#1d4ed8', '#9333ea', '#be185d', '#0e7490'];
 export const colorOf = (id: string) =>
   COLORS[Array.from(id).reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % COLORS.length];

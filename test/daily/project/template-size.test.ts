@@ -16,7 +16,7 @@ afterEachTidy();
 
 const HEADROOM = 0.1;
 const manual = readFileSync(new URL('../../../docs/reference/PERFORMANCE.md', import.meta.url), 'utf8');
-/** The team template builds only with a provider. Nothing connects to it. */
+/** The team template is largest with a provider. Nothing connects to it. */
 const PROVIDER = { HEARSAY_OIDC_ISSUER: 'https://id.test', HEARSAY_OIDC_AUDIENCE: 'app', OIDC_CLIENT_ID: 'web' };
 
 test.each(['todo', 'notes', 'team'])('the template %s has the size that the manual states', async (template) => {

@@ -1,0 +1,29 @@
+/** `npm run invite`: prints a link that signs a user in, for a site without a provider. Run it on a member's machine. */
+import { Client } from 'hearsay/client';
+
+const LINK_MS = 24 * 3_600_000;
+// As in src/schema.ts, which Node cannot import.
+const QUOTA_BYTES = 1_000_000_000;
+const USER_BYTES_MAX = 190;
+
+const [site = '', user = '', ...rest] = process.argv.slice(2);
+if (
+  !/^https?:/.test(site) ||
+  !URL.canParse(site) ||
+  !user ||
+  Buffer.byteLength(user) > USER_BYTES_MAX ||
+  rest.length > 0
+) {
+  console.error('Pass the address of the site and the id of a user, as in: npm run invite https://app.example ann');
+  process.exit(2);
+}
+
+const { HEARSAY_URL = 'http://127.0.0.1:7717', HEARSAY_TOKEN } = process.env;
+try {
+  const client = new Client(HEARSAY_URL, { token: HEARSAY_TOKEN });
+  const { token } = await client.issueToken({ user, ttlMs: LINK_MS, claims: { link: 'user' }, quotaBytes: QUOTA_BYTES });
+  console.log(`${new URL(site).origin}/#/sign-in/${token}`);
+} catch (error) {
+  console.error(error.message);
+  process.exit(1);
+}
