@@ -5,7 +5,6 @@ import { useState } from 'react';
 import { AddDevice } from './AddDevice.tsx';
 import { call } from './api.ts';
 import { auth, isByLink } from './auth/index.ts';
-import { forgetDrafts } from './drafts.ts';
 import { MyTasks } from './MyTasks.tsx';
 import { NotSaved } from './NotSaved.tsx';
 import { notifications, teams, teamSpace } from './schema.ts';
@@ -35,7 +34,6 @@ export function App() {
       if (!confirm('Some changes are only on this device. Discard them and sign out?')) return;
       await store.destroy({ isForced: true });
     }
-    forgetDrafts();
     await auth.signOut();
   }
 

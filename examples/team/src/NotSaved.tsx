@@ -90,7 +90,7 @@ function NotSavedInSpace() {
             key === NOTE ? (
               <Suspense key={at}>
                 Your version of the note
-                <NoteDraft space={space.name} />
+                <NoteDraft />
               </Suspense>
             ) : (
               <p key={at}>A change to the team's {key.split('/')[0]}</p>

@@ -4,11 +4,10 @@ import { Collaboration } from '@tiptap/extension-collaboration';
 import { CollaborationCaret } from '@tiptap/extension-collaboration-caret';
 import { StarterKit } from '@tiptap/starter-kit';
 import { refusedActions, withheldWrites } from 'hearsay/accounts';
-import { useLive, useSpace } from 'hearsay/react';
-import { HearsayProvider } from 'hearsay/yjs';
+import { useLive, useSpace, useStatus } from 'hearsay/react';
+import { HearsayProvider, refusedDocument, refusedPassages } from 'hearsay/yjs';
 import { useEffect, useRef, useState } from 'react';
 import * as Y from 'yjs';
-import { draftOf, keepDraft } from './drafts.ts';
 import { NOTE } from './schema.ts';
 import { colorOf, useSession } from './ui.tsx';
 
@@ -47,7 +46,6 @@ export default function Note({ mayEdit }: { mayEdit: boolean }) {
       ],
       onTransaction: ({ editor }) => setActive(TOOLS.map(({ name }) => name).filter((name) => editor.isActive(name))),
     });
-    doc.on('update', (_update, _origin, _doc, { local }) => local && keepDraft(space.name, created.getJSON()));
     editor.current = created;
     return () => {
       created.destroy();
@@ -79,18 +77,29 @@ export default function Note({ mayEdit }: { mayEdit: boolean }) {
   );
 }
 
-/** The user's version of a note that was not saved. They can copy it with its formatting. */
-export function NoteDraft({ space }: { space: string }) {
+/** The user's version of a note that was not saved, for them to copy. Without the stored note, only what they typed is left. */
+export function NoteDraft() {
+  const space = useSpace();
   const element = useRef<HTMLDivElement>(null);
+  const [refused, withheld] = [useLive(refusedActions(space)), useLive(withheldWrites(space))];
+  const hasNote = useStatus(({ local, hasSynced }) => local?.state === 'held' && hasSynced);
   useEffect(() => {
+    const doc = hasNote ? refusedDocument(space, NOTE) : null;
+    const paragraphOf = (text: string) => ({ type: 'paragraph', content: text ? [{ type: 'text', text }] : [] });
     const editor = new Editor({
       element: element.current,
       editable: false,
       editorProps: { attributes: { role: 'textbox', 'aria-label': 'Your version of the note' } },
-      extensions: [StarterKit.configure({ trailingNode: false })],
-      content: draftOf(space),
+      extensions: [
+        StarterKit.configure({ undoRedo: false, trailingNode: false }),
+        ...(doc ? [Collaboration.configure({ document: doc })] : []),
+      ],
+      ...(doc === null && { content: { type: 'doc', content: refusedPassages(space, NOTE).map(paragraphOf) } }),
     });
-    return () => editor.destroy();
-  }, [space]);
+    return () => {
+      editor.destroy();
+      doc?.destroy();
+    };
+  }, [space, hasNote, refused, withheld]);
   return <div className="card draft" ref={element} />;
 }

@@ -1,9 +1,7 @@
 import type { StoreStatus } from 'hearsay';
 import { liveStatus } from 'hearsay/live';
 import { useLive, useStore } from 'hearsay/react';
-import { useEffect } from 'react';
 import { auth } from './auth/index.ts';
-import { forgetDrafts } from './drafts.ts';
 import { isConnected, useAction, useSession } from './ui.tsx';
 
 /** Says whether the server has all of the user's work, in every team and from every tab. */
@@ -12,11 +10,7 @@ export function Status() {
   const status = liveStatus(useStore());
   const [tone, text] = useLive(status, describe);
   const isSignInNeeded = useLive(status, ({ signIn }) => signIn?.isNeeded);
-  const isSaved = useLive(status, ({ device }) => device?.isSaved);
   const { run, problem } = useAction();
-  useEffect(() => {
-    if (isSaved) forgetDrafts();
-  }, [isSaved]);
   return (
     <>
       {problem}

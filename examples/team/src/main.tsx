@@ -5,7 +5,6 @@ import { createRoot } from 'react-dom/client';
 import { App } from './App.tsx';
 import { auth } from './auth/index.ts';
 import type { Session } from './auth/types.ts';
-import { forgetDrafts } from './drafts.ts';
 import { ErrorBoundary } from './ErrorBoundary.tsx';
 import { userSpace } from './schema.ts';
 import { SignIn } from './SignIn.tsx';
@@ -25,7 +24,6 @@ async function openStore({ user }: Session) {
       throw error;
     }
     await (await open(STORE)).destroy({ isForced: true });
-    forgetDrafts();
     return open(options);
   });
   // Every tab gets this event when the user signs out in one.
