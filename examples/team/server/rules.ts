@@ -16,7 +16,11 @@ const byOperator = { insert: isOperator, update: isOperator, delete: isOperator 
 const roleOf = (user: string | null, reader: SpaceReader) =>
   user === null ? 'admin' : readRows(reader, members).get(memberId(user))?.role;
 
+const byAdmin = ({ user, reader }: { user: string | null; reader: SpaceReader }) =>
+  canManage(roleOf(user, reader)) || 'Only an admin can change the projects.';
+
 const teamRules = defineRules(teamSchema, {
+  projects: { insert: byAdmin, update: byAdmin, delete: byAdmin },
   // These also judge a task's files.
   tasks: {
     insert({ user, after, reader }) {

@@ -79,7 +79,7 @@ function Invitations({ team }: { team: string }) {
       <h2>Invite somebody</h2>
       <small>
         A link admits one person, within a week. Editors work on everything, viewers comment and complete their own
-        tasks, and admins also manage people.
+        tasks, and admins also manage projects and people.
       </small>
       <div className="row">
         <select aria-label="Role of the new member" value={role} onChange={(event) => setRole(event.target.value)}>

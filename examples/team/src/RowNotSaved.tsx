@@ -11,6 +11,8 @@ const definitionOf = (collection: string) => COLLECTIONS.find(({ name }) => name
 
 /** The fields that hold a user's id. */
 const USER_FIELDS = ['author', 'assignee'];
+/** The references that may be empty. */
+const OPTIONAL_FIELDS = ['project'];
 const WORK = {
   update: 'change to',
   move: 'move of',
@@ -74,7 +76,7 @@ export function RowNotSaved({ changes, reason, showsReason, dismiss }: Props) {
 
   const gone = Object.entries(references).filter(([, { state }]) => state !== 'shown');
   async function save(form: FormData) {
-    const chosen = Object.fromEntries(form);
+    const chosen = Object.fromEntries(Array.from(form, ([field, id]) => [field, id || undefined]));
     await saveAgain(space, SCHEMAS, { ...first, values }, chosen);
     for (const change of later) {
       const others = Object.entries(change.values).filter(([field]) => !isReference(field));
@@ -97,7 +99,12 @@ export function RowNotSaved({ changes, reason, showsReason, dismiss }: Props) {
           }}
         >
           {gone.map(([field, { collection }]) => (
-            <Choice key={field} field={field} definition={definitionOf(collection)} />
+            <Choice
+              key={field}
+              field={field}
+              definition={definitionOf(collection)}
+              isOptional={OPTIONAL_FIELDS.includes(field)}
+            />
           ))}
           <button disabled={isBusy}>{gone.length > 0 ? 'Save there' : 'Try again'}</button>
         </form>
@@ -108,12 +115,12 @@ export function RowNotSaved({ changes, reason, showsReason, dismiss }: Props) {
 }
 
 /** Picks a row in place of one that is gone. */
-function Choice({ field, definition }: { field: string; definition: Definition }) {
+function Choice({ field, definition, isOptional }: { field: string; definition: Definition; isOptional: boolean }) {
   const rows = useQuery(definition);
   const noun = nounOf(definition.name);
   return (
-    <select name={field} aria-label={`Another ${noun}`} required>
-      <option value="">{`Another ${noun}`}</option>
+    <select name={field} aria-label={`Another ${noun}`} required={!isOptional}>
+      <option value="">{`${isOptional ? 'No' : 'Another'} ${noun}`}</option>
       {rows.map((row, at) => (
         <option key={row.id} value={row.id}>
           {definition.title === undefined ? `${noun} ${at + 1}` : String(row[definition.title])}

@@ -1,12 +1,23 @@
 /** A team's tasks. The controls follow the user's role, but only server/rules.ts enforces it. */
-import { childCount, has } from 'hearsay/collections';
+import { childCount, has, parent } from 'hearsay/collections';
 import { type FileInfo, filesOf } from 'hearsay/files';
 import type { UndoHistory } from 'hearsay/live';
 import { useCollection, useField, useLive, useQuery, useSearchInput, useSpace } from 'hearsay/react';
 import { memo, useState } from 'react';
 import { Attachments } from './Attachments.tsx';
 import { Comments } from './Comments.tsx';
-import { canDelete, canEdit, comments, filesPrefix, type Member, type Task, taskOfFile, tasks } from './schema.ts';
+import { ProjectChoice } from './Projects.tsx';
+import {
+  canDelete,
+  canEdit,
+  comments,
+  filesPrefix,
+  type Member,
+  projects,
+  type Task,
+  taskOfFile,
+  tasks,
+} from './schema.ts';
 import { counted, Problem, TextForm, useAction } from './ui.tsx';
 
 interface Props {
@@ -18,15 +29,18 @@ interface Props {
 export function Tasks({ me, people, history }: Props) {
   const rows = useCollection(tasks);
   const [tag, setTag] = useState('');
-  const where = tag === '' ? {} : { tags: has(tag) };
+  const [chosen, setChosen] = useState('');
+  // Somebody may delete the chosen project.
+  const project = useQuery(projects).find(({ id }) => id === chosen)?.id;
+  const where = { ...(tag !== '' && { tags: has(tag) }), ...(project !== undefined && { project }) };
   const { search, setSearch, props: searchProps } = useSearchInput(tasks, { where });
   const shown = useQuery(tasks, {
     search,
     isRanked: true,
     where,
-    include: { commentCount: childCount(comments) },
+    include: { commentCount: childCount(comments), inProject: parent(projects) },
   });
-  const isFiltered = search.trim() !== '' || tag !== '';
+  const isFiltered = search.trim() !== '' || tag !== '' || project !== undefined;
   const [canUndo, canRedo] = [useLive(history.canUndo), useLive(history.canRedo)];
   const { run, problem } = useAction();
 
@@ -34,7 +48,7 @@ export function Tasks({ me, people, history }: Props) {
     // A filter could hide the new task.
     setSearch('');
     setTag('');
-    return rows.insert({ title, author: me.user });
+    return rows.insert({ title, author: me.user, project });
   }
 
   return (
@@ -42,6 +56,7 @@ export function Tasks({ me, people, history }: Props) {
       {canEdit(me.role) && <TextForm label="New task" button="Add" maxLength={200} submit={add} />}
       <div className="row filters">
         <input type="search" aria-label="Search" placeholder="Search" maxLength={200} {...searchProps} />
+        <ProjectChoice label="Show project" none="All projects" value={project ?? ''} choose={setChosen} />
         {tag !== '' && (
           <button className="tag" aria-label={`Stop filtering by ${tag}`} onClick={() => setTag('')}>
             {tag} ×
@@ -68,6 +83,7 @@ export function Tasks({ me, people, history }: Props) {
 
 interface ListedTask extends Task {
   commentCount: number;
+  inProject: { name: string } | undefined;
 }
 
 interface ItemProps extends Pick<Props, 'me' | 'people'> {
@@ -77,7 +93,7 @@ interface ItemProps extends Pick<Props, 'me' | 'people'> {
 
 /** A task keeps its identity until it changes, so a change renders only its own item. */
 const TaskItem = memo(function TaskItem({ task, me, people, filterBy }: ItemProps) {
-  const { id, title, done, assignee, tags, commentCount } = task;
+  const { id, title, done, assignee, tags, commentCount, inProject } = task;
   const files = useLive(filesOf(useSpace()).live('tasks/'), (all) => all.filter(({ key }) => taskOfFile(key) === id));
   const rows = useCollection(tasks);
   const [isOpen, setOpen] = useState(false);
@@ -100,6 +116,7 @@ const TaskItem = memo(function TaskItem({ task, me, people, filterBy }: ItemProp
           onClick={() => setOpen(!isOpen)}
         >
           <span>{title}</span>
+          {inProject && <small>{inProject.name}</small>}
           {commentCount > 0 && <small>{counted(commentCount, 'comment')}</small>}
           {files.length > 0 && <small>{counted(files.length, 'file')}</small>}
         </button>
@@ -140,13 +157,22 @@ const TaskItem = memo(function TaskItem({ task, me, people, filterBy }: ItemProp
   );
 });
 
-function Details({ task: { id, author }, me, attached }: { task: Task; me: Member; attached: readonly FileInfo[] }) {
+function Details({
+  task: { id, author, project = '' },
+  me,
+  attached,
+}: {
+  task: Task;
+  me: Member;
+  attached: readonly FileInfo[];
+}) {
   const files = filesOf(useSpace());
   const rows = useCollection(tasks);
   const title = useField(tasks, id, 'title');
   const { run, problem } = useAction();
   const mayEdit = canEdit(me.role);
 
+  const move = (to: string) => run(() => rows.update(id, { project: to || undefined }));
   const addTag = (tag: string) => rows.update(id, { tags: { add: [tag.toLowerCase()] } });
 
   async function attach(input: HTMLInputElement) {
@@ -162,6 +188,7 @@ function Details({ task: { id, author }, me, attached }: { task: Task; me: Membe
     <div className="details">
       {mayEdit && <input aria-label="Title" {...title.props} />}
       <Problem>{title.issue}</Problem>
+      {mayEdit && <ProjectChoice label="Move to project" none="No project" value={project} choose={move} />}
       {mayEdit && <TextForm label="New tag" button="Add tag" maxLength={30} submit={addTag} />}
       <Attachments attached={attached} mayEdit={mayEdit} />
       {problem}

@@ -3,6 +3,7 @@ import { type UndoHistory, undoHistory } from 'hearsay/live';
 import { usePresence, useQuery, useSpace, useStatus, useValue } from 'hearsay/react';
 import { lazy, Suspense, useEffect, useState } from 'react';
 import { People } from './People.tsx';
+import { Projects } from './Projects.tsx';
 import { canEdit, members, PRESENCE, TEAM_NAME, teamWork } from './schema.ts';
 import { Tasks } from './Tasks.tsx';
 import { Trash } from './Trash.tsx';
@@ -12,7 +13,7 @@ import { Avatar, useIsConnected, useSession } from './ui.tsx';
 const noteModule = import('./Note.tsx');
 const Note = lazy(() => noteModule);
 
-const TABS = { tasks: 'Tasks', note: 'Note', people: 'People', trash: 'Recently deleted' };
+const TABS = { tasks: 'Tasks', projects: 'Projects', note: 'Note', people: 'People', trash: 'Recently deleted' };
 
 export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
   const { user } = useSession();
@@ -48,6 +49,7 @@ export function Team({ team, tab = 'tasks' }: { team: string; tab?: string }) {
         ))}
       </nav>
       {tab === 'tasks' && <Tasks me={me} people={people} history={history} />}
+      {tab === 'projects' && <Projects me={me} />}
       {tab === 'note' && (
         <Suspense>
           <Note mayEdit={canEdit(me.role)} />

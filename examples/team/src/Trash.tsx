@@ -1,50 +1,66 @@
-/** The team's deleted tasks. The server purges each one after `TRASH_DAYS`. */
+/** The team's deleted projects and tasks. The server purges each one after `TRASH_DAYS`. */
 import { useCollection, useLive } from 'hearsay/react';
-import { canDelete, type Member, type Task, tasks, TRASH_DAYS } from './schema.ts';
-import { useAction } from './ui.tsx';
+import { canDelete, canManage, type Member, projects, tasks, TRASH_DAYS } from './schema.ts';
+import { counted, useAction } from './ui.tsx';
 
 export function Trash({ me }: { me: Member }) {
-  const rows = useCollection(tasks);
-  const trashed = useLive(rows.trashed);
+  const [projectRows, taskRows] = [useCollection(projects), useCollection(tasks)];
+  const trashed = [
+    ...useLive(projectRows.trashed).map(({ row: { id, name }, trashedMs }) => ({
+      rows: projectRows,
+      id,
+      title: name,
+      trashedMs,
+      isMine: canManage(me.role),
+    })),
+    ...useLive(taskRows.trashed).map(({ row: { id, title, author }, trashedMs }) => ({
+      rows: taskRows,
+      id,
+      title,
+      trashedMs,
+      isMine: canDelete(me.role, author === me.user),
+    })),
+  ].sort((a, b) => b.trashedMs - a.trashedMs);
+  const mine = trashed.filter(({ isMine }) => isMine);
   const { run, problem } = useAction();
 
-  function purge({ id, title }: Task) {
-    if (confirm(`Delete “${title}” for good, with its comments and files?`)) run(() => rows.purge(id));
+  function purge({ rows, id, title }: (typeof trashed)[number]) {
+    const contents = rows === projectRows ? 'tasks' : 'comments and files';
+    if (confirm(`Delete “${title}” for good, with its ${contents}?`)) run(() => rows.purge(id));
   }
 
-  const mine = trashed.filter(({ row }) => canDelete(me.role, row.author === me.user)).map(({ row }) => row.id);
   function empty() {
-    if (confirm(`Delete ${mine.length} tasks for good, with their comments and files?`))
-      run(() => rows.purgeMany(mine));
+    const idsIn = (rows: unknown) => mine.filter((each) => each.rows === rows).map(({ id }) => id);
+    if (confirm(`Delete ${counted(mine.length, 'item')} for good, with all their contents?`))
+      run(() => Promise.all([taskRows, projectRows].map(async (rows) => rows.purgeMany(idsIn(rows)))));
   }
 
   return (
     <>
-      <small>{`A deleted task stays here for ${TRASH_DAYS} days. Its author or an admin can restore it.`}</small>
+      <small>{`A deleted task or project stays here for ${TRASH_DAYS} days. An admin or the task's author can restore it.`}</small>
       {problem}
       <ul className="card list trash" aria-label="Recently deleted">
-        {trashed.map(({ row, trashedMs }) => (
-          <li key={row.id} className="row">
-            <span className="grow">
-              {row.title}
-              <small>{new Date(trashedMs).toLocaleDateString()}</small>
-            </span>
-            {canDelete(me.role, row.author === me.user) && (
-              <div className="row">
-                <button aria-label={`Restore: ${row.title}`} onClick={() => run(() => rows.restore(row.id))}>
-                  Restore
-                </button>
-                <button
-                  className="quiet danger"
-                  aria-label={`Delete for good: ${row.title}`}
-                  onClick={() => purge(row)}
-                >
-                  Delete for good
-                </button>
-              </div>
-            )}
-          </li>
-        ))}
+        {trashed.map((item) => {
+          const { rows, id, title, trashedMs, isMine } = item;
+          return (
+            <li key={id} className="row">
+              <span className="grow">
+                {title}
+                <small>{`${rows === projectRows ? 'Project, ' : ''}${new Date(trashedMs).toLocaleDateString()}`}</small>
+              </span>
+              {isMine && (
+                <div className="row">
+                  <button aria-label={`Restore: ${title}`} onClick={() => run(() => rows.restore(id))}>
+                    Restore
+                  </button>
+                  <button className="quiet danger" aria-label={`Delete for good: ${title}`} onClick={() => purge(item)}>
+                    Delete for good
+                  </button>
+                </div>
+              )}
+            </li>
+          );
+        })}
       </ul>
       {mine.length > 1 && (
         <button className="quiet danger" onClick={empty}>

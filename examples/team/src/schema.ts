@@ -40,8 +40,11 @@ export const invitations = defineCollection('invitations', {
   usedBy: set(z.string()),
 });
 
-/** How long a deleted task can be restored, with its comments and files. */
+/** How long a deleted task or project can be restored, with its contents. */
 export const TRASH_DAYS = 30;
+const trash = { retentionMs: TRASH_DAYS * 86_400_000 };
+
+export const projects = defineCollection('projects', { name: Name }, { title: 'name', trash });
 
 export const tasks = defineCollection(
   'tasks',
@@ -51,6 +54,8 @@ export const tasks = defineCollection(
     author: z.string().max(USER_BYTES_MAX),
     /** A user, or '' for nobody. */
     assignee: z.string().max(USER_BYTES_MAX).default(''),
+    project: ref(projects, { onDelete: 'cascade', isOptional: true }),
+    /** A tag is its name, so users who add the same one offline end with one tag. */
     tags: set(z.string().min(1).max(30)),
   },
   {
@@ -58,7 +63,7 @@ export const tasks = defineCollection(
     indexes: ['tags', ['assignee', 'done']],
     search: ['title', 'tags'],
     files: ['files'],
-    trash: { retentionMs: TRASH_DAYS * 86_400_000 },
+    trash,
   },
 );
 export type Task = RowOf<typeof tasks>;
@@ -83,7 +88,7 @@ export const NOTE = 'note';
 export const PRESENCE = 'presence';
 
 export const teamSchema = defineSchema(
-  { tasks, comments, note: { document: NOTE }, name: { key: TEAM_NAME }, members, invitations },
+  { projects, tasks, comments, note: { document: NOTE }, name: { key: TEAM_NAME }, members, invitations },
   { spaces: 'team:' },
 );
 /** What a page may write. The rest belongs to server/teams.ts. */

@@ -1,0 +1,134 @@
+/** The team template in Chromium, where offline work meets that of others: the same tag, a purged project, an emptied trash. */
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { installApp, npmRun } from '../../../support/apps.ts';
+import { run } from '../../../support/cli-process.ts';
+import { deploy, hasCaddy } from '../../../support/deployment.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { afterEachTidy, temporaryDir } from '../../../support/stores.ts';
+import { TeamUser } from '../../../support/team-user.ts';
+
+afterEachTidy();
+
+const lists = (user: TeamUser, titles: readonly string[]): Promise<void> =>
+  eventually(async () => expect((await user.tasks()).map(({ title }) => title).sort()).toEqual(titles.toSorted()));
+
+async function inTask(user: TeamUser, title: string, action: () => Promise<unknown>): Promise<void> {
+  await user.click(`Open: ${title}`);
+  await action();
+  await user.click(`Open: ${title}`);
+}
+
+const move = (user: TeamUser, title: string, label: string): Promise<void> =>
+  inTask(user, title, () => user.page.getByLabel('Move to project').selectOption({ label }));
+
+async function goOffline(user: TeamUser): Promise<void> {
+  await user.hasStatus('Saved');
+  user.line.cut();
+  await user.hasStatus('Offline');
+}
+
+async function purgeProject(user: TeamUser, name: string): Promise<void> {
+  await user.go('Projects');
+  await user.click(`Delete ${name}`);
+  await user.go('Recently deleted');
+  await user.click(`Delete for good: ${name}`);
+  await user.page.getByText('No deleted tasks.').waitFor();
+  await user.hasStatus('Saved');
+  await user.go('Tasks');
+}
+
+test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash', async () => {
+  const app = join(temporaryDir(), 'app');
+  expect(await run(['new', app, '--template', 'team'])).toMatchObject({ code: 0 });
+  installApp(app);
+  await npmRun(app, ['build']);
+  const program = join(app, 'node_modules/hearsay/dist/bin/hearsay.js');
+  const { url: site, members, start } = await deploy('caddy', 'single');
+  await start({ web: join(app, 'dist/web'), backend: join(app, 'dist/server/backend.js'), program });
+  const env = { HEARSAY_URL: members[0]!.url };
+  const [ann, bob] = await Promise.all([TeamUser.at(site), TeamUser.at(site)]);
+  await ann.page.goto((await npmRun(app, ['invite', site, 'ann'], env)).trim());
+  await ann.enter('Your name', 'Ann');
+  await ann.enter('New team', 'Home');
+  await ann.go('People');
+  await ann.click('Create invitation');
+  const link = await ann.page.getByLabel('Invitation link').inputValue();
+  const keys = async (): Promise<string> =>
+    (await run(['ls', '--keys', '--space', `team:${link.split('/').at(-3)}`], { env })).out;
+  await bob.page.goto(link);
+  await bob.enter('Your name', 'Bob');
+  await ann.go('Projects');
+  for (const name of ['Garden', 'House', 'Shed']) await ann.enter('New project', name);
+  await ann.go('Tasks');
+  await ann.enter('New task', 'Fix the gate');
+  await bob.enter('New task', 'Renew the permit');
+  const both = ['Fix the gate', 'Renew the permit'];
+  for (const user of [ann, bob]) await lists(user, both);
+
+  // Both create the tag "Bug" offline, on the same task and on their own. They end with one tag, on all three.
+  for (const [user, title, tag] of [
+    [ann, 'Oil the lock', 'Bug'],
+    [bob, 'Paint', ' bug '],
+  ] as const) {
+    await goOffline(user);
+    await user.enter('New task', title);
+    for (const each of [title, 'Fix the gate']) await inTask(user, each, () => user.enter('New tag', tag));
+  }
+  for (const user of [ann, bob]) user.line.mend();
+  for (const user of [ann, bob]) {
+    await lists(user, [...both, 'Oil the lock', 'Paint']);
+    await user.hasStatus('Saved');
+    expect(await user.page.locator('.task .tag').allTextContents()).toEqual(['bug', 'bug', 'bug']);
+    await user.page.getByRole('button', { name: 'Filter by bug' }).first().click();
+    await lists(user, ['Fix the gate', 'Oil the lock', 'Paint']);
+    await user.click('Stop filtering by bug');
+  }
+
+  // A move into a project that is purged meanwhile is named, and offered again.
+  await goOffline(bob);
+  await move(bob, 'Renew the permit', 'Garden');
+  await purgeProject(ann, 'Garden');
+  bob.line.mend();
+  const notSaved = bob.page.getByRole('region', { name: 'Not saved' });
+  await bob.sees(notSaved, 'Your move of “Renew the permit” was not saved, because “Garden” was deleted.');
+  await notSaved.getByLabel('Another project').selectOption({ label: 'House' });
+  await bob.click('Save there');
+  await notSaved.waitFor({ state: 'detached' });
+  await ann.page.getByLabel('Show project').selectOption({ label: 'House' });
+  await lists(ann, ['Renew the permit']);
+
+  // A new task can do without its purged project.
+  await goOffline(bob);
+  await bob.page.getByLabel('Show project').selectOption({ label: 'Shed' });
+  await bob.enter('New task', 'Sweep');
+  await purgeProject(ann, 'Shed');
+  bob.line.mend();
+  await bob.sees(notSaved, 'Your new task “Sweep” was not saved, because “Shed” was deleted.');
+  await bob.click('Save there');
+  await lists(ann, [...both, 'Oil the lock', 'Paint', 'Sweep']);
+
+  // An editor empties their part of the trash, and an admin all of it.
+  for (const title of ['Paint', 'Sweep', 'Fix the gate', 'Oil the lock']) {
+    await ann.click(`Open: ${title}`);
+    await ann.enter('New comment', 'Later');
+    await ann.click('Delete task');
+  }
+  await ann.go('Projects');
+  await ann.click('Delete House');
+  const inTrash = (user: TeamUser, count: number): Promise<void> =>
+    eventually(async () => expect(await user.page.locator('.trash li').count()).toBe(count));
+  for (const user of [ann, bob]) await user.go('Recently deleted');
+  await inTrash(bob, 5);
+  await bob.click('Empty my part of the trash');
+  await inTrash(ann, 3);
+  await ann.click('Empty the trash');
+  for (const user of [ann, bob]) {
+    await user.page.getByText('No deleted tasks.').waitFor();
+    await user.hasStatus('Saved');
+  }
+  await eventually(async () =>
+    expect((await keys()).match(/^\w+/gm)).toEqual(['invitations', 'members', 'members', 'name']),
+  );
+  expect([...ann.errors, ...bob.errors]).toEqual([]);
+});
