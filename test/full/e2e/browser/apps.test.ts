@@ -197,6 +197,22 @@ describe.skipIf(command === undefined)('a new app', () => {
     await eventually(async () =>
       expect((await run(['ls', '--keys', '--url', nodePort])).out).toMatch(/^notes\/\S+\n$/),
     );
+
+    // Emptying the trash leaves the other notes alone, and does nothing unless the user confirms it.
+    for (const text of ['First', 'Second']) {
+      await two.getByRole('button', { name: 'New note' }).click();
+      await textOf(two).fill(text);
+      await two.getByLabel('Delete note').click();
+    }
+    await one.getByText('Recently deleted (2)').click();
+    await one.getByRole('button', { name: 'Empty the trash' }).click();
+    expect(await one.getByRole('button', { name: 'Restore' }).count()).toBe(2);
+    one.on('dialog', (dialog) => void dialog.accept());
+    await one.getByRole('button', { name: 'Empty the trash' }).click();
+    await two.getByText('Recently deleted').waitFor({ state: 'detached' });
+    await eventually(async () =>
+      expect((await run(['ls', '--keys', '--url', nodePort])).out).toMatch(/^notes\/[^/]+\n$/),
+    );
   });
 
   test.each(['dev', 'start'])('notes: the node of npm run %s purges a note after the retention', async (script) => {
