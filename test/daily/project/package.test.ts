@@ -101,7 +101,7 @@ describe('the package', () => {
     const names = texts.flatMap((path) => namedIn(textOf(path)).map((name) => ({ path, name })));
     expect(names.map(({ name }) => name)).toContain('docs/reference/HTTP.md');
     // An app template names its files from its own root.
-    const inApps = packed.paths.flatMap((path) => /^examples\/\w+\/(src\/.*)/.exec(path)?.[1] ?? []);
+    const inApps = packed.paths.flatMap((path) => /^examples\/\w+\/((?:src|test)\/.*)/.exec(path)?.[1] ?? []);
     const lost = names.filter(({ name }) => !isNameIn([...packed.paths, ...sources, ...inRepository, ...inApps], name));
     expect(lost.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
   });

@@ -55,7 +55,7 @@ const ticketsIn = (store: Store) => store.map('products/ticket').field('left').s
 test("the template's own tests pass", async () => {
   const project = join(temporaryDir(), 'shop');
   await newShop(project);
-  expect(execFileSync('npm', ['test'], { cwd: project, encoding: 'utf8' })).toMatch(/pass 7\n.*fail 0/);
+  expect(execFileSync('npm', ['test'], { cwd: project, encoding: 'utf8' })).toMatch(/pass 8\n.*fail 0/);
 });
 
 describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
