@@ -16,7 +16,7 @@
 import { Reader, Writer } from '../encoding/bytes.ts';
 import { addToGroup } from '../ordered/groups.ts';
 import { chunksPrefix, isMarker, kindOfField, type Marker, markerPath, slotPath, writerAfter } from './chunk-path.ts';
-import type { Actor } from '../causality/dot.ts';
+import type { Actor, Dot } from '../causality/dot.ts';
 import { HearsayError } from '../errors/error.ts';
 import { type Host, Place } from '../handles/handles.ts';
 import { fieldPrefix, type Path, typed } from '../encoding/path.ts';
@@ -82,6 +82,8 @@ export class DocumentLog<W> {
   written: readonly Path[] = [];
   /** If set, the names of new slots carry it. See `writerAfter`. */
   refusalTime: number | undefined;
+  /** Members refuse new chunks if one of these events was refused. See `Edit.dependsOn`. */
+  dependsOn: readonly Dot[] = [];
 
   /**
    * Opens the log of the document at `place`, which is a key or a map field. `kind` names the library that interprets
@@ -115,6 +117,13 @@ export class DocumentLog<W> {
   *partsIn(fields: Iterable<string>): Generator<readonly [Path, readonly string[]]> {
     for (const [path, entries] of this.#records(fields))
       yield [path, liveEntries(entries, 0).map(({ actor, n }) => actor + n)];
+  }
+
+  /** Yields the events in the slots of all other writers. */
+  *eventsOfOthers(): Generator<Entry> {
+    const own = this.#writer === '' ? [] : ['.', '@'].map((end) => this.#start + this.#writer + end);
+    for (const [path, entries] of this.#records(undefined))
+      if (!own.some((prefix) => path.startsWith(prefix))) yield* liveEntries(entries, 0);
   }
 
   *#records(fields: Iterable<string> | undefined): Iterable<readonly [Path, readonly Entry[]]> {
@@ -177,7 +186,8 @@ export class DocumentLog<W> {
       writer.varint(bytes.length);
       if (count > 1) writer.varint(index);
       writer.bytes(bytes.subarray(index * PART_BYTES, (index + 1) * PART_BYTES));
-      return addChunk(this.#freeSlot(), writer.finish());
+      const edit = addChunk(this.#freeSlot(), writer.finish());
+      return index === 0 && this.dependsOn.length > 0 ? { ...edit, dependsOn: this.dependsOn } : edit;
     });
     this.written = edits.map(({ path }) => path);
     return [...markers.map((marker) => this.#marking(marker)), ...edits];

@@ -2,6 +2,7 @@
 import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { bytesOf } from './compaction.ts';
+import type { KeeperChain } from './keeper-chain.ts';
 import type { KeeperRefusals } from './keeper-refusals.ts';
 import type { Library } from './library.ts';
 
@@ -12,6 +13,7 @@ interface ReaderParts {
   readonly log: DocumentLog<Write>;
   readonly library: Library;
   readonly refusals: KeeperRefusals;
+  readonly chain: KeeperChain;
   readonly failed: (error: Error) => void;
   /** Called when the log has been read, before the library's observers run. */
   readonly beforeApply: () => void;
@@ -56,7 +58,8 @@ export class KeeperReader {
     this.#parts.library.applied();
   }
 
-  #apply({ bytes, parts, isDraft }: Chunk): void {
+  #apply(chunk: Chunk): void {
+    const { bytes, parts, isDraft } = chunk;
     try {
       this.#parts.library.apply(bytes);
       if (isDraft) this.#borrowed.push(bytes);
@@ -66,6 +69,7 @@ export class KeeperReader {
     }
     if (isDraft) return;
     for (const { name } of parts) this.noteRead(name);
+    this.#parts.chain.read(chunk);
     this.count++;
     this.bytes += bytes.length;
   }

@@ -35,7 +35,7 @@ const NO_RIGHT_CODES: readonly unknown[] = ['NotPermitted', 'OutsideInterests', 
 const RIGHT_LOST = 'The right to edit the document was lost.';
 
 /** The name of a part is its actor, which has 8 characters, and its number. */
-const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
+export const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
 
 /** Not by its class: the store may come from another copy of hearsay, with classes of its own. */
 export const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
@@ -120,6 +120,11 @@ export class KeeperRefusals {
     this.#held.add(...dotOf(name));
     // A follower tab may learn the names of its chunks late.
     if (this.#compared?.has(...dotOf(name)) === true) this.#compared = undefined;
+  }
+
+  /** On a leaf: whether the library has ever had the part with this name. */
+  holds(name: string): boolean {
+    return this.#held.has(...dotOf(name));
   }
 
   // ---------------------------------------------------------------- stopping

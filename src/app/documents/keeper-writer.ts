@@ -7,6 +7,7 @@ import type { Chunk, DocumentLog } from '../../../crdts/documents/document-log.t
 import type { Write } from '../../runtime/node/write.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';
+import type { KeeperChain } from './keeper-chain.ts';
 import type { KeeperDeletes } from './keeper-deletes.ts';
 import type { KeeperReader } from './keeper-reader.ts';
 import { codeOf, type Keep, type KeeperRefusals } from './keeper-refusals.ts';
@@ -24,6 +25,7 @@ interface WriterParts {
   readonly log: DocumentLog<Write>;
   readonly library: Library;
   readonly refusals: KeeperRefusals;
+  readonly chain: KeeperChain;
   readonly reader: KeeperReader;
   readonly deletes: KeeperDeletes;
   readonly failed: (error: Error) => void;
@@ -104,10 +106,9 @@ export class KeeperWriter {
     this.#parts.refusals.check();
     if (this.#parts.refusals.stopped !== undefined) return this.#handBack(this.#parts.refusals.stopped.keep, isUrgent);
     if (this.#unwritten.length === 0) return;
-    const { time } = this.#parts.refusals;
-    if (time !== undefined) this.#parts.log.refusalTime = time;
     this.#unwritten.unshift(...this.#parts.reader.takeBorrowed());
     try {
+      this.#parts.chain.prepare();
       if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#parts.library.merge(this.#unwritten)];
       let markers: Marker[] = this.#parts.deletes.checkRoots() ? [] : ['root'];
       if (this.#parts.library.needsHistory === true && !this.#parts.keepsHistory()) markers.push('history');
@@ -172,8 +173,10 @@ export class KeeperWriter {
     const isNamed = noteNames();
     this.#parts.reader.noteWritten(bytes, replaced);
     this.#writingCount++;
+    const ended = this.#parts.chain.written(write);
     const durable = (quorumError?: Error): void => {
       this.#writingCount--;
+      ended(true);
       if (!isNamed) noteNames();
       this.#quorumError = quorumError;
       if (this.#writingCount === 0 && this.#unwritten.length === 0) this.#parts.refusals.allSaved();
@@ -188,6 +191,7 @@ export class KeeperWriter {
       }
       if (codeOf(error) === 'QuorumNotReached') return durable(error);
       this.#writingCount--;
+      ended(false);
       if (isNew) this.#unwritten.push(bytes);
       this.#parts.deletes.isDetached ||= wasDetached;
       this.#refused(error);

@@ -13,7 +13,8 @@
  * - After a delete, the next write is the whole document (keeper-deletes.ts).
  *
  * This file follows the log and connects the parts. keeper-reader.ts applies chunks, and keeper-writer.ts writes them.
- * A keeper whose document holds a refused or withheld chunk *stops* writing to the log (keeper-refusals.ts).
+ * A keeper whose document holds a refused or withheld chunk *stops* writing to the log (keeper-refusals.ts). A chunk
+ * that it does not hold has no effect on its own (keeper-chain.ts).
  *
  * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other
  * busy.
@@ -23,6 +24,7 @@ import { soon } from '../../platform/system/timers.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
 import { checkStore } from './check-store.ts';
+import { KeeperChain } from './keeper-chain.ts';
 import { KeeperDeletes } from './keeper-deletes.ts';
 import { KeeperReader } from './keeper-reader.ts';
 import { codeOf, KeeperRefusals } from './keeper-refusals.ts';
@@ -79,13 +81,8 @@ export class Keeper {
       doubt: () => this.#deletes.doubt(),
       waitFor: (change) => this.#writer.waitFor(change),
     });
-    const shared = {
-      log: this.#log,
-      library,
-      refusals: this.#refusals,
-      failed,
-      isFollowing: () => this.#watch !== null,
-    };
+    const base = { log: this.#log, refusals: this.#refusals, isFollowing: () => this.#watch !== null };
+    const shared = { ...base, library, failed, chain: new KeeperChain({ ...base, store }) };
     this.#reader = new KeeperReader({ ...shared, beforeApply: () => this.#deletes.checkRoots() });
     this.#deletes = new KeeperDeletes({
       ...shared,

@@ -23,7 +23,7 @@ import { keyOfId, withheldIn, type WithheldWrite } from '../../api/store/space/w
 import type { DocumentStore } from './library.ts';
 import { throughStalls } from '../../platform/system/stalled-waits.ts';
 
-const contextOf = (store: DocumentStore): SpaceContext | undefined =>
+export const contextOf = (store: DocumentStore): SpaceContext | undefined =>
   (store as unknown as { host?: { context?: SpaceContext } }).host?.context;
 
 export const refusalsAt = (store: DocumentStore): Refusals => refusalsOf(contextOf(store));

@@ -2,7 +2,7 @@
  * What a space shares with its handles and views. Entry points such as `hearsay/live` and `hearsay/files` get one of those,
  * and find the rest here.
  */
-import type { Dot } from '../../../../crdts/causality/dot.ts';
+import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
@@ -46,7 +46,7 @@ export interface Observed {
   /** Absent for a mirror. */
   readonly identity?: Identity;
   /** A leaf's own recent events. Absent for a mirror. */
-  readonly history?: { readonly overwrites: Overwrites } | null;
+  readonly history?: { readonly overwrites: Overwrites; readonly runs: { has(actor: Actor): boolean } } | null;
   /** A member's write rules. */
   readonly rules?: { readonly runner: { readonly isRunning: boolean } } | undefined;
 }

@@ -10,6 +10,8 @@
  *     the leaf writes   10: "a", knows 0    11: "b", knows 0    (the notices arrive)    15: "c", knows 11
  *     the member        refuses by a rule   refuses: 0 < 10                             accepts: 11 ≥ 11
  *
+ * An editor names a later timestamp to pass the chunks of another that it does not hold (src/app/documents/keeper-chain.ts).
+ *
  * A batch with a root marker holds a whole document, and passes. The barriers of a leaf are one note (notes.ts), so all
  * members have them.
  */

@@ -10,6 +10,8 @@ import { fakeLocalStorage } from '../../../support/local-storage.ts';
 import { startDeadEnd } from '../../../support/valve.ts';
 import { openCluster } from '../../../support/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../../../support/stores.ts';
+import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
+import { openProxied } from '../../../support/files.ts';
 import { type Editor, LIBRARIES, type } from '../../../support/editors.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
@@ -172,6 +174,19 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
     expect(read(await device())).toEqual(['one ', false]);
   });
 
+  test('an edit is saved although another editor had one refused in the same turn', async () => {
+    const { arm, device } = await cluster();
+    const ann = await device();
+    await type(open(ann), 'one ');
+    await ann.synced();
+    const [first, second] = [open(ann), open(ann)];
+    arm();
+    await Promise.all([type(first, 'refused '), type(second, 'two ')]);
+    await ann.synced();
+    expect(read(await device())).toEqual(['one two ', false]);
+    expect(refusedActions(ann).get()).toMatchObject([{ reason: 'Locked.' }]);
+  });
+
   test.each([0, 1])('an editor in tab %i stops, and the other tab has its text and can keep editing', async (index) => {
     const { validate, arm } = onceRule();
     const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
@@ -191,6 +206,99 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
     expect(await type(open(other), 'four')).toBe('ok');
     await other.synced();
     expect(read(member)).toEqual(['one four', false]);
+  });
+});
+
+describe.each(['Node', 'a leader tab', 'a follower tab'])('offline, a disconnected editor in %s', (place) => {
+  let count = 0;
+
+  /** The member refuses the edit with this number, counted from 1 among those that are made offline. */
+  async function setUp(refusedNumber: number) {
+    let left = Number.POSITIVE_INFINITY;
+    const { member, proxy } = await openProxied({ validate: () => --left !== 0 || 'Locked.' });
+    const options = { name: `disconnected in ${place} ${++count}`, join: [proxy.url] };
+    const stores =
+      place === 'Node'
+        ? [await openStore({ storage: 'memory', role: 'leaf', join: options.join })]
+        : [await openPage(options), await openPage(options)];
+    for (const each of stores) later(() => each.close());
+    const [store, otherStore = store] = (place === 'a follower tab' ? stores.toReversed() : stores) as [Store, Store?];
+    const other = LIBRARIES.yjs.open(otherStore);
+    await type(other, 'one ');
+    await otherStore.synced();
+    const text = new Y.Doc().getText();
+    const provider = new HearsayProvider(store, 'note', text.doc as Y.Doc).on('error', () => {});
+    await until(() => text.length > 0);
+    proxy.cut();
+    await until(() => store.status().peers.targets.every(({ state }) => state !== 'linked'));
+    left = refusedNumber;
+    return {
+      provider,
+      typeHere: async (word: string): Promise<void> => {
+        text.insert(0, word);
+        await provider.saved();
+        await until(() => other.text.includes(word));
+      },
+      typeThere: async (word: string): Promise<void> => {
+        await type(other, word);
+        await until(() => textIn(store)[0].includes(word));
+        // A follower tab skips only the chunks of an earlier millisecond.
+        const nowMs = Date.now();
+        await until(() => Date.now() > nowMs + 1);
+      },
+      outcome: async (): Promise<[string, boolean]> => {
+        proxy.mend();
+        await until(() => refusedActions(store).get().length > 0);
+        for (const each of stores) await each.synced();
+        return textIn(member);
+      },
+    };
+  }
+
+  function textIn(store: Store): [string, boolean] {
+    const editor = LIBRARIES.yjs.open(store);
+    editor.close();
+    return [editor.text, editor.isStuck];
+  }
+
+  test("keeps its edits between another editor's refused ones, and goes on", async () => {
+    const { provider, typeHere, typeThere, outcome } = await setUp(2);
+    await typeHere('a ');
+    provider.disconnect();
+    await typeThere('refused ');
+    for (const word of ['b ', 'c ']) await typeHere(word);
+    await typeThere('too ');
+    await typeHere('d ');
+    expect([await outcome(), provider.refusal]).toEqual([['d c b a one ', false], null]);
+  });
+
+  test('loses the edits on top of its own refused one', async () => {
+    const { provider, typeHere, typeThere, outcome } = await setUp(1);
+    provider.disconnect();
+    await typeHere('refused ');
+    await typeThere('two ');
+    for (const word of ['a ', 'b ']) await typeHere(word);
+    expect(await outcome()).toEqual(['one ', false]);
+  });
+
+  test('loses the edits on top of a refused one that it had applied', async () => {
+    const { provider, typeHere, typeThere, outcome } = await setUp(1);
+    await typeThere('refused ');
+    await until(() => provider.doc.getText().toJSON().includes('refused'));
+    provider.disconnect();
+    await typeThere('too ');
+    for (const word of ['a ', 'b ']) await typeHere(word);
+    expect(await outcome()).toEqual(['one ', false]);
+  });
+
+  test('keeps only the edits from before it applied the refused one', async () => {
+    const { provider, typeHere, typeThere, outcome } = await setUp(1);
+    provider.disconnect();
+    await typeThere('refused ');
+    await typeHere('a ');
+    provider.connect();
+    for (const word of ['b ', 'c ']) await typeHere(word);
+    expect(await outcome()).toEqual(['a one ', false]);
   });
 });
 
