@@ -27,13 +27,14 @@ import { contextOf } from './refused-edits.ts';
 
 interface ChainParts {
   readonly store: DocumentStore;
+  readonly key: string;
   readonly log: DocumentLog<Write>;
   readonly refusals: KeeperRefusals;
   readonly isFollowing: () => boolean;
 }
 
-/** By the context of a space: the chain that has written last in this tab or process. */
-const lastWriters = new WeakMap<object, object>();
+/** By the context of a space, and the key of an open document: the chain that has written it last in this tab or process. */
+const lastWriters = new WeakMap<object, Map<string, object>>();
 
 export class KeeperChain {
   readonly #parts: ChainParts;
@@ -64,12 +65,13 @@ export class KeeperChain {
 
   /** Call before a write. Tells the log which timestamp to name, and what the write depends on. */
   prepare(): void {
-    const { store, log, refusals, isFollowing } = this.#parts;
+    const { store, key, log, refusals, isFollowing } = this.#parts;
     const [context, { time }] = [contextOf(store), refusals];
     if (context === undefined || time === undefined) return;
+    const writers = lastWriters.get(context) ?? new Map<string, object>();
     // The whole log is too much to read for each keystroke.
-    if (!isFollowing() || lastWriters.get(context) !== this.#id) this.#skip(time);
-    lastWriters.set(context, this.#id);
+    if (!isFollowing() || writers.get(key) !== this.#id) this.#skip(time);
+    lastWriters.set(context, writers.set(key, this.#id));
     log.refusalTime = Math.max(time, this.#skippedTime);
     log.dependsOn = this.#due;
   }
@@ -83,6 +85,12 @@ export class KeeperChain {
       if (at >= 0) this.#writes = isDurable ? this.#writes.slice(at) : this.#writes.toSpliced(at, 1);
       if (isDurable && this.#due === named) this.#due = [];
     };
+  }
+
+  /** Call after the editor's last write. */
+  close(): void {
+    const context = contextOf(this.#parts.store);
+    if (context !== undefined) lastWriters.get(context)?.delete(this.#parts.key);
   }
 
   #skip(refusalTime: number): void {

@@ -47,6 +47,7 @@ export class Keeper {
   /** Fields of the map under the key that have changed and were not read yet. */
   readonly #changedFields = new Set<string>();
 
+  readonly #chain: KeeperChain;
   readonly #reader: KeeperReader;
   readonly #deletes: KeeperDeletes;
   readonly #writer: KeeperWriter;
@@ -82,7 +83,8 @@ export class Keeper {
       waitFor: (change) => this.#writer.waitFor(change),
     });
     const base = { log: this.#log, refusals: this.#refusals, isFollowing: () => this.#watch !== null };
-    const shared = { ...base, library, failed, chain: new KeeperChain({ ...base, store }) };
+    this.#chain = new KeeperChain({ ...base, store, key });
+    const shared = { ...base, library, failed, chain: this.#chain };
     this.#reader = new KeeperReader({ ...shared, beforeApply: () => this.#deletes.checkRoots() });
     this.#deletes = new KeeperDeletes({
       ...shared,
@@ -245,6 +247,7 @@ export class Keeper {
     if (this.#watch === null) this.flush();
     else this.pause();
     this.#isClosed = true;
+    this.#chain.close();
     this.#writer.setUnwritten(false);
     this.#stopListening();
     this.#store.off('closing', this.#onClosing);
