@@ -136,7 +136,7 @@ export class Copy {
         isDurable,
       });
       this.forwarded.written(batch);
-      if (batch.isRecorded || this.work.isUsersPurge(batch)) this.work.add(batch);
+      if (batch.isRecorded || batch.isPurge) this.work.add(batch);
       this.tabs.get(tab)?.undo?.written(batch);
       throughStalls(() => write)
         .then(

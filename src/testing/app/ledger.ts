@@ -19,7 +19,7 @@ import { byPrecedence } from '../../../crdts/types/register.ts';
 import { restoredTime } from '../../../crdts/causality/timestamp.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { hostOf, sourceOf } from '../../app/live/source.ts';
-import { isUnrecorded } from '../../app/live/unrecorded.ts';
+import { isPurging, isUnrecorded } from '../../app/live/unrecorded.ts';
 import { sumOfAdditions } from './counter-sum.ts';
 import { currentProcess, type Process } from './scheduler.ts';
 import {
@@ -76,6 +76,8 @@ export class Batch {
   readonly clock: Clock;
   /** False for what the library writes by itself, such as the removal of a deleted row's leftovers, for an undo, and for a purge. */
   readonly isRecorded: boolean;
+  /** The app has called `purge` or `purgeMany`. */
+  isPurge = false;
   /** The process that has made it. */
   readonly tab = currentProcess() as Process;
   readonly intended: Write[] = [];
@@ -115,13 +117,6 @@ export class Batch {
 
   get isAccepted(): boolean {
     return this.isStored && !this.isRefused;
-  }
-
-  /** It erases a row that is in the trash, outside the undo history. */
-  get isPurge(): boolean {
-    const removals = this.intended.filter(({ before, after }) => before !== NOTHING && after === NOTHING);
-    const keys = removals.filter((write) => isTrashField(write) && write.before !== 'false').map(({ key }) => key);
-    return !this.isRecorded && removals.some((write) => isRowId(write) && keys.includes(write.key));
   }
 
   get name(): string {
@@ -179,6 +174,7 @@ export class Ledger {
     return source.onWrite((touched, write) => {
       if (isOnlyCleanUp && !isUnrecorded(source)) return;
       const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
+      batch.isPurge = isPurging(source);
       batch.isApplied = hostOf(source.store).unapplied === undefined;
       for (const [path, before] of touched)
         if (path[0] !== SYSTEM)

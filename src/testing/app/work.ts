@@ -71,11 +71,6 @@ export class Work {
     if (!this.#batches.includes(batch)) this.#batches.push(batch);
   }
 
-  /** The library erases a row in the trash too, if it has handed that row back as an orphan. */
-  isUsersPurge(batch: Batch): boolean {
-    return batch.isPurge && !batch.intended.some((write) => isRowId(write) && this.#wasListed(write.key));
-  }
-
   erase(batch: Batch): void {
     this.#batches = this.#batches.filter((other) => other !== batch);
   }

@@ -117,14 +117,13 @@ function checkMayPurge({ definition, hub }: Table, call: string): void {
 function purgeInOneBatch(host: WritingHost, parts: Parts, ids: readonly string[]): Write {
   const { table } = parts;
   const rows = ids.map((id) => ({ id, dependsOn: movesOutOf(parts, id) }));
-  return unrecorded(table.hub.source, () =>
-    host.batch(() => {
-      for (const { id, dependsOn } of rows) {
-        eraseRow(host, table, id, dependsOn);
-        if (hasDependents(table.definition)) void host.write([turnOn(table.pathOf(id) + PURGED_SUFFIX, 0)]);
-      }
-    }),
-  );
+  const erase = (): void => {
+    for (const { id, dependsOn } of rows) {
+      eraseRow(host, table, id, dependsOn);
+      if (hasDependents(table.definition)) void host.write([turnOn(table.pathOf(id) + PURGED_SUFFIX, 0)]);
+    }
+  };
+  return unrecorded(table.hub.source, () => host.batch(erase), true);
 }
 
 export const newestFirst = (a: TrashedRow<AnyRow>, b: TrashedRow<AnyRow>): number =>
