@@ -1,8 +1,9 @@
 /** Describes records that were not saved in the app's terms: as changes to rows, documents and files. */
 import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/rows/row-layout.ts';
 import { isStockField } from '../../../crdts/stocks/stock-path.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import type { Notice } from '../../core/cluster/notices.ts';
+import type { Notice, RefusedRecord } from '../../core/cluster/notices.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
 import { check } from '../../platform/system/checks.ts';
 import { appInputOf } from '../collections/schema/conversion.ts';
@@ -106,6 +107,15 @@ export function declaredIn(given: Schema | readonly (Schema | Definition)[]): De
     areas: all.flatMap((each) => (isSchema(each) ? each.areas : [])).filter(({ kind }) => kind !== 'collection'),
   };
 }
+
+export const writeOf = ({ key, fields, type, element, value, isDropped }: RefusedRecord): UnsavedWrite => ({
+  key,
+  fields,
+  type,
+  ...(element.length > 0 && { element: decodeValue(element) }),
+  value: value.length === 0 || type === 'document' ? undefined : decodeValue(value),
+  ...(isDropped && { isTooLarge: true }),
+});
 
 /** For a document, a write's `value` is true unless it is a delete. `hasContents`: the files are still stored. */
 export function describe(

@@ -2,21 +2,15 @@
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { ID } from '../../../crdts/rows/row-layout.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
+import { lacksRow } from '../../api/store/space/moved-copies.ts';
 import { refusalsOf } from '../../api/store/space/refusals.ts';
-import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { collection } from '../collections/collection.ts';
 import { partsOf } from '../collections/parts.ts';
 import { keyOfQuery } from '../collections/queries/query-key.ts';
 import { isOrphan } from '../collections/reading/rows.ts';
 import { parentsOf } from '../collections/relations/parents.ts';
-import {
-  isCascading,
-  isOrphanReason,
-  NO_ROW_REASON,
-  parentIdOf,
-  PURGED_REASON,
-} from '../collections/relations/relations.ts';
+import { isCascading, isOrphanReason, parentIdOf, PURGED_REASON } from '../collections/relations/relations.ts';
 import type { Definition } from '../collections/schema/definition.ts';
 import type { Schema } from '../collections/schema/schema.ts';
 import { invalidRow } from '../collections/writing/edits.ts';
@@ -25,6 +19,7 @@ import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
 import { hostOf } from '../live/source.ts';
 import { declaredIn, type UnsavedRow } from './describe.ts';
+import { Erased } from './erased-rows.ts';
 
 /** A row as its user knows it. */
 export interface NamedRow extends Pick<UnsavedRow, 'collection' | 'id'> {
@@ -71,6 +66,8 @@ export function explainRow(
 /**
  * Makes the change again, as a new write that members judge anew. `values` replace some of its values, such as a reference to
  * a deleted row. It does not dismiss the item. Throws `InvalidOption` unless `canSaveAgain`, and the errors of the collection's write.
+ *
+ * For a move whose action has `erased`, it writes all of that. It throws `RowExists` while the purge still reserves an id.
  */
 export function saveAgain(
   store: AppStore<Write>,
@@ -82,6 +79,15 @@ export function saveAgain(
   const { table } = partsOf(hubOf(store), definition);
   const { id, kind } = change;
   const isStored = table.exists(id);
+  const erased = isStored ? undefined : Erased.of(table.hub, definition, change);
+  if (erased !== undefined) {
+    // The copy was made after the change, so it has the other values, and has counted the additions.
+    const references = definition.references.map(({ column }) => column.name).filter((name) => name in change.values);
+    return erased.save(store, {
+      ...Object.fromEntries(references.map((name) => [name, change.values[name]])),
+      ...values,
+    });
+  }
   if (kind === 'move' || (kind !== 'insert' && !isStored)) {
     const why = kind === 'move' ? 'its place was not kept' : 'the row is deleted';
     throw new HearsayError('InvalidOption', `The ${kind} of ${definition.name}/${id} cannot be repeated: ${why}.`);
@@ -127,13 +133,14 @@ function explanationOf(hub: Hub, definition: Definition, change: UnsavedRow, rea
     if (isCascading(reference)) parents.push(parent);
   }
   const isGone = row.state === 'deleted' || row.state === 'unsaved';
-  const lacksRow = reason === ROW_DELETED || reason === PURGED_REASON || reason.includes(NO_ROW_REASON);
+  const canReturn = row.state === 'deleted' && Erased.of(hub, definition, change)?.isReserved === false;
   const missing = isOrphanReason(reason) ? parents.find(({ state }) => state !== 'shown') : undefined;
   return {
     row,
     references,
-    cause: lacksRow && isGone ? row : missing,
-    canSaveAgain: kind === 'insert' ? row.state !== 'shown' : kind !== 'move' && !isGone && reason !== PURGED_REASON,
+    cause: (lacksRow(reason) || reason === PURGED_REASON) && isGone ? row : missing,
+    canSaveAgain:
+      kind === 'insert' ? row.state !== 'shown' : canReturn || (kind !== 'move' && !isGone && reason !== PURGED_REASON),
   };
 }
 

@@ -1,12 +1,9 @@
 /** The writes of this leaf that members have refused, as live values: by action, and by record. */
 import { addToGroup } from '../../../crdts/ordered/groups.ts';
-import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import { batchOf, type Notice, type RefusedRecord } from '../../core/cluster/notices.ts';
-import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
-import { copiedRecords } from '../collections/orphans/moved-copies.ts';
+import { batchOf, type Notice } from '../../core/cluster/notices.ts';
 import type { Definition } from '../collections/schema/definition.ts';
-import { NO_ROW_REASON, ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
+import { ORPHAN_FILE_REASON } from '../collections/relations/relations.ts';
 import type { Schema } from '../collections/schema/schema.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
@@ -15,6 +12,7 @@ import { hostOf } from '../live/source.ts';
 import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
+import { lacksRow } from '../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
 import {
   type Declared,
@@ -22,9 +20,10 @@ import {
   describe,
   inStockTerms,
   type Unsaved,
-  type UnsavedRow,
   type UnsavedWrite,
+  writeOf,
 } from './describe.ts';
+import { type ErasedRows, erasedWith } from './erased-rows.ts';
 
 /** One batch that a member refused, or several that continue each other. */
 export interface RefusedAction extends Unsaved {
@@ -37,10 +36,10 @@ export interface RefusedAction extends Unsaved {
   /** The number of records whose content was dropped at a limit. Normally 0. */
   readonly missingCount: number;
   /**
-   * Present if a purge has erased a row that this device had moved out: that row and its children as inserts, parents first.
-   * They have the values from the time of the move.
+   * Present if a purge has erased a row that this device had moved out: that row and its children, with their documents and
+   * files. `saveAgain` of the move brings them back.
    */
-  readonly erased?: readonly UnsavedRow[];
+  readonly erased?: ErasedRows;
 }
 
 /** One record of a batch that a member refused. */
@@ -171,34 +170,18 @@ function actionOf(records: readonly StoredRefusal[], declared: Declared, refusal
   const writes = records.map((each) =>
     each.type === 'document' && !isDocumentDelete(each) ? { ...writeOf(each), value: true } : writeOf(each),
   );
-  const erased = erasedWith(records, declared, refusals);
+  const unsaved = describe(writes, declared, reason === ORPHAN_FILE_REASON);
+  const erased = lacksRow(reason) ? erasedWith(unsaved.rows, declared, refusals) : undefined;
   return {
     id: batchOf((records.at(-1) as StoredRefusal).id),
     reason,
     atMs,
-    ...describe(writes, declared, reason === ORPHAN_FILE_REASON),
+    ...unsaved,
     batchCount: batches.reduce((sum, { batchCount }) => sum + batchCount, 0),
     missingCount: batches.reduce((sum, { missingCount }) => sum + missingCount, lost.length),
-    ...(erased.length > 0 && { erased }),
+    ...(erased && { erased }),
   };
 }
-
-/** Returns the copies of the moved rows among `records`, if the batch was not saved for lack of its row. */
-function erasedWith(records: readonly StoredRefusal[], declared: Declared, refusals: Refusals): readonly UnsavedRow[] {
-  const [{ reason }] = records as [StoredRefusal];
-  if (reason !== ROW_DELETED && !reason.includes(NO_ROW_REASON)) return [];
-  const keys = [...new Set(records.map(({ key }) => key))];
-  return describe(keys.flatMap((key) => copiedRecords(refusals, key)).map(writeOf), declared).rows;
-}
-
-const writeOf = ({ key, fields, type, element, value, isDropped }: RefusedRecord): UnsavedWrite => ({
-  key,
-  fields,
-  type,
-  ...(element.length > 0 && { element: decodeValue(element) }),
-  value: value.length === 0 || type === 'document' ? undefined : decodeValue(value),
-  ...(isDropped && { isTooLarge: true }),
-});
 
 function refusedWriteOf(stored: StoredRefusal): RefusedWrite {
   const { id, reason, atMs, batchSize, missingCount } = stored;

@@ -83,7 +83,7 @@ export function keepTitles({ table, titles }: Parts, id: string, edits: readonly
 }
 
 /** True if the collection has a trash, or refers to one that has, also through others. */
-function mayBePurged(definition: Definition): boolean {
+export function mayBePurged(definition: Definition): boolean {
   const reached = new Set([definition]);
   for (const { references } of reached) for (const { parent } of references) reached.add(parent);
   return [...reached].some(({ trash }) => trash !== undefined);

@@ -18,6 +18,7 @@ import { ORPHAN_DOCUMENT_REASON } from '../../core/replica/outcomes/stored-refus
 import { FINAL, WITHHELD } from '../../core/replica/outcomes/withholding.ts';
 import type { StoreStatus } from '../../api/types/status.ts';
 import type { SpaceContext } from '../../api/store/space/context.ts';
+import { erasedIn } from '../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
 import { keyOfId, withheldIn, type WithheldWrite } from '../../api/store/space/withheld-items.ts';
 import type { DocumentStore } from './library.ts';
@@ -46,9 +47,17 @@ export const isOfDocument = ({ key, fields, type }: StoredRefusal, document: str
 /** Returns the stored changes of a document followed by the refused ones, or null if none of those is kept. */
 export function withRefusedChanges(store: DocumentStore, key: string, kind: string): Uint8Array[] | null {
   const refused = refusedChanges(store, key, kind);
-  if (refused === null) return null;
+  const erased = erasedChanges(store, key, kind);
+  if (refused === null && erased.length === 0) return null;
   const stored = [...new DocumentLog(store.key(key), kind).chunks()].sort((a, b) => a.timeMs - b.timeMs);
-  return [...stored.map(({ bytes }) => bytes), ...refused];
+  return [...stored.map(({ bytes }) => bytes), ...erased, ...(refused ?? [])];
+}
+
+/** Returns the changes that a document had when this device moved its row, if a purge has erased that. */
+function erasedChanges(store: DocumentStore, key: string, kind: string): Uint8Array[] {
+  const records = [...erasedIn(refusalsAt(store)).values()].flatMap((copy) => copy.records);
+  const own = records.filter((each) => each.key === key && each.fields.length === 0 && kindOfField(each.slot) === kind);
+  return chunksAmong(own.map(({ value }) => value));
 }
 
 /** Returns the refused and the withheld changes of a document, or null if nothing of it is handed back. */

@@ -7,10 +7,14 @@
  * may be their last copy (returner.ts).
  *
  * A delete frees nothing until a member has judged it, because a refusal brings the file back. Contents that are *kept*
- * for an undo outlive their key by a day, within a size limit of their own.
+ * for an undo outlive their key by a day, within a size limit of their own. Those of a moved row share that limit, and stay as long
+ * as its copy (src/api/store/space/moved-copies.ts).
  */
 import { type FileDescription, KEEP_MS } from '../../core/protocol/files.ts';
+import { copiedFilesIn } from '../../api/store/space/moved-copies.ts';
+import { refusalsOf } from '../../api/store/space/refusals.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
+import { hostOf } from '../live/source.ts';
 import { blockCountOf } from './blocks.ts';
 import type { KeptBlocks } from './download.ts';
 import { type ListedFile, listedFile } from './missing.ts';
@@ -142,14 +146,16 @@ export class Cache {
 
   #excessAmong(all: Cached[], uploading: ReadonlySet<string>): Cached[] {
     const isChecked = !this.#store.status().leaf?.onlyHere;
+    const copied = copiedFilesIn(refusalsOf(hostOf(this.#store).context));
+    const moved = new Set(copied.map(({ key, description }) => nameOf(key, description.file)));
     let [bytes, keptBytes] = [0, 0];
     return all
       .sort((a, b) => b.usedMs - a.usedMs)
       .filter(({ name, key, file, size, isPinned, usedMs, keptMs = 0 }) => {
         if (uploading.has(name)) return false;
         const isOutdated = listedFile(this.#store, key, file) === undefined;
-        if (isOutdated && Math.abs(Date.now() - keptMs) < KEEP_MS && (keptBytes += size) <= KEPT_BYTES_MAX)
-          return false;
+        const isKept = moved.has(name) || (isOutdated && Math.abs(Date.now() - keptMs) < KEEP_MS);
+        if (isKept && (keptBytes += size) <= KEPT_BYTES_MAX) return false;
         if (isOutdated && isChecked && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;
         return !isPinned && (bytes += size) > this.bytesMax;
       });

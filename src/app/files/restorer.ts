@@ -29,6 +29,8 @@ import {
   REPLACES_MAX,
 } from '../../core/protocol/files.ts';
 import type { FilesFeature } from '../../api/store/features/feature.ts';
+import { erasedIn, filesIn } from '../../api/store/space/moved-copies.ts';
+import { refusalsOf } from '../../api/store/space/refusals.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import { storeClosed } from '../../platform/storage/refusals.ts';
 import { idle } from '../../platform/system/timers.ts';
@@ -101,6 +103,8 @@ export class Restorer implements FileKeeper {
   readonly #calls = new Map<string, Call>();
   #state: 'idle' | 'offline' | 'asking' = 'idle';
   #isChecking = false;
+  /** The files of erased rows that the members were asked to keep, by `nameOf`. */
+  #erased = new Set<string>();
 
   /** Internal: use `restorerOf`. */
   constructor(store: SpaceApi, access: FilesFeature) {
@@ -235,6 +239,7 @@ export class Restorer implements FileKeeper {
     if (this.#isChecking || (this.#mayHaveCache && this.page === undefined)) return;
     this.#isChecking = true;
     try {
+      if (members.isAnyConnected) this.#keepErased();
       const files = writtenBackIn(store);
       if (files.length === 0 || !members.isAnyConnected) return;
       // A member that has the description no longer frees the contents.
@@ -245,6 +250,15 @@ export class Restorer implements FileKeeper {
     } finally {
       this.#isChecking = false;
     }
+  }
+
+  /** The members may still have the contents of a moved row that a purge has just erased. */
+  #keepErased(): void {
+    const asked = this.#erased;
+    const files = [...erasedIn(refusalsOf(hostOf(this.store).context)).values()].flatMap(filesIn);
+    this.#erased = new Set(files.map(({ key, description }) => nameOf(key, description.file)));
+    for (const { key, description } of files)
+      if (!asked.has(nameOf(key, description.file))) this.keep(key, description);
   }
 
   async #check(file: WrittenBack): Promise<void> {

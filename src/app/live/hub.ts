@@ -33,6 +33,8 @@ export class Hub {
   referencesTo: ((row: Path) => readonly Path[]) | undefined;
   /** Returns those of `paths` that are cascading references to a missing row, if the records were as `entries` has them. */
   leadingToNoRow: ((paths: readonly Path[], entries: (path: Path) => readonly Entry[]) => Path[]) | undefined;
+  /** Each is called with the paths that an undo or redo is about to write. */
+  readonly revertListeners = new Set<(paths: readonly Path[]) => void>();
   readonly #index = new PrefixIndex<Cursor>();
   readonly #held = new Set<Cursor>();
   readonly #due = new Set<() => void>();

@@ -32,6 +32,7 @@ import { isShortage } from '../../api/store/space/taking.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { lineageOf } from '../../api/store/space/undo-lineage.ts';
 import { documentsDeletedBy } from './deleted-documents.ts';
+import { hubOf } from './hub.ts';
 import { type Live, LiveValue, reportErrors } from './live.ts';
 import { onRights } from './rights.ts';
 import { hostOf, type Source, sourceOf } from './source.ts';
@@ -199,6 +200,7 @@ export class UndoHistory {
       earlier && index === 0 ? { ...edit, dependsOn: earlier.concat(edit.dependsOn ?? []) } : edit,
     );
     this.#reverting = { step, plan, files: changes, dependsOn: batch.flatMap(({ dependsOn = [] }) => dependsOn) };
+    for (const listener of hubOf(this.#source.store).revertListeners) listener(edits.map(({ path }) => path));
     // Other histories of this store treat the write as somebody else's.
     const write = unrecorded(this.#source, () => this.#host.write(batch));
     const restored = start();

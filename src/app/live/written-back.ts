@@ -39,7 +39,7 @@ export function noteWrittenBack(store: SpaceApi, files: readonly WrittenBack[]):
 }
 
 export const writtenBackIn = (store: SpaceApi): WrittenBack[] =>
-  refusalsIn(store).unlisted.flatMap(({ key, value, atMs, isDropped }) => {
+  refusalsIn(store).notes.flatMap(({ key, value, atMs, isDropped }) => {
     const description = isDropped ? undefined : descriptionIn(decodeValue(value));
     return description === undefined ? [] : { key, description, atMs };
   });

@@ -15,7 +15,7 @@ import { refusedWrites } from '../../app/accounts/refused.ts';
 import { withheldWrites } from '../../app/accounts/withheld.ts';
 import { isOrphanReason } from '../../app/collections/relations/relations.ts';
 import { dotOfId } from '../../core/cluster/notices.ts';
-import { ROW_DELETED } from '../../core/replica/outcomes/lost-edits.ts';
+import { ROW_DELETED } from '../../core/replica/outcomes/stored-refusals.ts';
 import { WITHHELD } from '../../core/replica/outcomes/withholding.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';

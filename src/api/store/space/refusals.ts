@@ -100,11 +100,21 @@ export class Refusals {
 
   /** The records that the app does not see. Throws if the store has failed or is moving to another tab. */
   get unlisted(): StoredRefusal[] {
-    const store = this.#store;
-    return store === undefined ? [] : [...refusalsIn(store, UNLISTED, `${UNLISTED}~`)];
+    return this.unlistedFrom(UNLISTED);
   }
 
-  /** Returns one record of `unlisted`. */
+  /** Those of `unlisted` that are named by hexadecimal digits. That leaves out the copies of moved rows, which are large. */
+  get notes(): StoredRefusal[] {
+    return this.unlistedFrom(UNLISTED, `${UNLISTED}g`);
+  }
+
+  /** Returns the unlisted records in a range of ids. Default: those that begin with `start`. Throws like `unlisted`. */
+  unlistedFrom(start: string, end = `${start}~`): StoredRefusal[] {
+    const store = this.#store;
+    return store === undefined ? [] : [...refusalsIn(store, start, end)];
+  }
+
+  /** Returns one unlisted record. */
   unlistedWith(id: string): StoredRefusal | undefined {
     const store = this.#store;
     const [found] = store === undefined ? [] : refusalsIn(store, id, `${id}\0`);

@@ -1,41 +1,37 @@
 /**
- * Keeps a copy of each row that a leaf moves out of a parent that can be purged, with the rows that cascade from it.
+ * Keeps a copy (row-copy.ts) of each row that a leaf moves out of a parent that can be purged.
  *
  * Members do not wait for devices. A purge therefore erases a child whose move is still unsent, and the same sync that refuses the
  * move removes the row from the device. The refused move then comes with this copy (`RefusedAction.erased`).
  *
  *     moved ──▶ copied ──the leaf is in sync, and lists nothing for the row──▶ removed
  *
- * The copy is made at the move, because the refusal and the removal arrive in either order, and in another tab.
+ * The copy is made at the move, because the refusal and the removal arrive in either order, in parts, and in another tab. Later
+ * edits of the row are handed back by themselves.
  */
+import { copyIn, storedCopiesIn, storedCopy } from '../../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../../api/store/space/refusals.ts';
 import { idle } from '../../../platform/system/timers.ts';
 import { rightsOf } from '../../live/rights.ts';
 import { hostOf } from '../../live/source.ts';
-import type { Indexes } from '../indexes/finder.ts';
 import type { Table } from '../reading/table.ts';
-import { parentsOf } from '../relations/parents.ts';
-import { isCascading, isTrashed } from '../relations/relations.ts';
-import type { Definition } from '../schema/definition.ts';
-import { copiedRecords, copyOf, isCopy } from './moved-copies.ts';
-import type { OrphanRecord } from './orphans.ts';
-import { recordsUnder } from './row-records.ts';
+import { copyOfRow, type PartsOf } from './row-copy.ts';
+import { UndoneMoves } from './undone-moves.ts';
 
-/** For one collection. Copies count towards the size of the refusals, and every reader of unlisted ones reads them. */
+/** For one collection. Copies count towards the size of the refusals, and each sweep reads them. */
 const COPIES_MAX = 1_000;
-const BYTES_MAX = 4 * 2 ** 20;
-/** The rows of one copy. */
-const ROWS_MAX = 1_000;
+const BYTES_MAX = 6 * 2 ** 20;
+/** Documents are copied only up to this total, so that they leave room for the fields of later moves. */
+const WITH_DOCUMENTS_BYTES_MAX = 4 * 2 ** 20;
 
 /** The interval at which copies are removed, and their least age. A follower tab's status may not count its move before. */
 const SWEEP_MS = 5_000;
-
-type PartsOf = (definition: Definition) => { readonly table: Table; readonly indexes: Indexes };
 
 export class MovedRows {
   readonly #table: Table;
   readonly #partsOf: PartsOf;
   readonly #refusals: Refusals;
+  readonly #undone: UndoneMoves;
   /** The ids of the rows that were moved in this turn. */
   readonly #moved = new Set<string>();
   /** The bytes of each copy, by the key of its row. */
@@ -46,6 +42,7 @@ export class MovedRows {
     this.#table = table;
     this.#partsOf = partsOf;
     this.#refusals = refusalsOf(hostOf(table.hub.source.store).context);
+    this.#undone = new UndoneMoves(table, this.#refusals, (id) => this.keep(id));
     this.#sweepLater();
   }
 
@@ -57,41 +54,23 @@ export class MovedRows {
   }
 
   async #copyMoved(): Promise<void> {
+    const table = this.#table;
     const ids = [...this.#moved];
     this.#moved.clear();
     const copies: StoredRefusal[] = [];
     let bytes = [...this.#sizes.values()].reduce((sum, each) => sum + each, 0);
-    for (const id of ids.filter((each) => this.#table.exists(each))) {
-      const key = `${this.#table.definition.name}/${id}`;
+    for (const id of ids.filter((each) => table.exists(each))) {
+      const key = `${table.definition.name}/${id}`;
+      const others = bytes - (this.#sizes.get(key) ?? 0);
       if (!this.#sizes.has(key) && (this.#sizes.size >= COPIES_MAX || bytes >= BYTES_MAX)) continue;
-      const copy = copyOf(key, this.#recordsFrom(id, BYTES_MAX - bytes + (this.#sizes.get(key) ?? 0)));
-      bytes += copy.value.length - (this.#sizes.get(key) ?? 0);
-      this.#sizes.set(key, copy.value.length);
-      copies.push(copy);
+      const copy = copyOfRow({ table, id }, this.#partsOf, BYTES_MAX - others, WITH_DOCUMENTS_BYTES_MAX - others);
+      const stored = storedCopy(key, copy);
+      bytes = others + stored.value.length;
+      this.#sizes.set(key, stored.value.length);
+      copies.push(stored);
     }
     this.#sweepLater();
     if (copies.length > 0) await this.#refusals.change([], copies);
-  }
-
-  /** Parents come before their children. A child that is in the trash is left out. */
-  #recordsFrom(rootId: string, bytesMax: number): OrphanRecord[] {
-    const records: OrphanRecord[] = [];
-    const rows = new Map([[this.#table.pathOf(rootId), { table: this.#table, id: rootId }]]);
-    let bytes = 0;
-    for (const [map, { table, id }] of rows) {
-      for (const record of recordsUnder(table, map)) {
-        records.push(record);
-        bytes += record.key.length + record.element.length + record.value.length;
-      }
-      if (bytes >= bytesMax) break;
-      for (const { child, column } of table.definition.referrers.filter(isCascading)) {
-        const parts = this.#partsOf(child);
-        for (const other of parts.indexes.lookupOf(column).idsWith([id]))
-          if (rows.size < ROWS_MAX && !isTrashed(parentsOf(table.hub).records, child, other))
-            rows.set(parts.table.pathOf(other), { table: parts.table, id: other });
-      }
-    }
-    return records;
   }
 
   #sweepLater(): void {
@@ -109,18 +88,19 @@ export class MovedRows {
   async #sweep(): Promise<void> {
     const { definition, hub } = this.#table;
     const isOwn = ({ key }: StoredRefusal): boolean => key.slice(0, key.lastIndexOf('/')) === definition.name;
-    const copies = this.#refusals.unlisted.filter((each) => isCopy(each) && isOwn(each));
+    await this.#undone.decide(SWEEP_MS);
+    const copies = storedCopiesIn(this.#refusals).filter(isOwn);
     this.#sizes = new Map(copies.map(({ key, value }) => [key, value.length]));
-    if (copies.length === 0) return;
+    if (copies.length + this.#undone.undecided.size === 0) return;
     this.#sweepLater();
     const { sync, leaf, local } = hub.source.store.status();
-    const listed = new Set(this.#refusals.list.map(({ key }) => key));
+    const needed = new Set([...this.#refusals.list.map(({ key }) => key), ...this.#undone.undecided.keys()]);
     const isOver = ({ key, atMs }: StoredRefusal): boolean =>
-      sync === 'in sync' && leaf?.onlyHere === 0 && !listed.has(key) && Math.abs(Date.now() - atMs) >= SWEEP_MS;
+      sync === 'in sync' && leaf?.onlyHere === 0 && !needed.has(key) && Math.abs(Date.now() - atMs) >= SWEEP_MS;
     const readable = (local?.state ?? 'held') === 'held' ? (rightsOf(hub.source.store)?.read ?? ['']) : [];
     const isForbidden = (copy: StoredRefusal): boolean =>
       !readable.includes('') &&
-      copiedRecords(this.#refusals, copy.key).some(({ key }) => !readable.some((prefix) => key.startsWith(prefix)));
+      copyIn(copy).records.some(({ key }) => !readable.some((prefix) => key.startsWith(prefix)));
     const ended = copies.filter((copy) => isOver(copy) || isForbidden(copy)).map(({ id }) => id);
     if (ended.length > 0) await this.#refusals.change(ended);
   }

@@ -169,7 +169,7 @@ export class Orphans {
   /** Returns the notes by the id of their orphan. */
   #notes(): Map<string, StoredRefusal> {
     const notes = new Map<string, StoredRefusal>();
-    for (const note of this.#refusals.unlisted) {
+    for (const note of this.#refusals.notes) {
       const id = this.#finder.idOfNote(note.key, note.reason);
       if (id !== undefined) notes.set(id, note);
     }

@@ -57,8 +57,6 @@ export const ORPHAN_REASON = 'What it belongs to was deleted, or was never saved
 export const HIDDEN_REASON = 'It was put under something that is deleted, and is hidden until it is moved elsewhere.';
 export const ORPHAN_FILE_REASON = 'What it was attached to was deleted, or was never saved.';
 export const PURGED_REASON = 'It was removed from the trash for good, and cannot be restored.';
-/** It follows the name of the collection. */
-export const NO_ROW_REASON = 'has no such row. It may have been deleted, or its insert may have been refused.';
 
 export const isOrphanReason = (reason: string): boolean => reason === ORPHAN_REASON || reason === HIDDEN_REASON;
 

@@ -35,7 +35,8 @@ import { describeCollection } from '../schema-description/describe.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
 import { checkNotMoved, checkParents, checkUnique, discardsWithRestore, followsParent } from './relation-rules.ts';
 import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf } from './trash-rules.ts';
-import { NO_ROW_REASON, PURGED_REASON } from '../relations/relations.ts';
+import { NO_ROW_REASON } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { PURGED_REASON } from '../relations/relations.ts';
 import { describe, type Issue } from '../schema/validation.ts';
 
 export interface RowRequest {

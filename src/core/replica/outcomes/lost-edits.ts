@@ -34,9 +34,7 @@ import type { Outcomes } from './outcomes.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import type { RoleParts } from '../role.ts';
 import { StockAdditions } from './stock-additions.ts';
-import { REFUSED, refusalsIn } from './stored-refusals.ts';
-
-export const ROW_DELETED = 'The row was deleted.';
+import { REFUSED, refusalsIn, ROW_DELETED } from './stored-refusals.ts';
 
 export class LostEdits {
   readonly #parts: RoleParts;

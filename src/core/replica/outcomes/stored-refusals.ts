@@ -33,6 +33,9 @@ export const UNLISTED = '~';
 
 /** A record with this reason has no change of its own. It stands for the stored document (src/app/collections/orphans/orphan-documents.ts). */
 export const ORPHAN_DOCUMENT_REASON = 'What the document belongs to was deleted, or was never saved.';
+export const ROW_DELETED = 'The row was deleted.';
+/** It follows the name of the collection. */
+export const NO_ROW_REASON = 'has no such row. It may have been deleted, or its insert may have been refused.';
 
 export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
 

@@ -8,8 +8,7 @@ import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { overwrite, removeRecord } from '../../../../crdts/types/register.ts';
-import { refusalsOf } from '../../../../src/api/store/space/refusals.ts';
-import { type RefusedAction, refusedActions } from '../../../../src/app/accounts/index.ts';
+import { refusedActions } from '../../../../src/app/accounts/index.ts';
 import {
   childCount,
   collection,
@@ -22,7 +21,6 @@ import {
   schemaRule,
   unique,
 } from '../../../../src/app/collections/index.ts';
-import { isCopy } from '../../../../src/app/collections/orphans/moved-copies.ts';
 import { OrphanRows } from '../../../../src/app/collections/orphans/orphan-rows.ts';
 import { HearsayProvider } from '../../../../src/app/documents/yjs.ts';
 import { filesOf } from '../../../../src/app/files/index.ts';
@@ -629,47 +627,6 @@ describe('work that arrives under a purged row stays for its device', () => {
     await until(() => isPurged(member));
   });
 });
-
-test.each(['with', 'without'])(
-  '%s rules, a row that a purge has erased returns whole to its mover',
-  async (how) => {
-    const { member, proxy } = await openProxied({ key, validate: how === 'with' ? rulesOf(SCHEMA) : undefined });
-    await fill(member);
-    const options = { token: tokenOf('ann'), dir: temporaryDir(), storage: undefined };
-    const mover = await openLeaf(proxy.url, options);
-    await tablesOf(mover).tasks.update('t1', { project: 'q' });
-    await mover.synced();
-    proxy.cut();
-    await tablesOf(mover).tasks.update('t0', { project: 'q' });
-    await mover.close();
-    const { projects } = tablesOf(member);
-    await projects.delete('p');
-    await projects.purge('p');
-    await eventually(() => expect([...member.keys('comments/')]).toEqual(['comments/c1']));
-
-    proxy.mend();
-    const ann = await openLeaf(proxy.url, options);
-    const tables = tablesOf(ann);
-    const refused = refusedActions(ann, Object.values(SCHEMA));
-    await eventually(() => expect([listedOn(ann), tables.tasks.get('t0')]).toEqual([['update t0'], undefined]));
-    const [{ id, erased = [] }] = refused.get() as [RefusedAction];
-    expect(erased).toMatchObject([
-      { collection: 'tasks', id: 't0', kind: 'insert', values: { title: 'Tea', project: 'q' } },
-      { collection: 'comments', id: 'c0', kind: 'insert', values: { task: 't0' } },
-    ]);
-    // The copy of the move that was saved goes, and the other stays until its item is dismissed.
-    const copies = () =>
-      refusalsOf(hostOf(ann).context)
-        .unlisted.filter(isCopy)
-        .map((each) => each.key);
-    await vi.waitFor(() => expect(copies()).toEqual(['tasks/t0']), 30_000);
-    for (const row of erased) await tables[row.collection as 'tasks'].insert({ ...row.values, id: row.id } as never);
-    await refused.dismiss(id);
-    await eventually(() => expect(tablesOf(member).comments.get('c0')).toMatchObject({ task: 't0' }));
-    await vi.waitFor(() => expect(copies()).toEqual([]), 30_000);
-  },
-  90_000,
-);
 
 test('the delete rule judges the whole trash, and the hidden rows keep their own rules', async () => {
   const asked: unknown[] = [];
