@@ -74,6 +74,7 @@ function NotSavedInSpace() {
             <RowNotSaved
               key={keyOf(row)}
               changes={changes.filter((each) => headOf(each) === row)}
+              erased={actions.find(({ rows }) => rows.includes(row))?.erased}
               reason={reason}
               showsReason={at === 0}
               dismiss={dismissalOf(row)}

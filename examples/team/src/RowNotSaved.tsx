@@ -1,9 +1,9 @@
 /** Says in one sentence which change to a row of any collection was not saved, and offers to make it again. */
-import { explainRow, type NamedRow, saveAgain, type UnsavedRow } from 'hearsay/accounts';
-import type { Definition } from 'hearsay/collections';
+import { type ErasedRows, explainRow, type NamedRow, saveAgain, type UnsavedRow } from 'hearsay/accounts';
+import { collection, type Definition } from 'hearsay/collections';
 import { useLive, useQuery, useSpace } from 'hearsay/react';
-import { teamSchema, userSchema } from './schema.ts';
-import { useAction, useNameOf } from './ui.tsx';
+import { comments, teamSchema, userSchema } from './schema.ts';
+import { counted, useAction, useNameOf, useSession } from './ui.tsx';
 
 export const SCHEMAS = [teamSchema, userSchema];
 const COLLECTIONS = SCHEMAS.flatMap(({ collections }): Definition[] => Object.values(collections));
@@ -24,17 +24,28 @@ const WORK = {
 const nounOf = (collection: string) => collection.replace(/s$/, '');
 const nameOf = ({ title, collection }: NamedRow) => (title === undefined ? `a ${nounOf(collection)}` : `“${title}”`);
 
+const commentsIn = ({ rows }: ErasedRows) => rows.filter((row) => row.collection === comments.name);
+
+function describeCopy(copy: ErasedRows) {
+  if (copy.rows.length === 0) return 'It was erased with its old project, and this device has no copy.';
+  const contents = `${counted(commentsIn(copy).length, 'comment')} and ${counted(copy.files.length, 'file')}`;
+  return `It was erased with its old project. This device has ${copy.isComplete ? 'a' : 'an incomplete'} copy with ${contents}, until you dismiss this.`;
+}
+
 interface Props {
   /** A change, and the later ones that were refused with it. */
   changes: UnsavedRow[];
+  /** The device's copy of a task that was purged with the project that the user had moved it out of. */
+  erased?: ErasedRows;
   reason: string;
   showsReason: boolean;
   /** Undefined if the changes cannot be made again by themselves. */
   dismiss: (() => Promise<unknown>) | undefined;
 }
 
-export function RowNotSaved({ changes, reason, showsReason, dismiss }: Props) {
+export function RowNotSaved({ changes, erased, reason, showsReason, dismiss }: Props) {
   const space = useSpace();
+  const { user } = useSession();
   const [first, ...later] = changes;
   const { kind } = first;
   const definition = definitionOf(first.collection);
@@ -75,9 +86,19 @@ export function RowNotSaved({ changes, reason, showsReason, dismiss }: Props) {
   const because = cause && `, because ${subject} ${cause.state === 'unsaved' ? 'was not saved' : 'was deleted'}`;
 
   const gone = Object.entries(references).filter(([, { state }]) => state !== 'shown');
+  /** The rules let a user write only under their own name, so the comments of others return as quotes. */
+  const bringBack = (copy: ErasedRows, chosen: UnsavedRow['values']) =>
+    space.batch((batch) => {
+      void saveAgain(space, SCHEMAS, first, { ...chosen, author: user });
+      for (const { id, values } of commentsIn(copy).filter(({ values }) => values['author'] !== user)) {
+        const text = `${userNameOf(values['author']) ?? 'A former member'}: ${values['text'] as string}`;
+        void collection(batch, comments).update(id, { author: user, text });
+      }
+    });
+
   async function save(form: FormData) {
     const chosen = Object.fromEntries(Array.from(form, ([field, id]) => [field, id || undefined]));
-    await saveAgain(space, SCHEMAS, { ...first, values }, chosen);
+    await (erased ? bringBack(erased, chosen) : saveAgain(space, SCHEMAS, { ...first, values }, chosen));
     for (const change of later) {
       const others = Object.entries(change.values).filter(([field]) => !isReference(field));
       await saveAgain(space, SCHEMAS, { ...change, values: Object.fromEntries(others) });
@@ -89,6 +110,7 @@ export function RowNotSaved({ changes, reason, showsReason, dismiss }: Props) {
     <>
       {showsReason && cause === undefined && <small>{reason}</small>}
       <p>{`Your ${work}${details.length > 0 ? ` (${details.join(', ')})` : ''} was not saved${because ?? ''}.`}</p>
+      {erased && <small>{describeCopy(erased)}</small>}
       {canSaveAgain && dismiss && later.every((change) => change.kind === 'update') && (
         <form
           className="row"
@@ -106,7 +128,7 @@ export function RowNotSaved({ changes, reason, showsReason, dismiss }: Props) {
               isOptional={OPTIONAL_FIELDS.includes(field)}
             />
           ))}
-          <button disabled={isBusy}>{gone.length > 0 ? 'Save there' : 'Try again'}</button>
+          <button disabled={isBusy}>{gone.length > 0 ? 'Save there' : erased ? 'Bring it back' : 'Try again'}</button>
         </form>
       )}
       {problem}

@@ -75,7 +75,8 @@ export const taskOfFile = (key: string) => key.split('/')[1];
 export const comments = defineCollection(
   'comments',
   {
-    text: z.string().trim().min(1, 'Enter a comment.').max(2_000, 'A comment has at most 2,000 characters.'),
+    /** Users type up to 2,000 characters. The rest is room for the name in a quote (RowNotSaved.tsx). */
+    text: z.string().trim().min(1, 'Enter a comment.').max(2_100, 'This comment is too long.'),
     task: ref(tasks, { onDelete: 'cascade' }),
     author: z.string().max(USER_BYTES_MAX),
   },

@@ -59,7 +59,7 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
   await bob.page.goto(link);
   await bob.enter('Your name', 'Bob');
   await ann.go('Projects');
-  for (const name of ['Garden', 'House', 'Shed']) await ann.enter('New project', name);
+  for (const name of ['Attic', 'Garden', 'House', 'Shed']) await ann.enter('New project', name);
   await ann.go('Tasks');
   await ann.enter('New task', 'Fix the gate');
   await bob.enter('New task', 'Renew the permit');
@@ -107,6 +107,25 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
   await bob.sees(notSaved, 'Your new task “Sweep” was not saved, because “Shed” was deleted.');
   await bob.click('Save there');
   await lists(ann, [...both, 'Oil the lock', 'Paint', 'Sweep']);
+
+  // A task that was moved out of a purged project returns whole, although it is the work of somebody else.
+  await ann.page.getByLabel('Show project').selectOption({ label: 'Attic' });
+  await ann.enter('New task', 'Insulate');
+  await inTask(ann, 'Insulate', () => ann.enter('New comment', 'Use wool'));
+  await ann.attach('Insulate', 'plan.txt', 'Ten rolls');
+  await ann.hasStatus('Saved');
+  expect(await bob.download('Insulate', 'plan.txt')).toBe('Ten rolls');
+  await goOffline(bob);
+  await move(bob, 'Insulate', 'House');
+  await purgeProject(ann, 'Attic');
+  await eventually(async () => expect(await keys()).not.toContain('comments/'));
+  bob.line.mend();
+  await bob.sees(notSaved, /Your move of “Insulate”.*was not saved.*a copy with 1 comment and 1 file/);
+  await bob.click('Bring it back');
+  await notSaved.waitFor({ state: 'detached' });
+  await bob.hasStatus('Saved');
+  expect(await ann.download('Insulate', 'plan.txt')).toBe('Ten rolls');
+  await inTask(ann, 'Insulate', () => ann.sees(ann.page.getByRole('region', { name: 'Comments' }), 'BobAnn: Use wool'));
 
   // An editor empties their part of the trash, and an admin all of it.
   for (const title of ['Paint', 'Sweep', 'Fix the gate', 'Oil the lock']) {
