@@ -45,5 +45,8 @@ await test('the stock agrees with the orders, and no ticket is sold twice', () =
       if (ticket.sold > LOADED.ticket) return 'Tickets are oversold';
       return [teapot, ticket].every(({ sold, gone }) => sold === gone) || 'The stock differs from the orders';
     },
+    // Without `seed`, each run plays new stories.
+    seed: 1,
+    runs: 10,
   });
 });
