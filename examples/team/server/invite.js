@@ -21,7 +21,12 @@ if (
 const { HEARSAY_URL = 'http://127.0.0.1:7717', HEARSAY_TOKEN } = process.env;
 try {
   const client = new Client(HEARSAY_URL, { token: HEARSAY_TOKEN });
-  const { token } = await client.issueToken({ user, ttlMs: LINK_MS, claims: { link: 'user' }, quotaBytes: QUOTA_BYTES });
+  const { token } = await client.issueToken({
+    user,
+    ttlMs: LINK_MS,
+    claims: { link: 'user' },
+    quotaBytes: QUOTA_BYTES,
+  });
   console.log(`${new URL(site).origin}/#/sign-in/${token}`);
 } catch (error) {
   console.error(error.message);
