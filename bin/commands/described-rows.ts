@@ -10,10 +10,14 @@ interface PlaceOptions extends SourceOptions {
 }
 
 /** Returns none if the schema cannot be read. The node may be older, or the token may allow only the write. */
-export async function collectionsFor(options: PlaceOptions): Promise<PublishedCollection[]> {
+export async function collectionsOfAllSpaces(options: PlaceOptions): Promise<PublishedCollection[]> {
   await using source = await sourceOf(options);
   const answer = await source.ask<{ collections: PublishedCollection[] }>('GET', '/v1/schema').catch(() => undefined);
-  return (answer?.collections ?? []).filter(({ spaces }) => spaces === undefined || Boolean(options.space));
+  return answer?.collections ?? [];
+}
+
+export async function collectionsFor(options: PlaceOptions): Promise<PublishedCollection[]> {
+  return (await collectionsOfAllSpaces(options)).filter(({ spaces }) => spaces === undefined || Boolean(options.space));
 }
 
 export function collectionAt(all: readonly PublishedCollection[], key: string): PublishedCollection | undefined {

@@ -8,7 +8,7 @@ import { EXIT, Failure } from '../output/failure.ts';
 import { type Json, note, oneLine, print, printJson, valueCell } from '../output/output.ts';
 import { rowsText } from '../formats/records.ts';
 import { type NodeOptions, type Source, sourceOf } from '../access/source.ts';
-import { collectionAt, collectionsFor } from './described-rows.ts';
+import { collectionAt, collectionsFor, collectionsOfAllSpaces } from './described-rows.ts';
 import { checkFreshness } from '../access/freshness.ts';
 
 interface Row {
@@ -23,11 +23,15 @@ export interface EmptyOptions extends NodeOptions {
 
 async function prefixOfTrash(name: string, options: NodeOptions): Promise<string> {
   const prefix = `${name.replace(/\/$/, '')}/`;
-  if (collectionAt(await collectionsFor(options), prefix)?.trash === undefined)
-    throw new Failure(EXIT.failed, 'NotFound', `The node knows no collection ${jsonText(name)} with a trash.`, {
-      hint: 'See: hearsay schema',
+  const here = collectionAt(await collectionsFor(options), prefix);
+  if (here?.trash !== undefined) return prefix;
+  if (here === undefined && collectionAt(await collectionsOfAllSpaces(options), prefix) !== undefined)
+    throw new Failure(EXIT.failed, 'NotFound', `The collection ${jsonText(name)} is only in named spaces.`, {
+      hint: 'Choose one with --space NAME. See: hearsay spaces list',
     });
-  return prefix;
+  throw new Failure(EXIT.failed, 'NotFound', `The node knows no collection ${jsonText(name)} with a trash.`, {
+    hint: 'See: hearsay schema',
+  });
 }
 
 export async function list(name: string, options: NodeOptions): Promise<void> {

@@ -8,6 +8,7 @@ import {
   checkSchema,
   collection,
   defineCollection,
+  defineSchema,
   formatSchema,
   pushSchema,
   readSchema,
@@ -269,4 +270,12 @@ test('an undelete brings a purged row back into the trash, and ends its purge', 
   expect(await stored('projects/a')).not.toHaveProperty('~purged');
   await rows.restore('a');
   expect(await collection(client, comments).count()).toBe(2);
+});
+
+test('the command says so if a collection is only in named spaces', async () => {
+  const { client, command } = await memberWith('nowhere');
+  const meetings = defineCollection('meetings', {}, { trash: { retentionMs: 60_000 } });
+  await pushSchema(client, defineSchema({ meetings }, { spaces: 'team:' }));
+  await expect(command('trash', 'empty', 'meetings')).rejects.toThrow('only in named spaces');
+  await expect(command('trash', 'empty', 'meeting')).rejects.toThrow('knows no collection');
 });
