@@ -43,7 +43,7 @@ interface Props {
   dismiss: (() => Promise<unknown>) | undefined;
 }
 
-export function RowNotSaved({ changes, erased, reason, showsReason, dismiss }: Props) {
+export function RowNotSaved({ changes, erased: copy, reason, showsReason, dismiss }: Props) {
   const space = useSpace();
   const { user } = useSession();
   const [first, ...later] = changes;
@@ -54,6 +54,8 @@ export function RowNotSaved({ changes, erased, reason, showsReason, dismiss }: P
   const edits = later.flatMap(({ values }) => Object.entries(values));
   const values = { ...first.values, ...Object.fromEntries(edits.filter(([field]) => isReference(field))) };
   const { row, references, cause, canSaveAgain } = useLive(explainRow(space, SCHEMAS, { ...first, values }, reason));
+  // Somebody else may have brought the task back.
+  const erased = row.state === 'deleted' || row.state === 'unsaved' ? copy : undefined;
   const userNameOf = useNameOf();
   const { run, isBusy, problem } = useAction();
 
@@ -78,9 +80,11 @@ export function RowNotSaved({ changes, erased, reason, showsReason, dismiss }: P
 
   const isMove = kind === 'update' && Object.keys(values).length === 1 && Object.keys(references).length === 1;
   const work =
-    kind === 'insert'
-      ? `new ${nounOf(row.collection)}${row.title === undefined ? '' : ` ${nameOf(row)}`}`
-      : `${WORK[isMove ? 'move' : kind]} ${nameOf(row)}`;
+    kind === 'insert' && erased
+      ? `attempt to bring back ${nameOf(row)}`
+      : kind === 'insert'
+        ? `new ${nounOf(row.collection)}${row.title === undefined ? '' : ` ${nameOf(row)}`}`
+        : `${WORK[isMove ? 'move' : kind]} ${nameOf(row)}`;
   const subject =
     cause?.id === row.id ? 'it' : cause?.title === undefined ? `its ${nounOf(cause?.collection ?? '')}` : nameOf(cause);
   const because = cause && `, because ${subject} ${cause.state === 'unsaved' ? 'was not saved' : 'was deleted'}`;
@@ -89,7 +93,7 @@ export function RowNotSaved({ changes, erased, reason, showsReason, dismiss }: P
   /** The rules let a user write only under their own name, so the comments of others return as quotes. */
   const bringBack = (copy: ErasedRows, chosen: UnsavedRow['values']) =>
     space.batch((batch) => {
-      void saveAgain(space, SCHEMAS, first, { ...chosen, author: user });
+      void saveAgain(space, SCHEMAS, { ...first, values }, { ...chosen, author: user });
       for (const { id, values } of commentsIn(copy).filter(({ values }) => values['author'] !== user)) {
         const text = `${userNameOf(values['author']) ?? 'A former member'}: ${values['text'] as string}`;
         void collection(batch, comments).update(id, { author: user, text });

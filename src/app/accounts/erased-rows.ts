@@ -2,6 +2,8 @@
  * Hands back a row that a purge has erased after this device had moved it out (src/app/collections/orphans/moved-rows.ts), and
  * writes it again.
  *
+ * The copy stays until the return has a verdict. A refused return is listed as the row's insert, and comes with the copy again.
+ *
  * Rows are inserted through their collections. Documents and files return as in an undo: the same chunks are written again, and
  * `hearsay/files` then checks that each file has contents (src/app/live/written-back.ts).
  */
@@ -12,7 +14,15 @@ import { replaceChunks } from '../../../crdts/types/chunks.ts';
 import { addValue, encodeValue } from '../../../crdts/types/register.ts';
 import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { type Copy, erasedIn, filesIn } from '../../api/store/space/moved-copies.ts';
+import {
+  asReturned,
+  type Copy,
+  erasedIn,
+  filesIn,
+  isReturned,
+  lacksRow,
+  storedCopy,
+} from '../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf } from '../../api/store/space/refusals.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
 import { type RefusedRecord, timeOf } from '../../core/cluster/notices.ts';
@@ -27,6 +37,7 @@ import { checkIdIsFree } from '../collections/writing/trash.ts';
 import type { Hub } from '../live/hub.ts';
 import { hostOf } from '../live/source.ts';
 import { noteWrittenBack } from '../live/written-back.ts';
+import { savedByCopy } from './saved-by-copy.ts';
 import { type Declared, describe, type Unsaved, type UnsavedRow, writeOf } from './describe.ts';
 
 /** The rows of a move that has met a purge, as they were at the move. `rows` are inserts, parents first. */
@@ -44,15 +55,36 @@ const isMove = ({ references }: Definition, { kind, values }: UnsavedRow): boole
   kind === 'update' &&
   references.some((each) => isCascading(each) && mayBePurged(each.parent) && each.column.name in values);
 
-/** Describes the copies of the moves among `rows`, which were not saved for lack of a row. Undefined if there is no move. */
-export function erasedWith(
-  rows: readonly UnsavedRow[],
+const isReturn = (refusals: Refusals, row: UnsavedRow): boolean =>
+  row.kind === 'insert' && isReturned(refusals, keyOf(row));
+
+/** Adds the copies of the action's erased moves and refused returns. The insert of a return stands for the rest of its copy. */
+export function withErased(
+  unsaved: Unsaved,
+  reason: string,
   declared: Declared,
   refusals: Refusals,
-): ErasedRows | undefined {
-  const moves = rows.filter((row) => isMove(declared.definitions.find(({ name }) => name === row.collection)!, row));
-  if (moves.length === 0) return undefined;
-  const copies = moves.map((row) => erasedIn(refusals).get(keyOf(row)));
+): Unsaved & { readonly erased?: ErasedRows } {
+  const definitionOf = (row: UnsavedRow): Definition =>
+    declared.definitions.find(({ name }) => name === row.collection)!;
+  const returns = unsaved.rows.filter((row) => isReturn(refusals, row));
+  const moves = lacksRow(reason) ? unsaved.rows.filter((row) => isMove(definitionOf(row), row)) : [];
+  if (moves.length + returns.length === 0) return unsaved;
+  const erased = describeCopies([...moves, ...returns], declared, refusals);
+  const copied = new Set(
+    returns.flatMap((row) => erasedIn(refusals).get(keyOf(row))?.records ?? []).map(({ key }) => key),
+  );
+  return {
+    rows: unsaved.rows.filter((row) => returns.includes(row) || !copied.has(keyOf(row))),
+    documents: unsaved.documents.filter(({ key }) => !copied.has(key)),
+    files: unsaved.files.filter(({ key }) => !copied.has(key)),
+    writes: unsaved.writes,
+    erased,
+  };
+}
+
+function describeCopies(rows: readonly UnsavedRow[], declared: Declared, refusals: Refusals): ErasedRows {
+  const copies = rows.map((row) => erasedIn(refusals).get(keyOf(row)));
   const records = copies.flatMap((copy) => copy?.records ?? []);
   // A row may be in the copy of its parent too.
   const distinct = new Map(
@@ -78,10 +110,11 @@ export class Erased {
   /** The moved row comes first. */
   readonly #rows: readonly CopiedRow[];
 
-  /** Returns undefined unless the change is a listed move with a copy. */
+  /** Returns undefined unless the change is a listed move or return with a copy. */
   static of(hub: Hub, definition: Definition, change: UnsavedRow): Erased | undefined {
     const refusals = refusalsOf(hostOf(hub.source.store).context);
-    const copy = isMove(definition, change) ? erasedIn(refusals).get(keyOf(change)) : undefined;
+    const copy =
+      isMove(definition, change) || isReturn(refusals, change) ? erasedIn(refusals).get(keyOf(change)) : undefined;
     return copy === undefined || copy.records.length === 0 ? undefined : new Erased(hub, definition, copy);
   }
 
@@ -118,13 +151,26 @@ export class Erased {
     const isOwned = (key: string): boolean => prefixes.some((prefix) => key.startsWith(prefix));
     const contents = [this.#documentsWrite(host, isOwned), this.#filesWrite(host, isOwned)];
     const inBatch = (some: readonly (() => void)[]): Write => host.batch(() => some.forEach((step) => step()));
-    try {
-      return inBatch([...steps, ...contents]);
-    } catch (error) {
-      if (!hasCode(error, ['BatchTooLarge']) || this.#hub.source.isWriting) throw error;
-      for (let at = 0; at < steps.length; at += BATCH_ROWS) void inBatch(steps.slice(at, at + BATCH_ROWS));
-      return inBatch(contents);
-    }
+    const writeAll = (): Write => {
+      try {
+        return inBatch([...steps, ...contents]);
+      } catch (error) {
+        if (!hasCode(error, ['BatchTooLarge']) || this.#hub.source.isWriting) throw error;
+        for (let at = 0; at < steps.length; at += BATCH_ROWS) void inBatch(steps.slice(at, at + BATCH_ROWS));
+        return inBatch(contents);
+      }
+    };
+    const refusals = refusalsOf(host.context);
+    const keys = ordered.map(({ definition, id }) => `${definition.name}/${id}`);
+    const saved = savedByCopy(refusals.list, this.#copy, root.definition, keys);
+    // The mark comes first, so that the return is never durable alone. The write reports a failure of either change.
+    refusals.change([], [asReturned(storedCopy(keys[0]!, this.#copy))]).catch(() => {});
+    const write = writeAll();
+    // An enclosing batch may yet fail.
+    Promise.resolve(write)
+      .then(() => (this.#exists(root) ? refusals.dismiss(saved) : undefined))
+      .catch(() => {});
+    return write;
   }
 
   #exists({ definition, id }: CopiedRow): boolean {

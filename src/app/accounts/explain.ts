@@ -67,7 +67,7 @@ export function explainRow(
  * Makes the change again, as a new write that members judge anew. `values` replace some of its values, such as a reference to
  * a deleted row. It does not dismiss the item. Throws `InvalidOption` unless `canSaveAgain`, and the errors of the collection's write.
  *
- * For a move whose action has `erased`, it writes all of that. It throws `RowExists` while the purge still reserves an id.
+ * For a row whose action has `erased`, it writes all of that, and dismisses the other items that the copy includes. It throws `RowExists` while the purge still reserves an id.
  */
 export function saveAgain(
   store: AppStore<Write>,
@@ -82,7 +82,8 @@ export function saveAgain(
   const erased = isStored ? undefined : Erased.of(table.hub, definition, change);
   if (erased !== undefined) {
     // The copy was made after the change, so it has the other values, and has counted the additions.
-    const references = definition.references.map(({ column }) => column.name).filter((name) => name in change.values);
+    const names = definition.references.map(({ column }) => column.name);
+    const references = names.filter((name) => kind === 'insert' || name in change.values);
     return erased.save(store, {
       ...Object.fromEntries(references.map((name) => [name, change.values[name]])),
       ...values,

@@ -12,7 +12,6 @@ import { hostOf } from '../live/source.ts';
 import { check } from '../../platform/system/checks.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { lacksRow } from '../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
 import {
   type Declared,
@@ -23,7 +22,7 @@ import {
   type UnsavedWrite,
   writeOf,
 } from './describe.ts';
-import { type ErasedRows, erasedWith } from './erased-rows.ts';
+import { type ErasedRows, withErased } from './erased-rows.ts';
 
 /** One batch that a member refused, or several that continue each other. */
 export interface RefusedAction extends Unsaved {
@@ -37,7 +36,7 @@ export interface RefusedAction extends Unsaved {
   readonly missingCount: number;
   /**
    * Present if a purge has erased a row that this device had moved out: that row and its children, with their documents and
-   * files. `saveAgain` of the move brings them back.
+   * files. `saveAgain` of the move brings them back. If that is refused, it is listed as the row's insert, again with `erased`.
    */
   readonly erased?: ErasedRows;
 }
@@ -171,15 +170,13 @@ function actionOf(records: readonly StoredRefusal[], declared: Declared, refusal
     each.type === 'document' && !isDocumentDelete(each) ? { ...writeOf(each), value: true } : writeOf(each),
   );
   const unsaved = describe(writes, declared, reason === ORPHAN_FILE_REASON);
-  const erased = lacksRow(reason) ? erasedWith(unsaved.rows, declared, refusals) : undefined;
   return {
     id: batchOf((records.at(-1) as StoredRefusal).id),
     reason,
     atMs,
-    ...unsaved,
+    ...withErased(unsaved, reason, declared, refusals),
     batchCount: batches.reduce((sum, { batchCount }) => sum + batchCount, 0),
     missingCount: batches.reduce((sum, { missingCount }) => sum + missingCount, lost.length),
-    ...(erased && { erased }),
   };
 }
 

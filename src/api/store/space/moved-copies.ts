@@ -8,6 +8,7 @@
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { crc32 } from '../../../../crdts/encoding/crc32.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import { ID } from '../../../../crdts/rows/row-layout.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import { digits, readRecord, type RefusedRecord, writeRecord } from '../../../core/cluster/notices.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
@@ -15,6 +16,8 @@ import { NO_ROW_REASON, ROW_DELETED, UNLISTED } from '../../../core/replica/outc
 import type { Refusals, StoredRefusal } from './refusals.ts';
 
 const START = `${UNLISTED}moved-`;
+/** The `reason` of a copy that the device has written again. */
+const RETURNED = 'returned';
 
 export interface Copy {
   /** Parents come before their children. A document that did not fit has one record, with `isDropped`. */
@@ -56,15 +59,23 @@ export function copyIn({ value, missingCount, atMs }: StoredRefusal): Copy {
   return { records, isComplete: missingCount === 0, atMs };
 }
 
+/** True if the device has written the row again from its copy. A refused insert of the row is then that return. */
+export const isReturned = (refusals: Refusals, key: string): boolean =>
+  refusals.unlistedWith(START + digestOf(key))?.reason === RETURNED;
+
+export const asReturned = (copy: StoredRefusal): StoredRefusal => ({ ...copy, reason: RETURNED });
+
 const erasedByList = new WeakMap<readonly StoredRefusal[], ReadonlyMap<string, Copy>>();
 
-/** Returns the copies of the rows that have a listed write which has found its row gone, by the key of the row. */
+/** Returns the copies of the rows that a listed write has found gone, or whose return is listed, by the key of the row. */
 export function erasedIn(refusals: Refusals): ReadonlyMap<string, Copy> {
   const { list } = refusals;
   const known = erasedByList.get(list);
   if (known !== undefined) return known;
   const copies = new Map<string, Copy>();
-  for (const key of new Set(list.filter(({ reason }) => lacksRow(reason)).map(({ key }) => key))) {
+  const isErased = ({ key, fields, reason }: StoredRefusal): boolean =>
+    lacksRow(reason) || (fields[0] === ID && isReturned(refusals, key));
+  for (const key of new Set(list.filter(isErased).map(({ key }) => key))) {
     const stored = refusals.unlistedWith(START + digestOf(key));
     if (stored?.key === key) copies.set(key, copyIn(stored));
   }

@@ -9,7 +9,7 @@
  * The copy is made at the move, because the refusal and the removal arrive in either order, in parts, and in another tab. Later
  * edits of the row are handed back by themselves.
  */
-import { copyIn, storedCopiesIn, storedCopy } from '../../../api/store/space/moved-copies.ts';
+import { asReturned, copyIn, isReturned, storedCopiesIn, storedCopy } from '../../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../../api/store/space/refusals.ts';
 import { idle } from '../../../platform/system/timers.ts';
 import { rightsOf } from '../../live/rights.ts';
@@ -67,7 +67,7 @@ export class MovedRows {
       const stored = storedCopy(key, copy);
       bytes = others + stored.value.length;
       this.#sizes.set(key, stored.value.length);
-      copies.push(stored);
+      copies.push(isReturned(this.#refusals, key) ? asReturned(stored) : stored);
     }
     this.#sweepLater();
     if (copies.length > 0) await this.#refusals.change([], copies);

@@ -108,6 +108,15 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
   await bob.click('Save there');
   await lists(ann, [...both, 'Oil the lock', 'Paint', 'Sweep']);
 
+  const setRole = async (role: string): Promise<void> => {
+    await ann.go('People');
+    await Promise.all([
+      ann.page.waitForResponse((response) => response.request().method() !== 'GET' && response.ok()),
+      ann.page.getByLabel('Role: Bob').selectOption(role),
+    ]);
+    await ann.go('Tasks');
+  };
+
   // A task that was moved out of a purged project returns whole, although it is the work of somebody else.
   await ann.page.getByLabel('Show project').selectOption({ label: 'Attic' });
   await ann.enter('New task', 'Insulate');
@@ -116,11 +125,25 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
   await ann.hasStatus('Saved');
   expect(await bob.download('Insulate', 'plan.txt')).toBe('Ten rolls');
   await goOffline(bob);
+  await inTask(bob, 'Insulate', async () => {
+    await bob.enter('New comment', 'Or cork');
+    await bob.enter('New tag', 'warm');
+  });
   await move(bob, 'Insulate', 'House');
   await purgeProject(ann, 'Attic');
+  await setRole('viewer');
   await eventually(async () => expect(await keys()).not.toContain('comments/'));
   bob.line.mend();
-  await bob.sees(notSaved, /Your move of “Insulate”.*was not saved.*a copy with 1 comment and 1 file/);
+  await bob.sees(notSaved, /Your move of “Insulate”.*was not saved.*a copy with 2 comments and 1 file/);
+  // A refused return keeps the copy. The comment and the tag are in it, so they are not listed by themselves.
+  await bob.click('Bring it back');
+  await bob.sees(notSaved, 'Your attempt to bring back');
+  await bob.page.reload();
+  await bob.sees(
+    notSaved,
+    /A viewer can only.*Your attempt to bring back “Insulate”.*a copy with 2 comments and 1 file/,
+  );
+  await setRole('editor');
   await bob.click('Bring it back');
   await notSaved.waitFor({ state: 'detached' });
   await bob.hasStatus('Saved');

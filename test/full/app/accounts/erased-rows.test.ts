@@ -229,6 +229,65 @@ test('saveAgain throws for a reserved id, is judged by the rules, and takes a fi
   expect(await (await filesOf(member).get(FILE))?.text()).toBe('leaves');
 }, 90_000);
 
+test('a refused return keeps the copy after its move is dismissed, also over a restart', async () => {
+  let mayInsert = false;
+  const {
+    member,
+    proxy,
+    ann: before,
+    openAnn,
+    purge,
+  } = await setUp({ expiryGraceMs: 600_000, mayInsert: () => mayInsert });
+  filesOf(before);
+  proxy.cut();
+  await collection(before, tasks).update('t', { project: 'q' });
+  await purge();
+  proxy.mend();
+  const move = await moveOn(before);
+  proxy.cut();
+  await saveAgain(before, SCHEMA, move.rows[0]!);
+  await refusedActions(before).dismiss(move.id);
+  await before.close();
+  proxy.mend();
+
+  const ann = await openAnn();
+  filesOf(ann);
+  await ann.synced();
+  const refused = refusedActions(ann, SCHEMA);
+  const erased = { rows: { length: 3 }, documents: { length: 2 }, files: [{ key: FILE }], isComplete: true };
+  await vi.waitFor(() => {
+    expect(refused.get()).toMatchObject([{ rows: [{ id: 't', kind: 'insert' }], documents: [], files: [], erased }]);
+    expect(ann.has('tasks/t')).toBe(false);
+  }, 30_000);
+  mayInsert = true;
+  const { id, rows } = refused.get()[0]!;
+  await (await saveAgain(ann, SCHEMA, rows[0]!, { project: 'r' })).replicated({ copies: 1 });
+  await refused.dismiss(id);
+  expect(stateOf(member)).toEqual({ ...WHOLE, task: { ...WHOLE.task, project: 'r' } });
+  expect(await (await filesOf(member).get(FILE))?.text()).toBe('leaves');
+  await vi.waitFor(() => expect([refused.get(), notesOn(ann)]).toEqual([[], []]), 30_000);
+}, 90_000);
+
+test('the work that a return saves leaves the list, and later work stays', async () => {
+  const { member, proxy, ann, purge } = await setUp();
+  proxy.cut();
+  await collection(ann, steps).insert({ id: 'early', task: 't' });
+  await collection(ann, tasks).update('t', { title: 'Green tea' });
+  await collection(ann, tasks).update('t', { project: 'q' });
+  await collection(ann, steps).insert({ id: 'late', task: 't' });
+  await collection(ann, tasks).update('t', { title: 'Black tea' });
+  await purge();
+  proxy.mend();
+  await ann.synced();
+  const { id, rows } = await moveOn(ann);
+  await (await saveAgain(ann, SCHEMA, rows[0]!)).replicated({ copies: 1 });
+  const refused = refusedActions(ann, SCHEMA);
+  await refused.dismiss(id);
+  expect(stateOf(member)).toMatchObject({ task: { title: 'Green tea' }, steps: ['s2', 's1', 'early'] });
+  const later = [{ id: 'late' }, { values: { title: 'Black tea' } }];
+  await vi.waitFor(() => expect(refused.get().flatMap((each) => each.rows)).toMatchObject(later), 10_000);
+}, 90_000);
+
 test('a copy beyond the limits says that it is incomplete, and the rest returns', async () => {
   const { member, proxy, ann, purge } = await setUp();
   await type(member, 'tasks/t/body', 'x'.repeat(4.1 * 2 ** 20));
