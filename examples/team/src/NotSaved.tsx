@@ -1,5 +1,5 @@
 /** Hands back the work that the server did not take: a rule refused it, or the user was removed from the team. */
-import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
+import { describeWithheld, refusedActions, type UnsavedFile, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
 import { type FileInfo, filesOf } from 'hearsay/files';
 import { SpaceProvider, useLive, useSpace, useStatus, useUnsavedSpaces, useValue } from 'hearsay/react';
 import { lazy, Suspense, useEffect, useState } from 'react';
@@ -25,12 +25,14 @@ function NotSavedInSpace() {
   const isInTeam = useStatus(({ local }) => local?.state === 'held');
   // The page keeps trying to upload a file, so it leaves this list if the user's right returns.
   const uploads = useLive(files.live(), (all) => all.filter(({ upload }) => upload !== null));
+  const attached = useLive(files.live());
   const [unsentFiles, setUnsentFiles] = useState<FileInfo[]>([]);
   useEffect(() => void files.withheld().then(setUnsentFiles, console.warn), [files, uploads, isInTeam]);
   const { run, problem } = useAction();
 
   const removal = isInTeam ? 'You were out of the team when this was sent.' : 'You are no longer in the team.';
-  const all = [...actions, { ...describeWithheld(writes, SCHEMAS), reason: removal }];
+  const unsent = describeWithheld(writes, SCHEMAS);
+  const all = [...actions, { ...unsent, reason: removal }];
   // If a new row is refused, so is every later change to it. They are shown with the row, under its reason.
   const changes = all.flatMap(({ rows }) => rows);
   const headOf = (row: UnsavedRow) =>
@@ -54,8 +56,20 @@ function NotSavedInSpace() {
       ({ rows, documents, files, writes }) =>
         rows.every(isOwn) && documents.length + files.length + writes.length === 0,
     );
-    const isRefused = changes.filter(isOwn).every((row) => own.some(({ rows }) => rows.includes(row)));
-    return isInTeam && isAlone && isRefused ? () => Promise.all(own.map(({ id }) => refused.dismiss(id))) : undefined;
+    const held = unsent.rows.some(isOwn) ? writes.filter(({ key }) => key === keyOf(head)) : [];
+    // Until a withheld write is final, the server may have it.
+    if (!isInTeam || !isAlone || !held.every(({ isFinal }) => isFinal)) return undefined;
+    return () =>
+      Promise.all([...own.map(({ id }) => refused.dismiss(id)), ...held.map(({ id }) => withheld.dismiss(id))]);
+  }
+
+  const captionOf = (reason: string, count: number) =>
+    count === 1 || reason === removal
+      ? reason
+      : `These ${count} changes were refused together, because of at least one of them: ${reason}`;
+
+  function describeFile({ key, kind, name = attached.find((file) => file.key === key)?.name }: UnsavedFile) {
+    return `Your ${kind === 'delete' ? 'delete' : 'restore'} of ${name ? `the file “${name}”` : 'a file'} was not saved.`;
   }
 
   const downloadButton = ({ key, name, file }: { key: string; name: string | undefined; file: string }) => (
@@ -76,16 +90,12 @@ function NotSavedInSpace() {
               changes={changes.filter((each) => headOf(each) === row)}
               erased={actions.find(({ rows }) => rows.includes(row))?.erased}
               reason={reason}
-              showsReason={at === 0}
+              caption={at === 0 ? captionOf(reason, rows.length) : undefined}
               dismiss={dismissalOf(row)}
             />
           ))}
           {files.map(({ key, kind, name, file }) =>
-            file ? (
-              downloadButton({ key, name, file })
-            ) : (
-              <p key={key}>{kind === 'delete' ? 'Deleting a file' : `Restoring the file “${name}”`}</p>
-            ),
+            file ? downloadButton({ key, name, file }) : <p key={key}>{describeFile({ key, kind, name })}</p>,
           )}
           {[...documents, ...writes].map(({ key }, at) =>
             key === NOTE ? (

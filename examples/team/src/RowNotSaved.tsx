@@ -20,6 +20,12 @@ const WORK = {
   purge: 'permanent delete of',
   restore: 'restore of',
 };
+const ABSENCE = {
+  shown: 'was missing at the time',
+  hidden: 'was deleted',
+  deleted: 'was deleted',
+  unsaved: 'was not saved',
+};
 
 const nounOf = (collection: string) => collection.replace(/s$/, '');
 const nameOf = ({ title, collection }: NamedRow) => (title === undefined ? `a ${nounOf(collection)}` : `“${title}”`);
@@ -38,12 +44,13 @@ interface Props {
   /** The device's copy of a task that was purged with the project that the user had moved it out of. */
   erased?: ErasedRows;
   reason: string;
-  showsReason: boolean;
+  /** The reason in words. It is left out if a missing row is the cause. */
+  caption: string | undefined;
   /** Undefined if the changes cannot be made again by themselves. */
   dismiss: (() => Promise<unknown>) | undefined;
 }
 
-export function RowNotSaved({ changes, erased: copy, reason, showsReason, dismiss }: Props) {
+export function RowNotSaved({ changes, erased: copy, reason, caption, dismiss }: Props) {
   const space = useSpace();
   const { user } = useSession();
   const [first, ...later] = changes;
@@ -87,7 +94,12 @@ export function RowNotSaved({ changes, erased: copy, reason, showsReason, dismis
         : `${WORK[isMove ? 'move' : kind]} ${nameOf(row)}`;
   const subject =
     cause?.id === row.id ? 'it' : cause?.title === undefined ? `its ${nounOf(cause?.collection ?? '')}` : nameOf(cause);
-  const because = cause && `, because ${subject} ${cause.state === 'unsaved' ? 'was not saved' : 'was deleted'}`;
+  const isRestored = kind === 'purge' && row.state === 'shown';
+  const because = cause
+    ? `, because ${subject} ${ABSENCE[cause.state]}`
+    : isRestored
+      ? ', because it was restored'
+      : '';
 
   const gone = Object.entries(references).filter(([, { state }]) => state !== 'shown');
   /** The rules let a user write only under their own name, so the comments of others return as quotes. */
@@ -112,10 +124,10 @@ export function RowNotSaved({ changes, erased: copy, reason, showsReason, dismis
 
   return (
     <>
-      {showsReason && cause === undefined && <small>{reason}</small>}
-      <p>{`Your ${work}${details.length > 0 ? ` (${details.join(', ')})` : ''} was not saved${because ?? ''}.`}</p>
+      {caption && cause === undefined && <small>{caption}</small>}
+      <p>{`Your ${work}${details.length > 0 ? ` (${details.join(', ')})` : ''} was not saved${because}.`}</p>
       {erased && <small>{describeCopy(erased)}</small>}
-      {canSaveAgain && dismiss && later.every((change) => change.kind === 'update') && (
+      {canSaveAgain && !isRestored && dismiss && later.every((change) => change.kind === 'update') && (
         <form
           className="row"
           onSubmit={(event) => {

@@ -20,12 +20,13 @@ import { share } from '../live/sharing.ts';
 import { hostOf } from '../live/source.ts';
 import { declaredIn, type UnsavedRow } from './describe.ts';
 import { Erased } from './erased-rows.ts';
+import { describeWithheld, withheldWrites } from './withheld.ts';
 
 /** A row as its user knows it. */
 export interface NamedRow extends Pick<UnsavedRow, 'collection' | 'id'> {
   /** The value of the collection's `title` field. Undefined without that option, and for a missing row whose title was not kept. */
   readonly title: string | undefined;
-  /** A `hidden` row is stored, but it is in a trash or its parent is missing. The insert of an `unsaved` row was refused. */
+  /** A `hidden` row is stored, but it is in a trash or its parent is missing. The insert of an `unsaved` row was refused or withheld. */
   readonly state: 'shown' | 'hidden' | 'deleted' | 'unsaved';
 }
 
@@ -33,7 +34,10 @@ export interface RowExplanation {
   readonly row: NamedRow;
   /** The rows that the change's values refer to, by field. */
   readonly references: { readonly [field: string]: NamedRow };
-  /** The missing row for whose lack the change was not saved: `row` itself, or a parent. Undefined for any other reason. */
+  /**
+   * The row for whose lack the change was not saved: `row` itself, or a parent. It may have returned since. Undefined for any
+   * other reason.
+   */
   readonly cause: NamedRow | undefined;
   /** True if `saveAgain` can repeat the change. It needs another value for each reference whose row is not shown. */
   readonly canSaveAgain: boolean;
@@ -135,11 +139,12 @@ function explanationOf(hub: Hub, definition: Definition, change: UnsavedRow, rea
   }
   const isGone = row.state === 'deleted' || row.state === 'unsaved';
   const canReturn = row.state === 'deleted' && Erased.of(hub, definition, change)?.isReserved === false;
-  const missing = isOrphanReason(reason) ? parents.find(({ state }) => state !== 'shown') : undefined;
+  const missing = parents.length === 1 ? parents[0] : parents.find(({ state }) => state !== 'shown');
+  const isOwnCause = lacksRow(reason) || (reason === PURGED_REASON && isGone);
   return {
     row,
     references,
-    cause: (lacksRow(reason) || reason === PURGED_REASON) && isGone ? row : missing,
+    cause: isOwnCause ? row : isOrphanReason(reason) ? missing : undefined,
     canSaveAgain:
       kind === 'insert' ? row.state !== 'shown' : canReturn || (kind !== 'move' && !isGone && reason !== PURGED_REASON),
   };
@@ -153,5 +158,12 @@ function nameOf(hub: Hub, definition: Definition, id: string): NamedRow {
   const isUnsaved = refusalsIn(hub).list.some(
     ({ key, fields, value }) => key === `${definition.name}/${id}` && fields[0] === ID && value.length > 0,
   );
-  return { ...name, state: isUnsaved ? 'unsaved' : 'deleted' };
+  if (isUnsaved) return { ...name, state: 'unsaved' };
+  const withheld = withheldWrites(hub.source.store)
+    .get()
+    .filter(({ key }) => key === `${definition.name}/${id}`);
+  const [row] = describeWithheld(withheld, [definition]).rows;
+  if (row?.kind !== 'insert') return { ...name, state: 'deleted' };
+  const entered = definition.title === undefined ? undefined : row.values[definition.title];
+  return { ...name, title: typeof entered === 'string' ? entered : name.title, state: 'unsaved' };
 }

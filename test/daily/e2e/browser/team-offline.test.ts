@@ -38,7 +38,7 @@ async function purgeProject(user: TeamUser, name: string): Promise<void> {
   await user.go('Tasks');
 }
 
-test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash', async () => {
+test.skipIf(!hasCaddy)('users keep their offline work, and empty the trash', async () => {
   const app = join(temporaryDir(), 'app');
   expect(await run(['new', app, '--template', 'team'])).toMatchObject({ code: 0 });
   installApp(app);
@@ -47,19 +47,26 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
   const { url: site, members, start } = await deploy('caddy', 'single');
   await start({ web: join(app, 'dist/web'), backend: join(app, 'dist/server/backend.js'), program });
   const env = { HEARSAY_URL: members[0]!.url };
-  const [ann, bob] = await Promise.all([TeamUser.at(site), TeamUser.at(site)]);
+  const [ann, bob, cy] = await Promise.all([TeamUser.at(site), TeamUser.at(site), TeamUser.at(site)]);
   await ann.page.goto((await npmRun(app, ['invite', site, 'ann'], env)).trim());
   await ann.enter('Your name', 'Ann');
   await ann.enter('New team', 'Home');
-  await ann.go('People');
-  await ann.click('Create invitation');
-  const link = await ann.page.getByLabel('Invitation link').inputValue();
+  const invite = async (): Promise<string> => {
+    await ann.go('People');
+    await ann.click('Create invitation');
+    const created = await ann.page.getByLabel('Invitation link').inputValue();
+    await ann.go('Tasks');
+    return created;
+  };
+  const link = await invite();
   const keys = async (): Promise<string> =>
     (await run(['ls', '--keys', '--space', `team:${link.split('/').at(-3)}`], { env })).out;
   await bob.page.goto(link);
   await bob.enter('Your name', 'Bob');
+  await cy.page.goto(await invite());
+  await cy.enter('Your name', 'Cy');
   await ann.go('Projects');
-  for (const name of ['Attic', 'Garden', 'House', 'Shed']) await ann.enter('New project', name);
+  for (const name of ['Attic', 'Barn', 'Garden', 'House', 'Shed']) await ann.enter('New project', name);
   await ann.go('Tasks');
   await ann.enter('New task', 'Fix the gate');
   await bob.enter('New task', 'Renew the permit');
@@ -124,15 +131,21 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
   await ann.attach('Insulate', 'plan.txt', 'Ten rolls');
   await ann.hasStatus('Saved');
   expect(await bob.download('Insulate', 'plan.txt')).toBe('Ten rolls');
+  await lists(cy, [...both, 'Oil the lock', 'Paint', 'Sweep', 'Insulate']);
+  await goOffline(cy);
+  await move(cy, 'Insulate', 'House');
   await goOffline(bob);
   await inTask(bob, 'Insulate', async () => {
     await bob.enter('New comment', 'Or cork');
     await bob.enter('New tag', 'warm');
   });
-  await move(bob, 'Insulate', 'House');
+  await move(bob, 'Insulate', 'Barn');
   await purgeProject(ann, 'Attic');
   await setRole('viewer');
   await eventually(async () => expect(await keys()).not.toContain('comments/'));
+  const ofCy = cy.page.getByRole('region', { name: 'Not saved' });
+  cy.line.mend();
+  await cy.sees(ofCy, 'Bring it back');
   bob.line.mend();
   await bob.sees(notSaved, /Your move of “Insulate”.*was not saved.*a copy with 2 comments and 1 file/);
   // A refused return keeps the copy. The comment and the tag are in it, so they are not listed by themselves.
@@ -144,14 +157,49 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
     /A viewer can only.*Your attempt to bring back “Insulate”.*a copy with 2 comments and 1 file/,
   );
   await setRole('editor');
+  // So does a return into a project that is purged meanwhile.
+  bob.line.cut();
   await bob.click('Bring it back');
+  await notSaved.waitFor({ state: 'detached' });
+  await purgeProject(ann, 'Barn');
+  bob.line.mend();
+  await bob.sees(notSaved, /bring back “Insulate”.*because “Barn” was deleted.*a copy with 2 comments and 1 file/);
+  await bob.click('Save there');
   await notSaved.waitFor({ state: 'detached' });
   await bob.hasStatus('Saved');
   expect(await ann.download('Insulate', 'plan.txt')).toBe('Ten rolls');
   await inTask(ann, 'Insulate', () => ann.sees(ann.page.getByRole('region', { name: 'Comments' }), 'BobAnn: Use wool'));
 
+  // Somebody else who had moved it sees an ordinary move, once the task is back.
+  await cy.sees(
+    ofCy,
+    /Your move of “Insulate” \(project: “House”\) was not saved, because it was missing at the time\.Try again/,
+  );
+  await cy.click('Try again');
+  await ann.page.getByLabel('Show project').selectOption({ label: 'House' });
+  await lists(ann, ['Renew the permit', 'Insulate']);
+
+  // A user who was removed and invited again can repeat her work.
+  await goOffline(cy);
+  await cy.enter('New task', 'Rake');
+  await inTask(cy, 'Rake', () => cy.enter('New comment', 'Soon'));
+  await inTask(cy, 'Insulate', () => cy.click('Delete plan.txt'));
+  await cy.hasStatus('Offline, changes on this device');
+  await ann.go('People');
+  await ann.click('Remove Cy');
+  await ann.page.getByLabel('Role: Cy').waitFor({ state: 'detached' });
+  cy.line.mend();
+  await cy.sees(ofCy, 'no longer in the team');
+  await cy.page.goto(await invite());
+  await cy.click('Join team');
+  await cy.sees(ofCy, /“Rake” was not saved\.Try again.*“Soon” \(task: “Rake”\).*delete of the file “plan.txt”/);
+  await cy.click('Try again');
+  await cy.sees(ofCy, /sent\.Your new comment “Soon” \(task: “Rake”\) was not saved\.Try again/);
+  await cy.click('Try again');
+  await inTask(ann, 'Rake', () => ann.sees(ann.page.getByRole('region', { name: 'Comments' }), 'Soon'));
+
   // An editor empties their part of the trash, and an admin all of it.
-  for (const title of ['Paint', 'Sweep', 'Fix the gate', 'Oil the lock']) {
+  for (const title of ['Paint', 'Sweep', 'Fix the gate', 'Oil the lock', 'Rake']) {
     await ann.click(`Open: ${title}`);
     await ann.enter('New comment', 'Later');
     await ann.click('Delete task');
@@ -161,6 +209,22 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
   const inTrash = (user: TeamUser, count: number): Promise<void> =>
     eventually(async () => expect(await user.page.locator('.trash li').count()).toBe(count));
   for (const user of [ann, bob]) await user.go('Recently deleted');
+  await inTrash(bob, 6);
+  // If one item was restored meanwhile, the list says which.
+  await goOffline(ann);
+  await ann.click('Empty the trash');
+  await bob.click('Restore: Sweep');
+  await cy.page.getByRole('button', { name: 'Open: Sweep' }).waitFor();
+  ann.line.mend();
+  await ann.sees(
+    ann.page.getByRole('region', { name: 'Not saved' }),
+    /These 5 changes were refused together.*delete of “Sweep” was not saved, because it was restored/,
+  );
+  await ann.click('Dismiss');
+  await bob.go('Tasks');
+  await bob.click('Open: Sweep');
+  await bob.click('Delete task');
+  await bob.go('Recently deleted');
   await inTrash(bob, 5);
   await bob.click('Empty my part of the trash');
   await inTrash(ann, 3);
@@ -170,7 +234,7 @@ test.skipIf(!hasCaddy)('two users keep their offline work, and empty the trash',
     await user.hasStatus('Saved');
   }
   await eventually(async () =>
-    expect((await keys()).match(/^\w+/gm)).toEqual(['invitations', 'members', 'members', 'name']),
+    expect([...new Set((await keys()).match(/^\w+/gm))]).toEqual(['invitations', 'members', 'name']),
   );
-  expect([...ann.errors, ...bob.errors]).toEqual([]);
+  expect([...ann.errors, ...bob.errors, ...cy.errors]).toEqual([]);
 });

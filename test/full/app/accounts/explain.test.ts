@@ -118,6 +118,19 @@ test("a rule's refusal has no cause, and a refused parent is not called deleted"
   expect(task.explained.get().cause).toMatchObject({ title: 'Pond', state: 'unsaved' });
 });
 
+test('a parent that has been saved since is still the cause', async () => {
+  let mayInsert = false;
+  const { proxy, ann } = await setUp([rowRules(projects, { insert: () => mayInsert }), rowRules(tasks, ANY)]);
+  await collection(ann, projects).insert({ id: 'pond', name: 'Pond' });
+  await collection(ann, tasks).insert({ text: 'Dig', project: 'pond' });
+  proxy.mend();
+  const [project, task] = [await itemOn(ann), await itemOn(ann, 1)];
+  await ann.synced();
+  mayInsert = true;
+  await saveAgain(ann, ALL, project.change);
+  expect(task.explained.get()).toMatchObject({ cause: { title: 'Pond', state: 'shown' }, canSaveAgain: true });
+});
+
 test('a device removes the titles that its user may no longer read', async () => {
   const { proxy, ann, openAnn } = await setUp(undefined);
   const keptOn = (store: Store): string =>
