@@ -1,8 +1,10 @@
 /** A device in `testApp`, from one user's sign-in to their sign-out: the app that runs on it, with a real leaf. */
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { Positions } from '../../../crdts/lists/positions.ts';
+import { withheldWrites } from '../../app/accounts/withheld.ts';
 import type { Upload } from '../../app/files/outbox.ts';
 import { isWithheld } from '../../app/files/withheld.ts';
+import { hostOf } from '../../app/live/source.ts';
 import type { OpenOptions } from '../../runtime/options/options.ts';
 import { openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/store/space/positions.ts';
@@ -503,6 +505,13 @@ export class Device {
       if (opened !== undefined) space.checkSeparate(`the device of ${this.who}`, opened.data, this.#parts.spaces);
   }
 
+  /** Whether this is a follower tab whose status counts withheld writes that have yet to reach its list. */
+  #isListBehind(data: Store | Space): boolean {
+    const isFollower = hostOf(data).context?.observed?.isMirror === true;
+    const isCounted = isFollower && (this.status(data).local?.withheld ?? 0) > 0;
+    return isCounted && this.process.run(() => withheldWrites(data).get().length === 0);
+  }
+
   /** Checks law 5 for each open space whose status says that it is saved, or if nothing more will be sent. */
   checkSaved(isFinal = false): void {
     this.#checkFilesCounted();
@@ -510,7 +519,8 @@ export class Device {
       if (copy.opened === undefined) continue;
       copy.collect();
       const { leaf, local } = this.status(copy.opened.data);
-      if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved('its status', isFinal);
+      if (!isFinal && this.#isListBehind(copy.opened.data)) this.#parts.note(null, excuseOf('F133'));
+      else if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved('its status', isFinal);
     }
     if (this.named.length === 0 || this.status().device?.isSaved !== true) return;
     this.#parts.note(null, 'times all spaces were saved');

@@ -14,3 +14,8 @@ test('a purge counts as one although the refusal of its mark is just arriving', 
   const { counts } = await testTrashBoard({ seed: 941_184, replay: [4, 24, 25, 26] });
   expect(counts).toMatchObject({ 'batches refused': 3 });
 });
+
+test("a follower tab's status may count withheld writes before its list has them", async () => {
+  const { excused } = await testTrashBoard({ seed: 942_393, replay: [17, 22, 23, 34, 35, 36, 38] });
+  expect(excused).toEqual({ F133: 1 });
+});
