@@ -78,6 +78,8 @@ export class Batch {
   readonly isRecorded: boolean;
   /** The app has called `purge` or `purgeMany`. */
   isPurge = false;
+  /** The store or loaded space through which the app has written it. Loading a space again gives another. */
+  source: object | undefined;
   /** The process that has made it. */
   readonly tab = currentProcess() as Process;
   readonly intended: Write[] = [];
@@ -174,6 +176,7 @@ export class Ledger {
     return source.onWrite((touched, write) => {
       if (isOnlyCleanUp && !isUnrecorded(source)) return;
       const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
+      batch.source = source;
       batch.isPurge = isPurging(source);
       batch.isApplied = hostOf(source.store).unapplied === undefined;
       for (const [path, before] of touched)

@@ -3,8 +3,8 @@
  * exists. Law 9 lets members refuse a delete with such a move, and law 5 demands that they do.
  * A delete may also fall with the last move of a child that it erases, or with any from before that child was brought back.
  *
- * A tab knows which parent a row has left only for the moves that it has made with `update`. So any other move may take a
- * delete with it, if its collection can cascade from the deleted one.
+ * A tab knows which parent a row has left only for the moves that it has made with `update` since it loaded the space. So any
+ * other move may take a delete with it, if its collection can cascade from the deleted one.
  */
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Definition } from '../../app/collections/schema/definition.ts';
@@ -46,7 +46,7 @@ export function noteMoves(batch: Batch, earlier: readonly Batch[], version: Vers
     const leftId = left && decodeValue(left.entry.body);
     const isOut =
       typeof leftId === 'string' && rows.lineOf(rowNamed(reference.parent, leftId)).some(({ key }) => keys.has(key));
-    const isKnown = write.batch.tab === batch.tab && write.batch.isRecorded;
+    const isKnown = write.batch.source === batch.source && write.batch.isRecorded;
     if (isOut || [...below].some(({ name }) => name === reference.parent.name))
       batch.moves.push({ write, isOut, isLast, isKnown });
   }

@@ -19,3 +19,8 @@ test("a follower tab's status may count withheld writes before its list has them
   const { excused } = await testTrashBoard({ seed: 942_393, replay: [17, 22, 23, 34, 35, 36, 38] });
   expect(excused).toEqual({ F133: 1 });
 });
+
+test('a delete may fall with a refused move from before its space was loaded again', async () => {
+  const { counts } = await testTrashBoard({ seed: 942_713, replay: [21, 29, 33, 34, 35, 36, 42, 46, 47] });
+  expect(counts).toMatchObject({ 'spaces closed': 1, 'batches refused': 3 });
+});
