@@ -5,8 +5,11 @@
  *     the key                            the write            the replica also             or else
  *     has expired                        adds to a record     removes its hidden dots      a counter would keep its old amount
  *     is empty, or has a newer register  is any               removes the flag             the new data would end at the old time
- *     has lost its flag                  adds something       writes the flag as "never"   a concurrent extension would end the new key
+ *     is empty, and has lost its flag    adds something       writes the flag as "never"   a concurrent extension would end the new key
  *     has a register from a fast clock   sets a deadline      dates the flag like it       the deadline would count as replaced
+ *
+ * Only the write that begins a key says "never". Its client knows that the key is new, and its `EXPIRE` replaces that flag. The
+ * "never" of a later write would beat this `EXPIRE`. test/quick/core/replica/rate-limit.test.ts has the model.
  *
  * This file never calls an edit's `decide`. Tabs and operation ids wrap that function, and record each call.
  */
@@ -22,7 +25,7 @@ import { turnOff, turnOn } from '../../../../crdts/types/toggle.ts';
 const RECORDS_MAX = 1_000;
 
 export interface DeadlineWriteParts {
-  readonly engine: Engine;
+  readonly engine: Pick<Engine, 'storedRecord' | 'storedRows'>;
   /** A leaf leaves the flag alone where it can, because write rules may refuse that edit. */
   readonly isLeaf: boolean;
   readonly nowMs: number;
@@ -35,6 +38,8 @@ class KeyWrite {
   readonly #key: Path;
   readonly #flag: Path;
   readonly #register: Path;
+  /** The key has a value before the batch, although its deadline has passed or was removed. */
+  #isContinued = false;
 
   constructor(parts: DeadlineWriteParts, key: Path) {
     this.#parts = parts;
@@ -62,14 +67,17 @@ class KeyWrite {
   }
 
   before(): Edit[] {
-    if (expiryOf(this.#read(this.#flag)) === 0) return [];
+    const flag = this.#read(this.#flag);
     const flagEdit = this.edits.find(({ path }) => path === this.#flag);
+    const lacksDeadline = flagEdit === undefined ? !hasLiveEntry(flag, 0) : flagEdit.isTombstone === true;
+    this.#isContinued = lacksDeadline && !this.#parts.isLeaf && this.#hasValue(this.#deadline) === true;
+    if (expiryOf(flag) === 0) return [];
     // Such a writer has decided a moment ago whether the key had expired. If so, it writes a tombstone (crdts/deadlines/deadline-host.ts).
     if (flagEdit !== undefined) return flagEdit.isTombstone ? this.#removalsOfHidden() : [];
     const deadline = this.#deadline;
     if (deadline === undefined) return [turnOff(this.#flag)];
     if (deadline.atMs <= this.#parts.nowMs) return this.#removalsOfHidden();
-    return this.#enteredEdits.length > 0 && this.#isEmpty() ? [turnOff(this.#flag)] : [];
+    return this.#enteredEdits.length > 0 && this.#hasValue(deadline) === false ? [turnOff(this.#flag)] : [];
   }
 
   /** Only for the records whose first edit would keep the hidden dots. */
@@ -92,7 +100,7 @@ class KeyWrite {
     const register = this.#read(this.#register);
     if (!hasLiveEntry(flag, 0)) {
       // A register needs no "never", because it is newer than the deadlines of the key before it.
-      if (isLeaf || flag.length === 0 || hasLiveEntry(register, 0)) return [];
+      if (isLeaf || this.#isContinued || flag.length === 0 || hasLiveEntry(register, 0)) return [];
       const hasAdded = this.#enteredEdits.some(({ path }) => isPresent(path, this.#read(path), 0));
       return hasAdded ? [turnOn(this.#flag, 0)] : [];
     }
@@ -104,15 +112,16 @@ class KeyWrite {
     return !isLeaf && this.#deadline === undefined ? [turnOff(this.#flag)] : [];
   }
 
-  /** False if it cannot tell within the limit. */
-  #isEmpty(): boolean {
+  /** Whether a record is present, and not hidden by the deadline. Undefined if it cannot tell within the limit. */
+  #hasValue(deadline: Deadline | undefined): boolean | undefined {
     const { engine, nowMs } = this.#parts;
     let count = 0;
     for (const [path, record] of engine.storedRows(this.#key, endOfPrefix(this.#key))) {
       count++;
-      if (count > RECORDS_MAX || record === null || isPresent(path, record.entries, nowMs)) return false;
+      if (count > RECORDS_MAX || record === null) return undefined;
+      if (isPresent(path, record.entries, nowMs) && !isHiddenBy(deadline, record.entries, nowMs)) return true;
     }
-    return true;
+    return false;
   }
 }
 
