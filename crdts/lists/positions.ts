@@ -25,6 +25,10 @@
  * - From the third segment on, numbers are far apart too, so that several writers can insert into one gap without
  *   adding segments.
  *
+ * A writer must remember every run that it has begun under its id, or it could repeat a position. To bound that memory,
+ * it takes a new id after `RUNS_MAX` runs. It still continues its earlier runs, but forgets those that it has not used by
+ * the next change of id, as a restart would.
+ *
  * Invariant: no position is generated twice, by the same writer or by different ones.
  *
  * Related: Weidner, Kleppmann, *The Art of the Fugue* (2023), which has the proof for trees of this kind. Unlike this
@@ -43,6 +47,10 @@ const SPARSE_MAX = 2 ** 47;
 const STRIDE = 2 ** 32;
 /** Positions are dense up to this many segments, so that ordinary lists have the shortest ones. */
 const DENSE_SEGMENTS = 2;
+/** Twice as many are kept at most, which is about 10 MB. */
+const RUNS_MAX = 25_000;
+/** Added to a writer's id to get its next one. It has no factor in common with the number of ids, so none comes twice. */
+const WRITER_STRIDE = 134_941_606_358_707;
 
 interface Segment {
   readonly number: number;
@@ -72,8 +80,10 @@ interface Sparse {
 }
 
 export class Positions {
-  readonly #writer: string;
-  readonly #runs = new Map<string, Run>();
+  #writer: string;
+  /** By `keyOf`: the runs used since the last change of id, and those used between the last two. */
+  #runs = new Map<string, Run>();
+  #earlierRuns: Map<string, Run> | undefined;
 
   /** `randomness` is 8 bytes that are unique to this writer and this run of its process. */
   constructor(randomness: Uint8Array) {
@@ -82,6 +92,11 @@ export class Positions {
 
   /** Returns a new position between the neighbours `left` and `right`. Null stands for that end of the list. */
   between(left: string | null, right: string | null): string {
+    if (this.#runs.size >= RUNS_MAX) {
+      this.#writer = writerAfter(this.#writer);
+      this.#earlierRuns = this.#runs;
+      this.#runs = new Map();
+    }
     const before = left === null ? [] : (segmentsOf(left) ?? []);
     const behind = right === null ? [] : (segmentsOf(right) ?? []);
     const sparse = this.#divide(before, left, right) ?? this.#divide(behind, left, right);
@@ -94,15 +109,14 @@ export class Positions {
     // Inserting backwards: go before this writer's whole run, even if other items precede it or some of it was deleted.
     if (b !== undefined && behind.length === shared + 1 && !isWithinRun) {
       const run = this.#runOf(stem, b);
-      if (run !== undefined) return this.#name(stem, b.number, this.#extend(run, -1));
+      if (run !== undefined) return positionOf(stem, b, this.#extend(run, -1));
     }
     // `right` is a descendant of `left`, or `left` is the start of the list.
     if (a === undefined) return this.#begin(stem, b === undefined ? 0 : b.number - stride(stem, b.number + SPARSE_MAX));
     const last = before.at(-1) as Segment;
     const stemOfLast = before.slice(0, -1);
     const run = this.#runOf(stemOfLast, last);
-    if (run !== undefined && !(isWithinRun && last === a))
-      return this.#name(stemOfLast, last.number, this.#extend(run, 1));
+    if (run !== undefined && !(isWithinRun && last === a)) return positionOf(stemOfLast, last, this.#extend(run, 1));
     if (b === undefined || a.number + 1 < b.number)
       return this.#begin(stem, a.number + stride(stem, (b?.number ?? SPARSE_MAX) - a.number));
     const below = before[shared + 1];
@@ -130,7 +144,7 @@ export class Positions {
       // A short streak is likely to be chance, so the step stays in the middle.
       const margin = Math.ceil((high - low) / Math.max(2, streak - 1));
       const step = next ? low + margin : high - margin;
-      const name = this.#name(stem, last.number, step);
+      const name = positionOf(stem, last, step);
       if ((left !== null && name <= left) || (right !== null && name >= right)) continue;
       run.latest = step;
       run.sparse = { low, high, directions: [next, isAfter], streak };
@@ -139,15 +153,19 @@ export class Positions {
     return undefined;
   }
 
-  #runOf(stem: readonly Segment[], { number, writer }: Segment): Run | undefined {
-    return writer === this.#writer ? this.#runs.get(nameOf(stem) + textOf(number)) : undefined;
+  #runOf(stem: readonly Segment[], id: RunId): Run | undefined {
+    const key = keyOf(stem, id);
+    const run = this.#runs.get(key) ?? this.#earlierRuns?.get(key);
+    if (run !== undefined) this.#runs.set(key, run);
+    return run;
   }
 
   #begin(stem: readonly Segment[], number: number, isSparse = false): string {
-    const key = nameOf(stem) + textOf(number);
+    const id = { number, writer: this.#writer };
+    const key = keyOf(stem, id);
     const run = this.#runs.get(key);
     // This writer has used the number before, and those items are no longer in the gap.
-    if (run !== undefined) return this.#name(stem, number, this.#extend(run, 1));
+    if (run !== undefined) return positionOf(stem, id, this.#extend(run, 1));
     const [low, high] = [-SPARSE_MAX, SPARSE_MAX];
     this.#runs.set(
       key,
@@ -155,7 +173,7 @@ export class Positions {
         ? { first: low, last: high, latest: 0, sparse: { low, high, directions: [true, true], streak: 0 } }
         : { first: 0, last: 0, latest: 0 },
     );
-    return this.#name(stem, number, 0);
+    return positionOf(stem, id, 0);
   }
 
   /** Takes the step after the last of the run, or before the first. */
@@ -163,11 +181,24 @@ export class Positions {
     run.sparse = undefined;
     return (run.latest = direction > 0 ? ++run.last : --run.first);
   }
+}
 
-  #name(stem: readonly Segment[], number: number, step: number): string {
-    const writer = stem.at(-1)?.writer === this.#writer ? SAME : this.#writer;
-    return nameOf(stem) + textOf(number) + writer + textOf(step);
+/** Identifies a run under a stem. */
+type RunId = Pick<Segment, 'number' | 'writer'>;
+
+/** The start of all positions of a run. */
+const keyOf = (stem: readonly Segment[], { number, writer }: RunId): string =>
+  nameOf(stem) + textOf(number) + (stem.at(-1)?.writer === writer ? SAME : writer);
+
+const positionOf = (stem: readonly Segment[], id: RunId, step: number): string => keyOf(stem, id) + textOf(step);
+
+function writerAfter(writer: string): string {
+  let next = '';
+  for (let at = 0, rest = WRITER_STRIDE; at < WRITER_CHARS; at++, rest = Math.floor(rest / DIGITS.length)) {
+    rest += DIGITS.indexOf(writer[at] as string);
+    next += DIGITS[rest % DIGITS.length] as string;
   }
+  return next;
 }
 
 /** How far from its neighbour a new number under `stem` goes, when the next number in use is `distance` away. */

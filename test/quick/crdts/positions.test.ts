@@ -124,3 +124,26 @@ test('concurrent writers never create the same position, and each position sorts
     { numRuns: runs(200) },
   );
 });
+
+test('a writer forgets the runs that it no longer uses, continues the others, and repeats no position', () => {
+  const [positions, other] = [writer(1), writer(2)];
+  const base = other.between(null, null);
+  const bases = [other.between(base, null), other.between(base, null), other.between(base, null)] as const;
+  const unused = positions.between(bases[0], bases[1]);
+  const firstUsed = positions.between(bases[1], bases[2]);
+  const isOneRun = (a: string, b: string): boolean => b.startsWith(a.slice(0, -2));
+  const all = new Set<string>();
+  let used = firstUsed;
+  let misplacedCount = 0;
+  // The insert into the middle of each short-lived list begins a run.
+  for (let list = 0; list < 51_000; list++) {
+    const first = positions.between(null, null);
+    const last = positions.between(first, null);
+    const middle = positions.between(first, last);
+    if (!(isPosition(middle) && first < middle && middle < last)) misplacedCount++;
+    all.add(first).add(middle).add(last);
+    if (list % 10_000 === 0) used = positions.between(used, bases[2]);
+  }
+  expect([misplacedCount, all.size]).toEqual([0, 3 * 51_000]);
+  expect([isOneRun(firstUsed, used), isOneRun(unused, positions.between(unused, bases[1]))]).toEqual([true, false]);
+});
