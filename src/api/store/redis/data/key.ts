@@ -8,7 +8,15 @@ import { DEADLINE_FIELD, deadlinePath } from '../../../../../crdts/deadlines/dea
 import { ExpiringKey } from '../../../../../crdts/deadlines/expiring-key.ts';
 import { groupsIn, isPresent, removalOf } from '../../../../../crdts/handles/host.ts';
 import { kindOfName, kindsIn, type MapKind } from '../../../../../crdts/handles/map-kinds.ts';
-import { endOfPrefix, fieldPrefix, nameAt, type Path, typed, typeNameOf } from '../../../../../crdts/encoding/path.ts';
+import {
+  endOfPrefix,
+  fieldPrefix,
+  nameAt,
+  type Path,
+  TYPE_BYTES,
+  typed,
+  typeNameOf,
+} from '../../../../../crdts/encoding/path.ts';
 import { expiryOf } from '../../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import { type Bytes, quoted, RedisError } from '../replies.ts';
@@ -73,7 +81,7 @@ export class Key extends ExpiringKey<void> {
   #anyPath(): Path | undefined {
     const { host, prefix } = this;
     const { live } = this.#transaction;
-    const sample = live.sampleOf(prefix);
+    const sample = live.plainKeys.isPlain(prefix) ? prefix + TYPE_BYTES.register : live.sampleOf(prefix);
     if (sample !== undefined && isPresent(sample, host.entries(sample), host.nowMs())) return sample;
     for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix))) {
       if (!isPresent(path, entries, host.nowMs())) continue;

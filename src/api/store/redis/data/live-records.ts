@@ -12,6 +12,7 @@ import { type Entry, hasLiveEntry } from '../../../../../crdts/records/record.ts
 import { firstIndex } from '../../../../../crdts/ordered/search.ts';
 import { BYTES } from '../../../../../crdts/encoding/value.ts';
 import type { Replica } from '../../../../core/replica/replica.ts';
+import { PlainKeys } from './plain-keys.ts';
 
 /** A seek costs about as much as reading a shorter run. */
 const RUN_RECORDS = 16;
@@ -39,6 +40,7 @@ export const workOf = (entries: readonly Entry[]): number =>
   entries.reduce((sum, { body }) => sum + body.length / ((body[0] ?? 0) > BYTES ? 256 : 1_024), 1);
 
 export class LiveRecords {
+  readonly plainKeys: PlainKeys;
   readonly #replica: Replica;
   /** Sorted, and disjoint. */
   #gaps: Gap[] = [];
@@ -49,6 +51,7 @@ export class LiveRecords {
 
   constructor(replica: Replica) {
     this.#replica = replica;
+    this.plainKeys = new PlainKeys(replica);
     replica.changeListeners.add((path) => this.#noteChange(path));
   }
 
@@ -85,6 +88,7 @@ export class LiveRecords {
 
   /** Call before scanning, if the space may have changed. */
   refresh(): void {
+    this.plainKeys.refresh();
     for (let path = this.#changed.pop(); path !== undefined; path = this.#changed.pop()) {
       const record = this.#replica.engine.storedRecord(path);
       const isEmpty = record !== null && !hasLiveEntry(record?.entries ?? [], 0);

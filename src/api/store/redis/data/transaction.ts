@@ -10,7 +10,7 @@ import type { Actor } from '../../../../../crdts/causality/dot.ts';
 import { unhide, unhideAll } from '../../../../../crdts/deadlines/hidden.ts';
 import type { Host } from '../../../../../crdts/handles/host.ts';
 import type { Lists } from '../../../../../crdts/lists/list-counts.ts';
-import { endOfPrefix, keyPrefixOf, type Path } from '../../../../../crdts/encoding/path.ts';
+import { endOfPrefix, keyPrefixOf, type Path, TYPE_BYTES } from '../../../../../crdts/encoding/path.ts';
 import { type Entry, hasLiveEntry } from '../../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import type { Replica } from '../../../../core/replica/replica.ts';
@@ -46,7 +46,8 @@ export interface TransactionParts {
 /** Stands for the actor until the node has one. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 
-type Records = Iterable<readonly [Path, readonly Entry[]]>;
+type PathRecord = readonly [Path, readonly Entry[]];
+type Records = Iterable<PathRecord>;
 
 export class Transaction implements Host<void>, Budget {
   readonly positions = positions;
@@ -67,6 +68,9 @@ export class Transaction implements Host<void>, Budget {
   readonly #deadlines = new Map<Path, { readonly edit: Edit; readonly atMs: number | undefined }>();
   /** A path without a record. Most keys have no deadline, and a write asks for it three times. */
   #lastAbsent: Path | undefined;
+  /** The last two stored records that were read. A write asks for its key's register and deadline several times. */
+  #last: PathRecord | undefined;
+  #beforeLast: PathRecord | undefined;
   #work = 0;
   #keptWork = 0;
   /** True inside `keeping`. */
@@ -75,7 +79,7 @@ export class Transaction implements Host<void>, Budget {
   constructor(parts: TransactionParts) {
     this.#parts = parts;
     this.#stored = {
-      entries: (path) => unhide(parts.host.entries(path)),
+      entries: (path) => this.#readStored(path),
       scan: (start, end, reverse) => unhideAll(parts.host.scan(start, end, reverse)),
     };
     parts.live.refresh();
@@ -103,6 +107,15 @@ export class Transaction implements Host<void>, Budget {
     return entries;
   }
 
+  #readStored(path: Path): readonly Entry[] {
+    if (this.#last?.[0] === path) return this.#last[1];
+    if (this.#beforeLast?.[0] === path) return this.#beforeLast[1];
+    const entries = this.live.plainKeys.lacks(path) ? [] : unhide(this.#parts.host.entries(path));
+    this.#beforeLast = this.#last;
+    this.#last = [path, entries];
+    return entries;
+  }
+
   scan(start: Path, end: Path, reverse = false): Records {
     if (this.#draft === undefined) return this.#scanStored(start, end, reverse);
     const isWholeKey = !reverse && start === keyPrefixOf(start) && end === endOfPrefix(start);
@@ -126,7 +139,23 @@ export class Transaction implements Host<void>, Budget {
   /** Only lists scan backwards, and they have their own cache of empty ranges. */
   #scanStored(start: Path, end: Path, reverse: boolean): Records {
     const stored = this.#stored;
-    return reverse ? this.#counted(stored.scan(start, end, true)) : this.live.scan(stored, start, end, this);
+    if (reverse) return this.#counted(stored.scan(start, end, true));
+    const key = keyPrefixOf(start);
+    const isPlain = key !== '' && end === endOfPrefix(key) && this.live.plainKeys.isPlain(key);
+    return isPlain ? this.#readPlain(key, start) : this.live.scan(stored, start, end, this);
+  }
+
+  /** Returns what a scan of a plain key would yield from `start` on. */
+  #readPlain(key: Path, start: Path): Records {
+    const records: PathRecord[] = [];
+    for (const path of [deadlinePath(key), key + TYPE_BYTES.register]) {
+      const entries = this.#readStored(path);
+      if (!hasLiveEntry(entries, 0) || path < start) continue;
+      this.spend(workOf(entries));
+      records.push([path, entries]);
+    }
+    this.spend(1);
+    return records;
   }
 
   *#counted(records: Records): Records {
