@@ -15,8 +15,9 @@ export class RedisClient {
   #unsent: Uint8Array[] = [];
   #unread = '';
 
-  constructor(path: string) {
-    this.#socket = connect(path);
+  /** `to` is the path of a socket, or a port on loopback. */
+  constructor(to: string | number) {
+    this.#socket = typeof to === 'string' ? connect(to) : connect(to, '127.0.0.1');
     this.#socket.on('data', (data) => this.#read(data.toString('latin1')));
     this.#socket.on('close', () => {
       for (const { reject } of this.#waiting) reject(new Error('Redis has closed the connection'));
