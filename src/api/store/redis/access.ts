@@ -74,17 +74,19 @@ export class Access {
   }
 
   /** `end` is called if the login must end before its next `check`. Throws the errors of a token, and of opening a space. */
-  async logIn(userName: string, password: string, end: (reason: Error) => void): Promise<Login> {
+  async logIn(userName: string | undefined, password: string, end: (reason: Error) => void): Promise<Login> {
     const { authority, store } = this.#parts;
-    if (authority === undefined)
-      throw new RedisError('ERR AUTH <password> called without any password configured. This node has no cluster key');
+    if (authority === undefined) {
+      checkUserWithoutKey(userName);
+      return this.withoutToken()!;
+    }
     const token = authority.keyring.verify(password.trim(), { isRevoked: authority.isRevoked, nowMs: Date.now() });
     const caller = callerAs(token);
     const check = (): void => {
       if (hasEnded(caller, authority) || authority.keyring.hasEnded(token))
         throw new RedisError('NOAUTH The token has expired or was revoked. Connect with a new one');
     };
-    const space = spaceOf(userName, token);
+    const space = spaceOf(userName ?? 'default', token);
     if (space !== undefined) return this.#enter(space, token, check, end);
     return { user: userOf(token), keyspace: this.#keyspaceOf(store, caller), check, release() {} };
   }
@@ -151,6 +153,16 @@ export class Access {
     };
     return new Keyspace({ host, replica, live, caller, w, hasRules, catalog, beforeWrite });
   }
+}
+
+/** Like a Redis without a password, it takes any password for `default`. ioredis knows the first text, and carries on after it. */
+function checkUserWithoutKey(userName: string | undefined): void {
+  if (userName === undefined)
+    throw new RedisError(
+      'ERR AUTH <password> called without any password configured for the default user. This node has no cluster key',
+    );
+  if (userName !== 'default')
+    throw new RedisError('WRONGPASS The user name selects a space, which needs a cluster key. Send "default", or none');
 }
 
 /** Returns undefined for the default space. A token that covers only one named space needs no user name. */

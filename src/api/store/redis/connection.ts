@@ -30,7 +30,7 @@ import type { Turns } from './turns.ts';
 /** How long a client may take to read its last replies. */
 const LINGER_MS = 10_000;
 
-const CLOSING = new RedisError('ERR the connection is closing');
+const CLOSING = new RedisError('FAILED the connection is closing');
 
 /** The user of all clients without a login. */
 const ANONYMOUS = '';
@@ -230,7 +230,7 @@ export class Connection {
   #encodeError(error: unknown): Bytes {
     const reply = replyOfError(error);
     if (reply === undefined) this.#shared.logger.error({ error }, 'a Redis command failed');
-    return this.#encode(reply ?? new RedisError('ERR internal error. The log of the node has the cause'));
+    return this.#encode(reply ?? new RedisError('FAILED internal error. The log of the node has the cause'));
   }
 
   /** Sends the replies that are ready, and decides what happens next. */
@@ -247,7 +247,7 @@ export class Connection {
     else if (socket.writableLength > unreadMax)
       this.end(
         new RedisError(
-          `ERR more than ${unreadMax} bytes of replies are unread. This command and later ones did not run`,
+          `FAILED more than ${unreadMax} bytes of replies are unread. This command and later ones did not run`,
         ),
       );
     else if (this.#canWork) this.#shared.turns.later(this.#user, this.#work);
@@ -297,7 +297,7 @@ export class Connection {
   readonly #evict = (): void => {
     if (this.#replies.isEmpty && this.#socket.writable)
       this.#socket.write(
-        this.#encode(new RedisError("ERR this user holds too many of the node's connections or buffers")),
+        this.#encode(new RedisError("FAILED this user holds too many of the node's connections or buffers")),
       );
     this.#state = 'closed';
     this.#socket.destroy();

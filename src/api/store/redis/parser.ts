@@ -20,6 +20,9 @@ const LENGTH = /^[*$](0|[1-9]\d*)$/;
 
 const protocolError = (text: string): RedisError => new RedisError(`ERR Protocol error: ${text}`);
 
+const overLimit = (limit: string): RedisError =>
+  new RedisError(`FAILED Protocol error: a command has more than ${limit}`);
+
 const NO_ARRAY = 'expected a RESP array. This port takes no HTTP, and no inline command except PING';
 
 export class Parser {
@@ -71,7 +74,7 @@ export class Parser {
       if (line[0] !== '*' && /^(ping|quit)$/i.test(line)) return [line];
       if (line[0] !== '*' || !LENGTH.test(line)) throw protocolError(NO_ARRAY);
       this.#wordCount = Number(line.slice(1));
-      if (this.#wordCount > wordsMax) throw protocolError(`a command has more than ${wordsMax} arguments`);
+      if (this.#wordCount > wordsMax) throw overLimit(`${wordsMax} arguments`);
     }
     while (this.#words.length < this.#wordCount) {
       const word = this.#takeWord(bytesMax);
@@ -92,7 +95,7 @@ export class Parser {
       if (line[0] !== '$' || !LENGTH.test(line)) throw protocolError('invalid bulk length');
       this.#wordBytes = Number(line.slice(1));
       this.#commandBytes += this.#wordBytes;
-      if (this.#commandBytes > bytesMax) throw protocolError(`a command has more than ${bytesMax} bytes`);
+      if (this.#commandBytes > bytesMax) throw overLimit(`${bytesMax} bytes`);
     }
     const end = this.#at + this.#wordBytes;
     if (end + 2 > this.#end) return undefined;

@@ -10,7 +10,13 @@ export type Bytes = string;
 
 export type Protocol = 2 | 3;
 
-/** An error that Redis has too. Like there, it fails only its own command in a `MULTI`. The first word of the message is its kind. */
+/**
+ * An error that fails only its own command in a `MULTI`, as in Redis. The first word of the message is its kind.
+ *
+ * phpredis turns the kind `ERR` into `false`, which programs take for a missing key. So `ERR` is only for a mistake that Redis answers
+ * with it too, and for a feature that clients probe for. The port's own kinds are `UNSUPPORTED` and `FAILED`. Clients raise an error
+ * for both, and take neither as an order to retry or reconnect.
+ */
 export class RedisError extends Error {}
 
 export type Reply =
@@ -72,7 +78,7 @@ function headOf(shape: Shape, count: number, protocol: Protocol): Bytes {
   return shape === 'set' ? `~${count}\r\n` : `%${count / 2}\r\n`;
 }
 
-/** Clients choose their error class by the kind. All other codes have the kind `ERR`. */
+/** Clients choose their error class by the kind. All other codes have the kind `FAILED`. */
 const KINDS: Readonly<Record<string, string>> = {
   NotPermitted: 'NOPERM',
   WriteRefused: 'NOPERM',
@@ -88,5 +94,5 @@ const KINDS: Readonly<Record<string, string>> = {
 export function replyOfError(error: unknown): RedisError | undefined {
   if (error instanceof RedisError) return error;
   if (!(error instanceof HearsayError)) return undefined;
-  return new RedisError(`${KINDS[error.code] ?? 'ERR'} ${error.message} [${error.code}]`);
+  return new RedisError(`${KINDS[error.code] ?? 'FAILED'} ${error.message} [${error.code}]`);
 }

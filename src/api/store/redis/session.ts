@@ -9,7 +9,7 @@ import { unreachable } from '../../../core/protocol/unreachable.ts';
 import type { Login } from './access.ts';
 import { type Arguments, numberOf, syntaxError } from './commands/command.ts';
 import type { Cursors } from './commands/cursors.ts';
-import { commandOf, type SessionCommand, unknownSubcommand } from './commands/table.ts';
+import { commandOf, noSuchDatabase, type SessionCommand, unknownSubcommand } from './commands/table.ts';
 import { nameOf } from './data/values.ts';
 import { helloOf, infoOf, type ServerFacts } from './info.ts';
 import { Job, type Request } from './job.ts';
@@ -25,7 +25,7 @@ export interface SessionParts {
   readonly facts: () => ServerFacts;
   /** Undefined while the client is anonymous. */
   readonly login: () => Login | undefined;
-  readonly logIn: (userName: string, password: string) => Promise<void>;
+  readonly logIn: (userName: string | undefined, password: string) => Promise<void>;
   /** Aborted when the client has gone, or the node closes. */
   readonly signal: AbortSignal;
 }
@@ -39,6 +39,7 @@ interface Queue {
 const QUEUED = status('QUEUED');
 const BEFORE_AUTH: ReadonlySet<string> = new Set(['auth', 'hello', 'quit']);
 const WITHIN_MULTI: ReadonlySet<string> = new Set(['exec', 'discard', 'quit']);
+const WITHOUT_DATABASE: ReadonlySet<string> = new Set(['ping', 'echo', 'time', 'command', 'unwatch']);
 
 export const bytesIn = (words: readonly Bytes[]): number => words.reduce((sum, { length }) => sum + length, 0);
 
@@ -49,6 +50,8 @@ export class Session {
   readonly #parts: SessionParts;
   /** Undefined outside `MULTI`. */
   #queue: Queue | 'doomed' | undefined;
+  /** False after a refused `SELECT`. Some clients carry on, and a pipeline always does, with commands for another database. */
+  #hasDatabase = true;
   /** What the client has said about itself. */
   readonly #labels = { name: '', 'lib-name': '', 'lib-ver': '' };
 
@@ -64,6 +67,7 @@ export class Session {
   run(words: readonly Bytes[]): Reply | Job | Promise<Reply> {
     const name = words[0]!.toLowerCase();
     const login = this.#parts.login();
+    if (name === 'select') this.#noteSelect(words);
     // A load balancer's check has no token.
     if (name === 'ping' && login === undefined) this.#checkLoaded(name);
     if (login === undefined && !BEFORE_AUTH.has(name)) throw noAuth();
@@ -71,8 +75,20 @@ export class Session {
     const command = commandOf(name, words);
     const args = words.slice(1) as unknown as Arguments;
     if (!('run' in command)) return this.#runOwn(name as SessionCommand, args);
+    this.#checkDatabase(name);
     this.#checkLoaded(name);
     return new Job(login!.keyspace, this.#parts.cursors, { name, command, args });
+  }
+
+  /** A `SELECT 0` inside `MULTI` may never run, so it does not count. */
+  #noteSelect(words: readonly Bytes[]): void {
+    if (words.length !== 2 || words[1] !== '0') this.#hasDatabase = false;
+    else if (this.#queue === undefined) this.#hasDatabase = true;
+  }
+
+  #checkDatabase(name: string): void {
+    const isLoneSelect = name === 'select' && this.#queue === undefined;
+    if (!this.#hasDatabase && !isLoneSelect && !WITHOUT_DATABASE.has(name)) throw noSuchDatabase();
   }
 
   /** Clients send `SELECT` and `COMMAND` as they connect. */
@@ -84,7 +100,7 @@ export class Session {
     switch (name) {
       case 'auth':
         if (args.length > 2) throw syntaxError();
-        return this.#parts.logIn(nameOf(args.at(-2) ?? ''), args.at(-1)!).then(() => OK);
+        return this.#parts.logIn(args.length === 2 ? nameOf(args[0]!) : undefined, args.at(-1)!).then(() => OK);
       case 'hello':
         return this.#hello(args);
       case 'client':
@@ -112,13 +128,16 @@ export class Session {
     // It stays so if a check throws.
     this.#queue = 'doomed';
     const command = commandOf(name, words);
-    if (!('run' in command)) throw new RedisError('ERR Command not allowed inside a transaction');
+    if (!('run' in command)) throw new RedisError('UNSUPPORTED Command not allowed inside a transaction');
+    this.#checkDatabase(name);
     this.#checkLoaded(name);
     if (queue === 'doomed') return QUEUED;
     queue.wordCount += words.length;
     queue.bytes += bytesIn(words);
     if (queue.wordCount > COMMAND.wordsMax || queue.bytes > COMMAND.bytesMax)
-      throw new RedisError(`ERR a transaction has at most ${COMMAND.wordsMax} arguments and ${COMMAND.bytesMax} bytes`);
+      throw new RedisError(
+        `FAILED a transaction has at most ${COMMAND.wordsMax} arguments and ${COMMAND.bytesMax} bytes`,
+      );
     queue.requests.push({ name, command, args: words.slice(1) as unknown as Arguments });
     this.#queue = queue;
     return QUEUED;

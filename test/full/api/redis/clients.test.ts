@@ -98,3 +98,25 @@ print(pickle.loads(r.get('p')), r.pipeline().incr('n').rpush('l', 'x').execute()
     "{'a': 1} [1, 1] [b'l', b'n', b'p'] hearsay\n",
   );
 });
+
+const hasPhpRedis = spawnSync('php', ['--ri', 'redis']).status === 0;
+
+test.skipIf(!needs('phpredis', hasPhpRedis))('phpredis, which throws for what the port refuses', async () => {
+  const program = `$url = parse_url($argv[1]);
+$r = new Redis();
+$r->connect($url['host'], $url['port']);
+$r->auth($url['pass']);
+foreach ([
+  fn() => $r->setex('a', 600, 'x'),
+  fn() => $r->eval('return 1'),
+  fn() => $r->zAdd('z', 1, 'a'),
+  fn() => $r->set('b', str_repeat('x', 2 ** 20)),
+  fn() => $r->select(1),
+  fn() => $r->set('a', 'y'),
+  fn() => $r->select(0),
+  fn() => $r->get('a'),
+] as $call) try { echo json_encode($call()), ' '; } catch (RedisException $e) { echo strtok($e->getMessage(), ' '), ' '; }`;
+  expect((await run('php', ['-r', program, await start()])).stdout).toBe(
+    'true UNSUPPORTED UNSUPPORTED FAILED UNSUPPORTED UNSUPPORTED true "x" ',
+  );
+});

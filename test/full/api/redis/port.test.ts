@@ -94,7 +94,9 @@ describe('the data', () => {
     const [redis] = await openRedis({ dir: disk.dir });
     await redis.ask('SET a 1');
     disk.fill();
-    await eventually(async () => expect(await redis.ask('SET b', 'x'.repeat(500_000))).toMatch(/\[StorageFull]$/));
+    await eventually(async () =>
+      expect(await redis.ask('SET b', 'x'.repeat(500_000))).toMatch(/^-FAILED .*\[StorageFull]$/),
+    );
     expect(await redis.ask('GET a')).toBe('1');
     disk.free();
     await eventually(async () => expect(await redis.ask('SET b 2')).toBe('+OK'));
@@ -109,12 +111,38 @@ test.each([
   ['BLPOP l 0', 'store.queue'],
   ['WATCH k', 'store.agreed'],
   ['SELECT 1', 'space'],
-  ['CLIENT TRACKING ON', 'SETNAME'],
-  ['x\r\n+OK', 'COMMAND LIST'],
+  ['SETBIT k 1 1', 'COMMAND LIST'],
+  ['EXPIRE k 999999999999', '9999'],
 ])('%j gets one error, which names %s', async (line, alternative) => {
   const [redis] = await openRedis();
-  expect(await redis.all(line, 'PING')).toEqual([like(new RegExp(`^-ERR .*${alternative}`)), '+PONG']);
+  expect(await redis.all(line, 'PING')).toEqual([like(new RegExp(`^-UNSUPPORTED .*${alternative}`)), '+PONG']);
 });
+
+test.each(['CLIENT TRACKING ON', 'CONFIG GET save', 'CLUSTER INFO', 'COMMAND DOCS', 'x\r\n+OK'])(
+  '%j gets one ERR, after which clients do without it',
+  async (line) => {
+    const [redis] = await openRedis();
+    expect(await redis.all(line, 'PING')).toEqual([like(/^-ERR unknown/), '+PONG']);
+  },
+);
+
+test.each(['SELECT 1', 'SELECT x', 'MULTI,SELECT 1,SELECT 0,EXEC', 'SELECT 1,MULTI,SELECT 0,DISCARD'])(
+  'after %s, nothing reaches the database until SELECT 0',
+  async (lines) => {
+    const [redis] = await openRedis();
+    const refused = like(/^-UNSUPPORTED DB index/);
+    const later = ['SET a 1', 'KEYS *', 'MULTI', 'SET b 1', 'EXEC', 'SELECT 0', 'DBSIZE'];
+    expect((await redis.all(...lines.split(','), ...later)).slice(-later.length)).toEqual([
+      refused,
+      refused,
+      '+OK',
+      refused,
+      like(/^-EXECABORT/),
+      '+OK',
+      0,
+    ]);
+  },
+);
 
 describe('access', () => {
   test('is off by default, and needs a member and a free port', async () => {
@@ -124,6 +152,27 @@ describe('access', () => {
     await expect(openRedis({ listen: { port: 0, redis: { port: redisPort } } })).rejects.toMatchObject({
       code: 'PortInUse',
     });
+  });
+
+  test('without a key takes the logins that a Redis without a password takes', async () => {
+    const [redis] = await openRedis();
+    expect(
+      await redis.all(
+        'AUTH default any',
+        'AUTH default ',
+        'HELLO 2 AUTH default any',
+        'AUTH any',
+        'AUTH team any',
+        'INCR n',
+      ),
+    ).toEqual([
+      '+OK',
+      '+OK',
+      expect.arrayContaining(['hearsay']),
+      like(/^-ERR AUTH .* without any password configured for the default user/),
+      like(/^-WRONGPASS/),
+      1,
+    ]);
   });
 
   test('is closed to the body of an HTTP request', async () => {

@@ -33,7 +33,7 @@ export class Cursors {
     const stop = this.#stops.get(cursor);
     if (stop?.user === user && stop.subject === subject) return stop.last;
     throw new RedisError(
-      'ERR invalid cursor: it is from another node, another run or too long ago. Start again with 0',
+      'FAILED invalid cursor: it is from another node, another run or too long ago. Start again with 0',
     );
   }
 }

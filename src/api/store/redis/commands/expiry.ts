@@ -19,7 +19,9 @@ export function ttlMsOf(call: Call, unit: TimeUnit, amount: bigint): number {
   const nowMs = BigInt(call.transaction.nowMs());
   const givenMs = unit.startsWith('e') ? 1_000n * amount : amount;
   const atMs = unit.endsWith('at') ? givenMs : nowMs + givenMs;
-  if (!isInt64(givenMs) || atMs > DEADLINE_MS_MAX) throw invalidTime(call);
+  if (!isInt64(givenMs) || !isInt64(atMs)) throw invalidTime(call);
+  if (atMs > DEADLINE_MS_MAX)
+    throw new RedisError(`UNSUPPORTED invalid expire time in '${call.name}' command: it must be by the year 9999`);
   return Number(atMs - nowMs);
 }
 

@@ -20,7 +20,8 @@ export class Pattern {
   readonly #parts: Part[] = [];
 
   constructor(text: Bytes, budget: Pick<Budget, 'spend'>) {
-    if (text.length > PATTERN_BYTES_MAX) throw new RedisError(`ERR a pattern has at most ${PATTERN_BYTES_MAX} bytes`);
+    if (text.length > PATTERN_BYTES_MAX)
+      throw new RedisError(`FAILED a pattern has at most ${PATTERN_BYTES_MAX} bytes`);
     budget.spend(text.length);
     this.prefix = /^[^*?[\\\x80-\xff]*/.exec(text)![0];
     for (let at = 0; at < text.length; ) at = this.#addPart(text, at);

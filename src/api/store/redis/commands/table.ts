@@ -60,10 +60,13 @@ function ping(args: readonly Bytes[]): Reply {
 
 function select(index: Bytes): Reply {
   if (numberOf(index) === 0) return OK;
-  throw new RedisError(
-    'ERR DB index is out of range. hearsay has only 0. Use a key prefix, or a space as the user name',
-  );
+  throw noSuchDatabase();
 }
+
+export const noSuchDatabase = (): RedisError =>
+  new RedisError(
+    'UNSUPPORTED DB index is out of range. hearsay has only 0. Use a key prefix, or a space as the user name. This connection reaches no data until SELECT 0',
+  );
 
 const timeOf = (nowMs: number): Reply => [String(Math.floor(nowMs / 1_000)), String((nowMs % 1_000) * 1_000)];
 

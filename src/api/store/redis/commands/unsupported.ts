@@ -25,9 +25,18 @@ const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
   [/^(config|acl)$/, 'Use the options of "hearsay start", and "hearsay token"'],
 ];
 
-/** It begins like the error of Redis, from which clients learn to do without a command. */
+/** Clients and monitoring tools try these, and carry on after `ERR unknown command`, which hosted Redis services also send. */
+const PROBES = /^(cluster|sentinel|readonly|config|acl)$/;
+
+/** The other commands for data that Redis 7.0 has. It answers `ERR` itself for a name that it does not know. */
+const OTHERS =
+  /^(bit(count|field(_ro)?|op|pos)|[gs]etbit|setrange|substr|lcs|pf(add|count|merge)|hrandfield|srandmember|s(diff|inter|union)store|sintercard|lpos|lmpop|sort(_ro)?|touch|object|randomkey|migrate|swapdb|reset|shutdown)$/;
+
 export function unsupported(word: Bytes): RedisError {
   const name = word.slice(0, 32).toLowerCase();
-  const advice = ALTERNATIVES.find(([names]) => names.test(name))?.[1] ?? 'COMMAND LIST shows what it has';
-  return new RedisError(`ERR unknown command ${quoted(word)}: hearsay does not support it. ${advice}`);
+  const advice = ALTERNATIVES.find(([names]) => names.test(name))?.[1];
+  const kind = (advice !== undefined || OTHERS.test(name)) && !PROBES.test(name) ? 'UNSUPPORTED' : 'ERR';
+  return new RedisError(
+    `${kind} unknown command ${quoted(word)}: hearsay does not support it. ${advice ?? 'COMMAND LIST shows what it has'}`,
+  );
 }

@@ -119,7 +119,7 @@ export class Key extends ExpiringKey<void> {
 
   field(bytes: Bytes): Cell {
     const name = nameOf(bytes);
-    if (!isHashField(name)) throw new RedisError(`ERR hearsay reserves the field name ${quoted(bytes)}`);
+    if (!isHashField(name)) throw new RedisError(`UNSUPPORTED hearsay reserves the field name ${quoted(bytes)}`);
     return new Cell(this.host, fieldPrefix(typed(this.prefix, 'map'), name));
   }
 

@@ -27,7 +27,7 @@ export const pathValueOf = (bytes: Bytes): string | Uint8Array => valueOf(checke
 /** Returns the name of a key or field. */
 export function nameOf(bytes: Bytes): string {
   const name = pathValueOf(bytes);
-  if (typeof name !== 'string') throw new RedisError('ERR keys and field names must be valid UTF-8');
+  if (typeof name !== 'string') throw new RedisError('UNSUPPORTED keys and field names must be valid UTF-8');
   return name;
 }
 
