@@ -1,7 +1,7 @@
 /**
  * One client's socket. It runs the commands in order, without waiting for earlier writes, so that a pipeline shares its fsyncs.
  *
- *     open ──AUTH, HELLO, WAIT──▶ blocked ──the reply──▶ open
+ *     open ──AUTH, HELLO, WAIT, a slice of a delete──▶ blocked ──its result──▶ open
  *       └──QUIT, the end of the input, a fatal error──▶ ending ──the last reply is sent──▶ closed
  *
  * Invariants: a command that has run gets its reply before the connection ends, unless the client does not read or is evicted.
@@ -13,7 +13,7 @@ import type { Logger } from '../../types/api-store.ts';
 import type { Access, Login } from './access.ts';
 import type { Cursors } from './commands/cursors.ts';
 import type { ServerFacts } from './info.ts';
-import { Job } from './job.ts';
+import { Job, type Result } from './job.ts';
 import {
   ANONYMOUS_COMMAND,
   ANONYMOUS_UNREAD_BYTES_MAX,
@@ -187,12 +187,27 @@ export class Connection {
     try {
       const result = job.step();
       if (result === undefined) return;
+      if (result.reply === undefined) return void this.#pauseFor(job, result.written);
       if (result.written === undefined) this.#replies.add(this.#encode(result.reply));
       else this.#replyAfter(result.written, result.reply);
     } catch (error) {
-      this.#replies.add(this.#encodeError(error));
+      this.#replies.add(this.#encodeError(job.explain(error)));
     }
     this.#job = undefined;
+  }
+
+  /** The disk and the quorum set the pace of a job that has several batches. */
+  async #pauseFor(job: Job, written: Result['written']): Promise<void> {
+    this.#state = 'blocked';
+    try {
+      await written;
+    } catch (error) {
+      if (!this.#isOver) this.#replies.add(this.#encodeError(job.explain(error)));
+      this.#job = undefined;
+    }
+    if (this.#isOver) return;
+    this.#state = 'open';
+    this.#send();
   }
 
   #replyAfter(written: PromiseLike<unknown>, reply: Reply): void {

@@ -37,6 +37,9 @@ export const WORK_MAX = 50_000;
 export const PAGE_WORK = 10_000;
 export const PAGE_ITEMS = 1_000;
 
+/** Under rules or a quota, a delete in slices takes a key of this size whole. The longest paths still fit in a batch. */
+export const JUDGED_KEY_RECORDS = 5_000;
+
 /** The lists of a space whose lengths stay in memory. Every push replies with the length. */
 export const COUNTED_LISTS_MAX = 4_096;
 

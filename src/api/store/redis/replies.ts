@@ -5,6 +5,7 @@
  * than a buffer for each word.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../../runtime/node/limits.ts';
 
 export type Bytes = string;
 
@@ -90,9 +91,15 @@ const KINDS: Readonly<Record<string, string>> = {
   QuorumImpossible: 'NOREPLICAS',
 };
 
+/** The library's text speaks of operations, which a client does not send. */
+const TOO_LARGE =
+  `The command or transaction changes more than ${BATCH_OPERATIONS_MAX} values or ${BATCH_BYTES_MAX} bytes. ` +
+  'Each string, field, member, list item and time to live is a value. Nothing was written. Send fewer at once.';
+
 /** Returns undefined for an error that is a bug. */
 export function replyOfError(error: unknown): RedisError | undefined {
   if (error instanceof RedisError) return error;
   if (!(error instanceof HearsayError)) return undefined;
-  return new RedisError(`${KINDS[error.code] ?? 'FAILED'} ${error.message} [${error.code}]`);
+  const text = error.code === 'BatchTooLarge' ? TOO_LARGE : error.message;
+  return new RedisError(`${KINDS[error.code] ?? 'FAILED'} ${text} [${error.code}]`);
 }

@@ -23,10 +23,10 @@ export interface Call {
   key(name: Bytes): Key;
 }
 
-/** A read of any size. Outside `MULTI`, other work runs between its pages. */
+/** A read or a delete of any size. Outside `MULTI`, other work runs between its pages, and each page of a delete is a batch. */
 export interface Paged {
   readonly type: 'paged';
-  /** Reads a page, and returns the reply after the last one. It changes nothing if it throws. */
+  /** Does a page, and returns the reply after the last one. It changes nothing if it throws. */
   step(call: Call): Reply | undefined;
   /** The size of the reply so far. */
   heldBytes(): number;
@@ -46,6 +46,8 @@ export type Arguments = readonly [Bytes, Bytes, Bytes, Bytes, ...Bytes[]];
 
 export interface Command extends Signature {
   readonly run: (call: Call, args: Arguments) => Reply | Paged;
+  /** Outside `MULTI`, this takes over if `run` exceeds the limits of one batch. */
+  readonly runInSlices?: (call: Call, args: Arguments) => Paged;
 }
 
 export type Commands = Readonly<Record<string, Command>>;

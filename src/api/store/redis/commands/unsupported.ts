@@ -18,7 +18,6 @@ const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
   ],
   [/^watch$/, 'Other nodes write without asking this one. Use store.agreed for compare-and-set, or store.lock'],
   [/^h?incrbyfloat$/, 'Only integers merge exactly. Count in a smaller unit, with INCRBY or HINCRBY'],
-  [/^flush(db|all)$/, 'It would empty every node. Use SCAN and DEL'],
   [/^(rename(nx)?|copy|move)$/, 'Read the key, and write the new one'],
   [/^(save|bgsave|bgrewriteaof|dump|restore)$/, 'Every reply follows an fsync. For a copy, use "hearsay backup"'],
   [/^(cluster|sentinel|replicaof|slaveof|readonly)$/, 'Every member takes writes. Connect as to a single Redis server'],

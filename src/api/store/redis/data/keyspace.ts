@@ -2,6 +2,7 @@
 import { deadlinePath, isDeadlinePath } from '../../../../../crdts/deadlines/deadline-path.ts';
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { keyPrefix, type Path } from '../../../../../crdts/encoding/path.ts';
+import { writableOf } from '../../../../core/cluster/grants.ts';
 import type { Level } from '../../../../core/quorum/levels.ts';
 import type { Catalog } from '../../../../core/schema/catalog.ts';
 import type { Write } from '../../../../runtime/node/write.ts';
@@ -69,6 +70,13 @@ export class Keyspace {
         removals.map(({ path }) => path),
       );
     });
+  }
+
+  /** Throws `NotPermitted` if the client may only read. */
+  writablePrefixes(): readonly string[] {
+    const { caller } = this.parts;
+    checkMode(caller, { needs: 'write' });
+    return caller.token === null ? [''] : writableOf(caller.token);
   }
 
   /** Redis has only strings, and the app would hide a row whose fields have the wrong types. */

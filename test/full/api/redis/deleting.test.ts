@@ -1,0 +1,114 @@
+/** Deletes through the Redis port that exceed one batch: `FLUSHDB`, and a large `DEL`. */
+import { describe, expect, test } from 'vitest';
+import { collection, defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
+import { generateKey } from '../../../../src/index.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { openRedis, type Resp, respOf, WITH_REDIS } from '../../../support/redis.ts';
+import { openCluster } from '../../../support/spaces.ts';
+import { afterEachTidy } from '../../../support/stores.ts';
+
+afterEachTidy();
+
+const like = (pattern: RegExp): unknown => expect.stringMatching(pattern);
+const names = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `${prefix}${10_000 + at}`);
+const setAll = (redis: Resp, keys: readonly string[]) =>
+  Promise.all(keys.map((key) => redis.ask('SETEX', key, 3_600, 'ann')));
+
+describe('FLUSHDB', () => {
+  test.each(['FLUSHDB', 'FLUSHDB async', 'FLUSHALL SYNC'])(
+    'as %s removes all types, and their deadlines',
+    async (line) => {
+      const [redis] = await openRedis();
+      await redis.all('SET s 1 EX 1000', 'INCR n', 'HSET h f 1', 'EXPIRE h 1000', 'SADD t x', 'RPUSH l x');
+      expect(await redis.all('FLUSHDB now', 'DBSIZE', line, 'DBSIZE', 'HSET h g 1', 'TTL h')).toEqual([
+        '-ERR syntax error',
+        5,
+        '+OK',
+        0,
+        1,
+        -1,
+      ]);
+      expect((await redis.all('MULTI', 'SET a 1', line, 'SET b 1', 'EXEC', 'KEYS *')).slice(4)).toEqual([
+        ['+OK', '+OK', '+OK'],
+        ['b'],
+      ]);
+    },
+  );
+
+  test.each([{}, { validate: () => true }])('takes any size, and serves others meanwhile, with %o', async (options) => {
+    const [redis, store] = await openRedis(options);
+    await setAll(redis, names('a', 1_500));
+    for (const prefix of ['x', 'y']) await redis.ask('SADD big', ...names(prefix, 5_500));
+    await redis.all('EXPIRE big 1000', 'SET z 1');
+    expect((await redis.all('MULTI', 'FLUSHDB', 'EXEC', 'DBSIZE')).slice(2)).toEqual([
+      like(/^-FAILED .*TooLarge]$/),
+      1_502,
+    ]);
+    const other = respOf(store);
+    await other.ask('PING');
+    const flushed = redis.all('FLUSHDB', 'DBSIZE', 'SADD big x', 'TTL big');
+    expect(await Promise.race([flushed, other.ask('PING')])).toBe('+PONG');
+    expect(await flushed).toEqual(['+OK', 0, 1, -1]);
+  });
+
+  test('removes only what the token may write, in its space', async () => {
+    const [store] = await openCluster(1, { key: generateKey(), ...WITH_REDIS });
+    const team = await store!.space('team');
+    for (const key of ['ann:1', 'bob:1', 'news']) for (const each of [store!, team]) await each.register(key).set(1);
+    const flush = async (rights: object) => {
+      const token = await store!.issueToken({ user: 'ann', ...rights });
+      return (await respOf(store!).all(`AUTH ${token}`, 'FLUSHALL'))[1];
+    };
+    const keys = () => [store!, team].map((each) => Array.from(each.scan(), ({ key }) => key));
+    expect(await flush({ read: [''] })).toMatch(/^-NOPERM/);
+    expect(await flush({ read: [''], write: ['ann:'], quotaBytes: 1 })).toBe('+OK');
+    expect(keys()).toEqual([
+      ['bob:1', 'news'],
+      ['ann:1', 'bob:1', 'news'],
+    ]);
+    await eventually(async () => expect(await flush({ spaces: [{ name: 'team', mode: 'write' }] })).toBe('+OK'));
+    expect(keys()).toEqual([['bob:1', 'news'], []]);
+  });
+
+  test('leaves the rows of collections, and what is stored under them', async () => {
+    const tasks = defineCollection('tasks', { done: false });
+    const [redis, store] = await openRedis({ validate: rowRules(tasks, {}) });
+    await collection(store, tasks).insert({ id: '1' });
+    await store.register('tasks/1/photos/a').set(1);
+    expect(await redis.all('SET cache/1 x', 'FLUSHDB', 'KEYS *')).toEqual([
+      '+OK',
+      '+OK',
+      ['tasks/1', 'tasks/1/photos/a'],
+    ]);
+  });
+
+  test('stops where a rule refuses, and says whether keys are gone', async () => {
+    const [redis] = await openRedis({
+      validate: ({ key, newValue }) => key !== 'log' || newValue !== undefined || 'Logs stay.',
+    });
+    await setAll(redis, names('a', 600));
+    await redis.ask('SET log 1');
+    expect(await redis.all('FLUSHDB', 'FLUSHDB', 'GET log')).toEqual([
+      like(/^-NOPERM Some keys were deleted.*Logs stay/),
+      like(/^-NOPERM (?!Some keys).*Logs stay/),
+      '1',
+    ]);
+  });
+});
+
+test('DEL takes 10,000 keys with a time to live, after it has checked the right to all', async () => {
+  const [redis, store] = await openRedis({ key: generateKey() });
+  await redis.ask('AUTH', await store.issueToken({ user: 'app', write: ['sess:'] }));
+  const keys = names('sess:', 10_000);
+  await setAll(redis, keys);
+  expect(await redis.ask('DEL', ...keys, 'other')).toMatch(/^-NOPERM/);
+  expect(await redis.ask('DEL sess:none', ...keys, keys[0]!)).toBe(10_000);
+  expect(await redis.ask('DBSIZE')).toBe(0);
+});
+
+test.each([{}, { validate: () => true }])('DEL counts a key that exceeds a batch once, with %o', async (options) => {
+  const [redis] = await openRedis(options);
+  for (const prefix of ['x', 'y']) await redis.ask('SADD big', ...names(prefix, 5_500));
+  expect(await redis.all('MSET a 1 z 1', 'DEL a big z', 'DBSIZE')).toEqual(['+OK', 3, 0]);
+});
