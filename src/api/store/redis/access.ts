@@ -43,6 +43,8 @@ export interface Login {
   /** The name under which it counts for the shared limits. */
   readonly user: string;
   readonly keyspace: Keyspace;
+  /** Whether it may read the whole default space. To others, the node's totals would reveal writes that they may not read. */
+  readonly seesTotals: boolean;
   /** Throws if the token, the right or this member's copy of the space has ended. */
   check(): void;
   /** Idempotent. */
@@ -70,7 +72,7 @@ export class Access {
   withoutToken(): Login | undefined {
     const { authority, store } = this.#parts;
     if (authority !== undefined) return undefined;
-    return { user: userOf(null), keyspace: this.#keyspaceOf(store, OWNER), check() {}, release() {} };
+    return { user: userOf(null), keyspace: this.#keyspaceOf(store, OWNER), seesTotals: true, check() {}, release() {} };
   }
 
   /** `end` is called if the login must end before its next `check`. Throws the errors of a token, and of opening a space. */
@@ -88,7 +90,13 @@ export class Access {
     };
     const space = spaceOf(userName ?? 'default', token);
     if (space !== undefined) return this.#enter(space, token, check, end);
-    return { user: userOf(token), keyspace: this.#keyspaceOf(store, caller), check, release() {} };
+    return {
+      user: userOf(token),
+      keyspace: this.#keyspaceOf(store, caller),
+      seesTotals: caller.prefixes === null,
+      check,
+      release() {},
+    };
   }
 
   async #enter(space: string, token: Grant, checkToken: () => void, end: (reason: Error) => void): Promise<Login> {
@@ -110,7 +118,7 @@ export class Access {
         // Any read throws once the copy has ended. A new connection opens it again.
         keyspace.parts.host.entries(SYSTEM);
       };
-      return { user, keyspace, check, release: () => lifetime.abort() };
+      return { user, keyspace, seesTotals: false, check, release: () => lifetime.abort() };
     } catch (error) {
       lifetime.abort();
       if (!hasCode(error, ['NotPermitted', 'SpacesOff', 'InvalidSpace'])) throw error;

@@ -14,6 +14,7 @@ import type { Access, Login } from './access.ts';
 import type { Cursors } from './commands/cursors.ts';
 import type { ServerFacts } from './info.ts';
 import { Job, type Result } from './job.ts';
+import type { KeyCounts } from './key-counts.ts';
 import {
   ANONYMOUS_COMMAND,
   ANONYMOUS_UNREAD_BYTES_MAX,
@@ -39,6 +40,7 @@ const ANONYMOUS = '';
 export interface Shared {
   readonly access: Access;
   readonly cursors: Cursors;
+  readonly keyCounts: KeyCounts;
   readonly turns: Turns;
   readonly places: FairShare;
   readonly memory: FairShare;
@@ -76,6 +78,7 @@ export class Connection {
     this.#session = new Session({
       id,
       cursors: shared.cursors,
+      keyCounts: shared.keyCounts,
       facts: shared.facts,
       login: () => this.#login,
       logIn: async (userName, password) =>

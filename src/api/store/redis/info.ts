@@ -1,4 +1,6 @@
 /** What `HELLO` and `INFO` say about the server. */
+import type { Login } from './access.ts';
+import type { KeyCount, KeyCounts } from './key-counts.ts';
 import type { Bytes, Protocol, Reply } from './replies.ts';
 
 /** The release whose replies the tests compare with. Clients choose their commands by it. */
@@ -16,7 +18,14 @@ export interface ServerFacts {
 }
 
 /** `wanted` are the names of sections. */
-export function infoOf(wanted: readonly Bytes[], { node, connectionCount, isLoading }: ServerFacts): Reply {
+export function infoOf(
+  wanted: readonly Bytes[],
+  { node, connectionCount, isLoading }: ServerFacts,
+  login: Login,
+  keyCounts: KeyCounts,
+): Reply {
+  const names = new Set(wanted.map((name) => name.toLowerCase()));
+  const isAll = names.size === 0 || ['all', 'default', 'everything'].some((name) => names.has(name));
   const sections = {
     Server: {
       redis_version: REDIS_VERSION,
@@ -26,15 +35,28 @@ export function infoOf(wanted: readonly Bytes[], { node, connectionCount, isLoad
       uptime_in_seconds: Math.floor(process.uptime()),
     },
     Clients: { connected_clients: connectionCount },
-    Memory: { maxmemory: 0, maxmemory_policy: 'noeviction' },
+    Memory: {
+      ...(login.seesTotals && memoryOf(process.memoryUsage.rss())),
+      maxmemory: 0,
+      maxmemory_policy: 'noeviction',
+    },
     Persistence: { loading: Number(isLoading) },
     Replication: { role: 'master' },
     Cluster: { cluster_enabled: 0 },
+    Keyspace: isAll || names.has('keyspace') ? keyspaceOf(keyCounts.of(login.keyspace)) : {},
   };
-  const names = new Set(wanted.map((name) => name.toLowerCase()));
-  const isAll = names.size === 0 || ['all', 'default', 'everything'].some((name) => names.has(name));
   const texts = Object.entries(sections)
     .filter(([name]) => isAll || names.has(name.toLowerCase()))
     .map(([name, fields]) => [`# ${name}`, ...Object.entries(fields).map((field) => field.join(':')), ''].join('\r\n'));
   return { type: 'text', text: texts.join('\r\n') };
 }
+
+const memoryOf = (bytes: number): object => ({
+  used_memory: bytes,
+  used_memory_human: `${(bytes / 2 ** 20).toFixed(2)}M`,
+  used_memory_rss: bytes,
+});
+
+/** Like Redis, it leaves out an empty database. Tools need `avg_ttl` to parse the line, and 0 means unknown. */
+const keyspaceOf = ({ keys, expires }: KeyCount): object =>
+  keys === 0 ? {} : { db0: `keys=${keys},expires=${expires},avg_ttl=0` };

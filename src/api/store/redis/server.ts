@@ -17,6 +17,7 @@ import type { Logger } from '../../types/api-store.ts';
 import { Access, type AccessParts } from './access.ts';
 import { Cursors } from './commands/cursors.ts';
 import { Connection, type Shared } from './connection.ts';
+import { KeyCounts } from './key-counts.ts';
 import { ANONYMOUS_CONNECTIONS_MAX, ANONYMOUS_MS_MAX, CONNECTIONS_MAX, MEMORY_BYTES_MAX } from './limits.ts';
 import { Turns } from './turns.ts';
 
@@ -57,6 +58,7 @@ export class RedisServer {
     this.#shared = {
       access: new Access(parts),
       cursors: new Cursors(),
+      keyCounts: new KeyCounts(),
       turns: new Turns(),
       places: new FairShare(Math.min(CONNECTIONS_MAX, filesMax)),
       memory: new FairShare(MEMORY_BYTES_MAX),
@@ -124,6 +126,7 @@ export class RedisServer {
   async close(): Promise<void> {
     clearInterval(this.#checks);
     clearInterval(this.#loadingPolls);
+    this.#shared.keyCounts.stop();
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const connection of this.#connections) connection.end();
     const grace = setTimeout(() => this.#sockets.forEach((socket) => socket.destroy()), GRACE_MS);

@@ -13,6 +13,7 @@ import { commandOf, noSuchDatabase, type SessionCommand, unknownSubcommand } fro
 import { nameOf } from './data/values.ts';
 import { helloOf, infoOf, type ServerFacts } from './info.ts';
 import { Job, type Request } from './job.ts';
+import type { KeyCounts } from './key-counts.ts';
 import { COMMAND } from './limits.ts';
 import { loadingError } from './loading.ts';
 import { WORD_BYTES } from './parser.ts';
@@ -22,6 +23,7 @@ import { waitForCopies } from './wait.ts';
 export interface SessionParts {
   readonly id: number;
   readonly cursors: Cursors;
+  readonly keyCounts: KeyCounts;
   readonly facts: () => ServerFacts;
   /** Undefined while the client is anonymous. */
   readonly login: () => Login | undefined;
@@ -106,7 +108,7 @@ export class Session {
       case 'client':
         return this.#client(args);
       case 'info':
-        return infoOf(args, this.#parts.facts());
+        return infoOf(args, this.#parts.facts(), this.#parts.login()!, this.#parts.keyCounts);
       case 'multi':
         this.#queue = { requests: [], wordCount: 0, bytes: 0 };
         return OK;

@@ -473,6 +473,24 @@ describe('limits', () => {
   });
 });
 
+test('INFO counts the keys that the client may read, and does not wait for a long count', async () => {
+  const [redis, store] = await openRedis({ key: generateKey() });
+  const ann = respOf(store);
+  await redis.ask('AUTH', await store.issueToken({ user: 'monitor', read: [''] }));
+  await ann.ask('AUTH', await store.issueToken({ user: 'ann', write: ['ann:'] }));
+  await fill(store, 1_000, (at) => store.register(`k${at}`).set(1));
+  await ann.all('SET ann:a 1 EX 1000', 'HSET ann:b f 1 g 1');
+  expect(await redis.ask('INFO')).toMatch(/used_memory:[1-9].*db0:keys=200,/s);
+  await eventually(async () =>
+    expect(await redis.ask('INFO keyspace')).toBe('# Keyspace\r\ndb0:keys=1002,expires=1,avg_ttl=0\r\n'),
+  );
+  const own = await ann.ask('INFO');
+  expect(own).toContain('db0:keys=2,expires=1,');
+  expect(own).not.toContain('used_memory');
+  await ann.ask('FLUSHDB');
+  await eventually(async () => expect(await ann.ask('INFO keyspace')).toBe('# Keyspace\r\n'));
+});
+
 test('SCAN returns each key once on any connection, while its keys are deleted', async () => {
   const [redis, store] = await openRedis();
   const clients = [redis, respOf(store)];
