@@ -110,6 +110,7 @@ foreach ([
   fn() => $r->setex('a', 600, 'x'),
   fn() => $r->eval('return 1'),
   fn() => $r->zAdd('z', 1, 'a'),
+  fn() => $r->watch('a'),
   fn() => $r->set('b', str_repeat('x', 2 ** 20)),
   fn() => $r->select(1),
   fn() => $r->set('a', 'y'),
@@ -117,6 +118,6 @@ foreach ([
   fn() => $r->get('a'),
 ] as $call) try { echo json_encode($call()), ' '; } catch (RedisException $e) { echo strtok($e->getMessage(), ' '), ' '; }`;
   expect((await run('php', ['-r', program, await start()])).stdout).toBe(
-    'true UNSUPPORTED UNSUPPORTED FAILED UNSUPPORTED UNSUPPORTED true "x" ',
+    'true UNSUPPORTED UNSUPPORTED UNSUPPORTED FAILED UNSUPPORTED UNSUPPORTED true "x" ',
   );
 });
