@@ -45,6 +45,7 @@ export interface Shared {
   readonly places: FairShare;
   readonly memory: FairShare;
   readonly logger: Logger;
+  readonly totals: { connections: number; commands: number };
   readonly facts: () => ServerFacts;
 }
 
@@ -163,6 +164,7 @@ export class Connection {
   #beginCommand(): void {
     const words = this.#nextCommand();
     if (words === undefined) return;
+    this.#shared.totals.commands++;
     this.#jobBytes = this.#session.heldBytes + bytesIn(words) + WORD_BYTES * words.length;
     try {
       const result = this.#session.run(words);

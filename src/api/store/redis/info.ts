@@ -14,13 +14,15 @@ export function helloOf(protocol: Protocol, id: number): Reply {
 export interface ServerFacts {
   readonly node: string;
   readonly connectionCount: number;
+  /** Since the port was opened. */
+  readonly totals: { readonly connections: number; readonly commands: number };
   readonly isLoading: boolean;
 }
 
 /** `wanted` are the names of sections. */
 export function infoOf(
   wanted: readonly Bytes[],
-  { node, connectionCount, isLoading }: ServerFacts,
+  { node, connectionCount, totals, isLoading }: ServerFacts,
   login: Login,
   keyCounts: KeyCounts,
 ): Reply {
@@ -34,13 +36,16 @@ export function infoOf(
       hearsay_node: node,
       uptime_in_seconds: Math.floor(process.uptime()),
     },
-    Clients: { connected_clients: connectionCount },
+    Clients: { connected_clients: connectionCount, blocked_clients: 0 },
     Memory: {
       ...(login.seesTotals && memoryOf(process.memoryUsage.rss())),
       maxmemory: 0,
       maxmemory_policy: 'noeviction',
     },
     Persistence: { loading: Number(isLoading) },
+    Stats: login.seesTotals
+      ? { total_connections_received: totals.connections, total_commands_processed: totals.commands }
+      : {},
     Replication: { role: 'master' },
     Cluster: { cluster_enabled: 0 },
     Keyspace: isAll || names.has('keyspace') ? keyspaceOf(keyCounts.of(login.keyspace)) : {},

@@ -63,9 +63,11 @@ export class RedisServer {
       places: new FairShare(Math.min(CONNECTIONS_MAX, filesMax)),
       memory: new FairShare(MEMORY_BYTES_MAX),
       logger,
+      totals: { connections: 0, commands: 0 },
       facts: () => ({
         node: node.id,
         connectionCount: this.#connections.size,
+        totals: this.#shared.totals,
         isLoading: this.#shared.access.isLoading(),
       }),
     };
@@ -93,6 +95,7 @@ export class RedisServer {
   }
 
   #track(socket: Socket): void {
+    this.#shared.totals.connections++;
     const address = addressOf(socket);
     const [oldest] = this.#anonymous.keys();
     if (oldest !== undefined && this.#anonymous.size >= this.#anonymousMax) this.#takeAnonymous(oldest)?.destroy();

@@ -5,9 +5,10 @@
  *                           ▲                 │                                 │
  *                           └─────────────────┴─────────EXEC or DISCARD─────────┘
  */
+import { hasCode } from '../../../../crdts/errors/error.ts';
 import { unreachable } from '../../../core/protocol/unreachable.ts';
 import type { Login } from './access.ts';
-import { type Arguments, numberOf, syntaxError } from './commands/command.ts';
+import { type Arguments, type Command, numberOf, syntaxError } from './commands/command.ts';
 import type { Cursors } from './commands/cursors.ts';
 import { commandOf, noSuchDatabase, type SessionCommand, unknownSubcommand } from './commands/table.ts';
 import { nameOf } from './data/values.ts';
@@ -52,6 +53,8 @@ export class Session {
   readonly #parts: SessionParts;
   /** Undefined outside `MULTI`. */
   #queue: Queue | 'doomed' | undefined;
+  /** The missing right that has doomed the transaction. `EXEC` repeats it, because some clients report only that reply. */
+  #refusal: unknown;
   /** False after a refused `SELECT`. Some clients carry on, and a pipeline always does, with commands for another database. */
   #hasDatabase = true;
   /** What the client has said about itself. */
@@ -133,6 +136,7 @@ export class Session {
     if (!('run' in command)) throw new RedisError('UNSUPPORTED Command not allowed inside a transaction');
     this.#checkDatabase(name);
     this.#checkLoaded(name);
+    this.#checkRights(command, words);
     if (queue === 'doomed') return QUEUED;
     queue.wordCount += words.length;
     queue.bytes += bytesIn(words);
@@ -145,11 +149,26 @@ export class Session {
     return QUEUED;
   }
 
+  /** As in Redis, a missing right is refused before `EXEC`. After an error from `EXEC`, phpredis waits for more replies. */
+  #checkRights({ keys: [first, last, step], isWrite }: Command, words: readonly Bytes[]): void {
+    const { keyspace } = this.#parts.login()!;
+    try {
+      for (let at = first; step > 0 && at <= (last < 0 ? words.length + last : last); at += step)
+        keyspace.checkRight(nameOf(words[at]!), isWrite);
+    } catch (error) {
+      // The command meets any other error again when it runs.
+      if (!hasCode(error, ['NotPermitted'])) return;
+      this.#refusal ??= error;
+      throw error;
+    }
+  }
+
   #endQueue(name: 'exec' | 'discard'): Reply | Job {
-    const queue = this.#queue;
-    this.#queue = undefined;
+    const [queue, refusal] = [this.#queue, this.#refusal];
+    this.#queue = this.#refusal = undefined;
     if (queue === undefined) throw new RedisError(`ERR ${name.toUpperCase()} without MULTI`);
     if (name === 'discard') return OK;
+    if (refusal !== undefined) throw refusal;
     if (queue === 'doomed') throw new RedisError('EXECABORT Transaction discarded because of previous errors.');
     return new Job(this.#parts.login()!.keyspace, this.#parts.cursors, queue.requests);
   }

@@ -19,9 +19,9 @@ afterEachTidy();
 
 const run = promisify(execFile);
 
-async function start(): Promise<string> {
+async function start(prefix = ''): Promise<string> {
   const store = await openMember({ ...WITH_REDIS, key: generateKey() });
-  return `redis://default:${await store.issueToken({ user: 'app', write: [''] })}@127.0.0.1:${store.redisPort}/0`;
+  return `redis://default:${await store.issueToken({ user: 'app', write: [prefix] })}@127.0.0.1:${store.redisPort}/0`;
 }
 
 test.skipIf(!hasTool('redis-cli'))('redis-cli', async () => {
@@ -111,13 +111,14 @@ foreach ([
   fn() => $r->eval('return 1'),
   fn() => $r->zAdd('z', 1, 'a'),
   fn() => $r->watch('a'),
-  fn() => $r->set('b', str_repeat('x', 2 ** 20)),
+  fn() => $r->set('ab', str_repeat('x', 2 ** 20)),
   fn() => $r->select(1),
   fn() => $r->set('a', 'y'),
   fn() => $r->select(0),
   fn() => $r->get('a'),
+  fn() => $r->multi()->set('other', 'x')->exec(),
 ] as $call) try { echo json_encode($call()), ' '; } catch (RedisException $e) { echo strtok($e->getMessage(), ' '), ' '; }`;
-  expect((await run('php', ['-r', program, await start()])).stdout).toBe(
-    'true UNSUPPORTED UNSUPPORTED UNSUPPORTED FAILED UNSUPPORTED UNSUPPORTED true "x" ',
+  expect((await run('php', ['-r', program, await start('a')])).stdout).toBe(
+    'true UNSUPPORTED UNSUPPORTED UNSUPPORTED FAILED UNSUPPORTED UNSUPPORTED true "x" NOPERM ',
   );
 });

@@ -202,7 +202,8 @@ describe('access', () => {
       `SET ann:b ${'x'.repeat(1_000)}`,
     ])
       expect(await redis.ask(line)).toMatch(/^-NOPERM/);
-    expect((await redis.all('MULTI', 'SET ann:b 1', 'DEL news', 'EXEC', 'EXISTS ann:b')).slice(3)).toEqual([
+    expect((await redis.all('MULTI', 'SET ann:b 1', 'DEL ann:b news', 'EXEC', 'EXISTS ann:b')).slice(2)).toEqual([
+      like(/^-NOPERM/),
       like(/^-NOPERM/),
       0,
     ]);
@@ -480,13 +481,15 @@ test('INFO counts the keys that the client may read, and does not wait for a lon
   await ann.ask('AUTH', await store.issueToken({ user: 'ann', write: ['ann:'] }));
   await fill(store, 1_000, (at) => store.register(`k${at}`).set(1));
   await ann.all('SET ann:a 1 EX 1000', 'HSET ann:b f 1 g 1');
-  expect(await redis.ask('INFO')).toMatch(/used_memory:[1-9].*db0:keys=200,/s);
+  expect(await redis.ask('INFO')).toMatch(
+    /used_memory:[1-9].*received:2\r\ntotal_commands_processed:5\r.*db0:keys=200,/s,
+  );
   await eventually(async () =>
     expect(await redis.ask('INFO keyspace')).toBe('# Keyspace\r\ndb0:keys=1002,expires=1,avg_ttl=0\r\n'),
   );
   const own = await ann.ask('INFO');
   expect(own).toContain('db0:keys=2,expires=1,');
-  expect(own).not.toContain('used_memory');
+  expect(own).not.toMatch(/used_memory|total_/);
   await ann.ask('FLUSHDB');
   await eventually(async () => expect(await ann.ask('INFO keyspace')).toBe('# Keyspace\r\n'));
 });

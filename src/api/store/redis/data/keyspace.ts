@@ -51,9 +51,7 @@ export class Keyspace {
   key(transaction: Transaction, bytes: Bytes, isWrite: boolean): Key {
     const { caller, hasRules, replica } = this.parts;
     const name = nameOf(bytes);
-    if (isWrite) checkMode(caller, { needs: 'write' });
-    checkKey(caller, name, isWrite);
-    if (isWrite) this.#refuseRow(name);
+    this.checkRight(name, isWrite);
     const prefix = keyPrefix(name);
     if (!hasRules) return new Key(transaction, prefix);
     return new Key(transaction, prefix, ({ cell }) => {
@@ -70,6 +68,14 @@ export class Keyspace {
         removals.map(({ path }) => path),
       );
     });
+  }
+
+  /** Throws `NotPermitted`. */
+  checkRight(name: string, isWrite: boolean): void {
+    const { caller } = this.parts;
+    if (isWrite) checkMode(caller, { needs: 'write' });
+    checkKey(caller, name, isWrite);
+    if (isWrite) this.#refuseRow(name);
   }
 
   /** Throws `NotPermitted` if the client may only read. */
