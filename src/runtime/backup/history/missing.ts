@@ -8,6 +8,7 @@
  * names the additions that it brings back. So two members may restore the same record.
  */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
+import { isNewer } from '../../../../crdts/deadlines/deadline.ts';
 import { documentOf, markerPath } from '../../../../crdts/documents/chunk-path.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../../crdts/handles/host.ts';
@@ -79,6 +80,28 @@ export function hasBegunAgain(path: Path, before: readonly Entry[], live: Record
   // Reissues do not count here. A counter of which they explain only a part gets the rest twice.
   const [had, has] = [spansOf(before).counted, spansOf(live.entries(path)).counted];
   return had.length > 0 && has.length > 0 && !had.some(holderOf(has));
+}
+
+/**
+ * Whether the record is a counter or an integer register, and `live` has the other of the two from a later write. Redis clients
+ * read their sum.
+ */
+export function meetsNewAmount(path: Path, backup: RecordReader, live: RecordReader): boolean {
+  const type = typeOf(path);
+  if (type !== 'counter' && type !== 'register') return false;
+  const [register, counter] = [path.slice(0, -1) + TYPE_BYTES.register, path.slice(0, -1) + TYPE_BYTES.counter];
+  if (type === 'counter')
+    return isNewer(live.entries(register), backup.entries(register)) && hasInteger(live.entries(register));
+  return (
+    isPresent(counter, live.entries(counter), 0) &&
+    !survives(counter, backup.entries(counter), (each) => live.entries(each)) &&
+    hasInteger(backup.entries(register))
+  );
+}
+
+function hasInteger(register: readonly Entry[]): boolean {
+  const value = registerValue(register, 0);
+  return typeof value !== 'object' && /^-?\d+$/.test(String(value));
 }
 
 /** Whether the record is the flag of a stock that exists in `live`. */

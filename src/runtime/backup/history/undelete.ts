@@ -40,6 +40,7 @@ import {
   hasData,
   isRetyped,
   kindOf,
+  meetsNewAmount,
   recordsOf,
   wasDeleted,
 } from './missing.ts';
@@ -253,7 +254,7 @@ export class Undelete {
         live = liveOf(target);
       } else {
         edits.push(...own);
-        if (hasBegunAgain(path, entries, live)) this.#summed.add(key);
+        if (hasBegunAgain(path, entries, live) || meetsNewAmount(path, this.#source, live)) this.#summed.add(key);
         this.#restored.add(key);
       }
     }

@@ -208,6 +208,26 @@ describe.each([undefined, 'shop'])('in the space %s', (space) => {
   });
 });
 
+test('a register and a counter that Redis clients would add up are named, unless they belonged together', async () => {
+  const store = await openMember(backedUp());
+  const { take, undelete } = operatorOf(store);
+  const field = store.map('field').field('n');
+  for (const key of ['both', 'lowered', 'register']) await store.register(key).set('100');
+  for (const key of ['both', 'counter', 'lowered', 'text']) await store.counter(key).add(-30);
+  await store.batch(() => [store.register('reset').set(1), store.counter('reset').add(1), field.counter().add(50)]);
+  await take();
+  for (const key of ['both', 'counter', 'field', 'lowered', 'register', 'text']) await store.key(key).delete();
+  await store.counter('reset').reset();
+  for (const key of ['counter', 'lowered']) await store.register(key).set('100');
+  await store.batch(() => [store.register('text').set('tea'), store.counter('register').add(1)]);
+  await field.register().set(50);
+  expect((await undelete('', { dryRun: true })).summed.keys).toEqual(['field']);
+  expect(await undelete('', { parts: true })).toMatchObject({
+    restored: { count: 7 },
+    summed: { keys: ['counter', 'field', 'lowered', 'register'] },
+  });
+});
+
 test('a counter whose reset was refused is not missing, until it is deleted', async () => {
   const store = await openMember({ ...backedUp(), validate: () => 'Only the server writes.' });
   const { take, undelete } = operatorOf(store);
