@@ -97,7 +97,7 @@ const adviceOn = (type: string, place: string): string =>
 function deletionOf(type: string, place: string): string {
   if (type === 'document') return '';
   if (type === 'map') return `. To delete a field: hearsay del ${place} --field NAME`;
-  return `. To delete it: hearsay del ${place} --type ${type}`;
+  return `. To delete the ${type}: hearsay del ${place} --type ${type}`;
 }
 
 interface TypeConflict {
@@ -122,7 +122,8 @@ async function suggestionFor(
   const missing = isSet ? value - there : there;
   if (missing === 0) return undefined;
   const goal = isSet ? `To set the counter to ${value}` : `To continue counting from ${there}`;
-  return `${goal}: hearsay incr ${place} ${missing}`;
+  // Redis clients read the sum of both types, so the register must go.
+  return `${goal}: hearsay incr ${place} ${missing} && hearsay del ${place} --type register`;
 }
 
 const isWhole = (value: Json | undefined): value is number => Number.isSafeInteger(value);

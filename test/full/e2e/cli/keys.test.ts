@@ -100,11 +100,15 @@ test('a write to a key that holds another type warns, and suggests the likely co
     [['set', 'visits', '10'], []],
     [
       ['incr', 'visits'],
-      ['visits also holds a register', 'hearsay incr visits 10', 'hearsay del visits --type register'],
+      ['visits also holds a register', 'hearsay incr visits 10 && hearsay del visits --type register'],
     ],
     [
       ['set', 'visits', '5'],
-      ['also holds a counter', 'hearsay incr visits 4'],
+      [
+        'also holds a counter',
+        'hearsay incr visits 4 && hearsay del visits --type register',
+        'To delete the counter: hearsay del visits --type counter',
+      ],
     ],
     [
       ['add', 'visits', 'x'],
