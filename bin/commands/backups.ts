@@ -159,8 +159,8 @@ const restoredText = ({ restored, files }: Undeleted): string =>
 
 /** `latest` is the member's latest backup, if the plan has none. */
 function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): string[] {
-  // A node of an earlier release does not send `recounted`.
-  const { recounted = { count: 0, keys: [] } } = plan as Partial<Undeleted>;
+  // A node of an earlier release does not send these.
+  const { recounted = { count: 0, keys: [] }, expiring = { count: 0, keys: [] } } = plan as Partial<Undeleted>;
   const { backup, restored, summed, kept, withoutContents, earlier } = plan;
   const section = (title: string, { count, keys }: KeyCount): string[] => [
     ...(count > 0 ? [title] : []),
@@ -183,6 +183,10 @@ function planLines(plan: Undeleted, latest: KeptBackup, withParts: boolean): str
     ...section(
       `To leave the new amount in ${counted(recounted.count, 'stock')} that you have created again; --add-amounts adds the old one:`,
       recounted,
+    ),
+    ...section(
+      `In ${counted(expiring.count, 'key')}, what comes back ends at a deadline that was set after the backup, unless you remove that deadline:`,
+      expiring,
     ),
     ...section(
       `To leave ${counted(kept.count, 'existing key')} with parts missing; --parts brings those back, unless the key had a deadline:`,

@@ -93,13 +93,14 @@ export function UndeleteDialog({ prefix, onClose }: { readonly prefix: string; r
 }
 
 function Plan({ plan }: { readonly plan: Undeleted }): VNode {
-  const { backup, restored, summed, recounted, kept, withoutContents, earlier } = plan;
+  const { backup, restored, summed, recounted, expiring, kept, withoutContents, earlier } = plan;
   return html`<div class="stack" role="status">
     ${backup && html`<p class="muted">From the backup that ${backup.member} took on ${takenText(backup)}.</p>`}
     ${restored.count === 0 && html`<p>Nothing to bring back.</p>`}
     <${Keys} title="Keys to bring back" of=${restored} />
     <${Keys} title="Keys whose old amounts are added to those entered since" of=${summed} />
     <${Keys} title="Stocks that were created again, and keep their new amounts" of=${recounted} />
+    ${expiring && html`<${Keys} title="Keys whose old data ends at their new deadline" of=${expiring} />`}
     <${Keys} title="Keys that exist and stay without their removed parts" of=${kept} />
     <${Keys} title="Files whose contents the backup lacks" of=${withoutContents} />
     ${earlier.map(

@@ -120,6 +120,10 @@ export const HISTORY_ROUTES: readonly Route[] = [
         files: COUNT,
         summed: { ...KEYS, description: 'Keys whose old amounts are added to amounts entered after the delete.' },
         recounted: { ...KEYS, description: 'Keys with a stock that was created again, and keeps its new amount.' },
+        expiring: {
+          ...KEYS,
+          description: 'Restored keys that got a deadline after the backup. What comes back ends with them.',
+        },
         kept: { ...KEYS, description: 'Keys that exist, and lack parts that the backup has.' },
         withoutContents: { ...KEYS, description: 'Files whose contents the backup lacks.' },
         earlier: { ...list(object({ backup: BACKUP, count: COUNT })), description: 'Earlier deletes, newest first.' },

@@ -60,6 +60,7 @@ export function memberBackups(
         files: 0,
         summed: none,
         recounted: none,
+        expiring: none,
         kept: none,
         withoutContents: none,
         earlier,

@@ -82,6 +82,8 @@ export interface Undeleted {
   readonly summed: KeyCount;
   /** The keys with a stock that was created again, and keeps its new amount. */
   readonly recounted: KeyCount;
+  /** The restored keys that got a deadline after the backup. What comes back ends at that deadline too. */
+  readonly expiring: KeyCount;
   /** The keys that exist and stay as they are, although they lack parts that the backup has. */
   readonly kept: KeyCount;
   /** The files that cannot come back, because the backup lacks their contents. */

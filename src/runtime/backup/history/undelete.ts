@@ -65,6 +65,10 @@ function liveOf({ node }: FileTransfer): RecordReader {
   return recordsOf(engine, { seen });
 }
 
+/** Whether the key has a deadline that is still to come. */
+const hasDeadline = (records: RecordReader, key: Path): boolean =>
+  (deadlineOf((each) => records.entries(each), key)?.atMs ?? 0) > Date.now();
+
 /** A mark holds its time. A later backup has only a part of the key, and cannot complete it. */
 const isMarked = (live: RecordReader, key: Path, { createdMs }: KeptBackup): boolean =>
   Number(registerValue(live.entries(markOf(key)), Date.now()) ?? -1) > createdMs;
@@ -157,6 +161,7 @@ export class Undelete {
   readonly #restored = new KeyTally();
   readonly #summed = new KeyTally();
   readonly #recounted = new KeyTally();
+  readonly #expiring = new KeyTally();
   readonly #kept = new KeyTally();
   readonly #withoutContents = new KeyTally();
   #files = 0;
@@ -189,6 +194,7 @@ export class Undelete {
       files: this.#files,
       summed: this.#summed,
       recounted: this.#recounted,
+      expiring: this.#expiring,
       kept,
       withoutContents,
     };
@@ -255,6 +261,7 @@ export class Undelete {
       } else {
         edits.push(...own);
         if (hasBegunAgain(path, entries, live) || meetsNewAmount(path, this.#source, live)) this.#summed.add(key);
+        if (hasDeadline(live, key) && !hasDeadline(this.#source, key)) this.#expiring.add(key);
         this.#restored.add(key);
       }
     }
@@ -269,8 +276,7 @@ export class Undelete {
     if (kindOf(key, (each) => this.#source.entries(each)) === 'leftover')
       return { key, state: 'leftover', isMarked: false };
     // With its deadline, the old data would end what the key has now. Without it, the old data would stay for ever.
-    const deadlineMs = deadlineOf((each) => this.#source.entries(each), key)?.atMs ?? 0;
-    if (deadlineMs > Date.now() && hasData(live, key)) return { key, state: 'expiring', isMarked: false };
+    if (hasDeadline(this.#source, key) && hasData(live, key)) return { key, state: 'expiring', isMarked: false };
     return { key, state: wasDeleted(path, this.#source, live) ? 'missing' : 'exists', isMarked: false };
   }
 

@@ -179,6 +179,18 @@ describe('a copy leaves out an expired key, and keeps the deadline of another', 
     expect([key.counter().get(), key.ttlMs()]).toEqual([1, undefined]);
   });
 
+  test('but an undelete names the keys whose data comes back under a later deadline', async () => {
+    const { store, client } = await prepare();
+    for (const name of ['t/new', 't/plain']) await store.map(name).set('a', 1);
+    await client.request('POST', '/v1/backups', { body: {} });
+    for (const name of ['t/going', 't/new', 't/plain']) await store.delete(name);
+    await store.map('t/new').set('b', 2);
+    await expiringKey(store, 't/new').expire(HOUR_MS);
+    const { out } = await run(['undelete', 't/', '--yes'], { env: { HEARSAY_URL: store.address! } });
+    expect(out).toMatch(/In 1 key, .* deadline .*:\n {2}t\/new\nBrought back 3 keys/);
+    expect(store.map('t/new').toObject()).toEqual({ a: 1, b: 2 });
+  });
+
   test('a move to a space', async () => {
     const { store, check, client } = await prepare();
     await client.spaces.move({ prefix: 't/', to: 't', keepsPrefix: true });
