@@ -336,6 +336,11 @@ export class Ledger {
     return sumOf(this.#open.map((generation) => debtIn(generation, holder)));
   }
 
+  /** Returns what this holder can put towards the debts of others. Unlike its share, that is not limited by the amount. */
+  creditOf(holder: string): bigint {
+    return sumOf(this.#open.map((generation) => positive(balanceIn(generation, holder))));
+  }
+
   /**
    * Returns what this holder has spent beyond its share, and how much of that others have not paid. Generations that allow
    * a shortfall are left out, because debts are normal there.

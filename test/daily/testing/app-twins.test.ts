@@ -29,6 +29,12 @@ test('law 15 reports the known fault F79: an offline delete misses a row that a 
   });
 });
 
+test('a stock that lost members have sold out shows no overdraft after the restore', { timeout }, async () => {
+  const story = { seed: 1_958_418, runs: 1, replay: [3, 4] };
+  const { counts } = await TWIN_SETTINGS['stocks in a space of two members'](story);
+  expect(counts['restores compared']).toBe(1);
+});
+
 test('a story of a restore plays the same way twice', { timeout }, async () => {
   const play = () => TWIN_SETTINGS['board in two tabs']({ seed: SEED, runs: 1, steps: 20 });
   expect(await play()).toEqual(await play());

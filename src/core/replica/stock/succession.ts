@@ -20,7 +20,7 @@
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { Ledger } from '../../../../crdts/stocks/stock-ledger.ts';
-import { richestOf, type Shares } from './shares.ts';
+import type { Shares } from './shares.ts';
 
 /** Writes this member's part of the settlement. It does not wait for missing causes, which may be lost for good. */
 export function settleReplaced(shares: Shares, map: Path): void {
@@ -38,14 +38,16 @@ export function settleReplaced(shares: Shares, map: Path): void {
     const ledger = shares.ledgerOf(map);
     // A refund that is made twice is reclaimed again, so it need not wait for a richer member that is away.
     const present = listed.filter((member) => member === shares.holder || isPresent(shares, member));
-    if (richestOf(present, ledger) === shares.holder) shares.write(ledger.refund(shares.holder, holder), 'given');
+    // All shares of a sold-out stock are zero, so they do not tell who can refund.
+    const [richest] = present.toSorted((a, b) => Number(ledger.creditOf(b) - ledger.creditOf(a)));
+    if (richest === shares.holder) shares.write(ledger.refund(shares.holder, holder), 'given');
   }
 }
 
 /** Whether the holder is a replaced member whose debt some member can still lower. */
 export function awaitsRefund(shares: Shares, ledger: Ledger, holder: string): boolean {
   if (ledger.debtOf(holder) === 0n || successorIn(shares, ledger, holder) === undefined) return false;
-  return [...shares.core.holders.listed()].some((member) => ledger.shareOf(member) > 0n);
+  return [...shares.core.holders.listed()].some((member) => ledger.creditOf(member) > 0n);
 }
 
 function successorIn(shares: Shares, ledger: Ledger, holder: string): string | undefined {
