@@ -56,8 +56,13 @@ test.skipIf(command === undefined)(
       eventually(async () => expect(await tab.evaluate(() => document.querySelector('main')?.textContent)).toBe(text));
     const databasesIn = (tab: RawTab): Promise<unknown> => tab.evaluate(() => indexedDB.databases());
 
-    const tabs = [await browser.newTab(), await browser.newTab(), await browser.newTab()] as const;
-    const [leader, follower, frozen] = tabs;
+    const tabs = [
+      await browser.newTab(),
+      await browser.newTab(),
+      await browser.newTab(),
+      await browser.newTab(),
+    ] as const;
+    const [leader, follower, frozen, hung] = tabs;
     for (const tab of tabs) {
       await tab.goto(site.origin);
       expect(await signIn(tab, 'a', '')).toBe('open');
@@ -71,13 +76,13 @@ test.skipIf(command === undefined)(
     expect(calls).toEqual(['a']);
     expect(await signIn(leader, 'b', 'b/')).toBe('UserMismatch');
 
-    // Unlike a frozen tab, one that hangs answers no message.
-    await frozen.command('Debugger.enable', {});
-    await frozen.command('Debugger.pause', {});
+    // Unlike a frozen tab, one that hangs answers no message. It is not the tab that is frozen below: that could catch it
+    // in the work that it has missed, while a browser freezes only a tab that has been idle.
+    await hung.command('Debugger.enable', {});
+    await hung.command('Debugger.pause', {});
     expect(await follower.evaluate(() => app.stores[0]?.destroy().catch(({ facts }) => facts.tabs))).toBe(1);
-    await frozen.command('Debugger.disable', {});
-    // The tab now reads the commits that it has missed. Frozen in that transaction, it would hold up the deletion.
-    await frozen.evaluate(() => app.stores[0]?.synced());
+    await hung.command('Debugger.disable', {});
+    await hung.evaluate(() => app.stores[0]?.synced());
 
     await frozen.command('Page.setWebLifecycleState', { state: 'frozen' });
     await follower.evaluate(() => app.stores[0]?.destroy());
