@@ -5,7 +5,7 @@
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
- *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`, `import`, `mirror`, `rows`, `relations`, `growth` and `reload`) and --spaces
+ *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --members, --records (for `copies`, `import`, `mirror`, `rows`, `relations`, `growth`, `reload` and `distant`) and --spaces
  *     npm run bench -- --rounds 3         the number of rounds for each median, instead of 5
  *     npm run bench -- --chart out.svg    also draws the headline comparisons; without --only, runs just their parts
  *
@@ -23,6 +23,8 @@ import { catchup } from './sync/catchup.ts';
 import { copies } from './sync/copies.ts';
 import { counters } from './crdts/counters.ts';
 import { stock } from './crdts/stock.ts';
+import { distant } from './sync/distant/distant.ts';
+import { distantCrowd } from './sync/distant/crowd.ts';
 import { documents } from './apps/documents.ts';
 import { fetch } from './sync/fetch.ts';
 import { files } from './apps/files.ts';
@@ -30,6 +32,7 @@ import { firstLoad } from './apps/first-load/first-load.ts';
 import { chartOf, HEADLINES } from './harness/chart.ts';
 import type { Effort, Group, Row } from './harness/harness.ts';
 import { baseline } from './comparisons/baseline.ts';
+import { gossip } from './sync/gossip/gossip.ts';
 import { growth } from './storage/growth.ts';
 import { importing } from './tools/import.ts';
 import { hop } from './sync/hop.ts';
@@ -80,6 +83,8 @@ const GROUPS: readonly Group[] = [
   actors,
   age,
   leaves,
+  distant,
+  distantCrowd,
   copies,
   inspect,
   importing,
@@ -92,6 +97,7 @@ const GROUPS: readonly Group[] = [
   feed,
   mirror,
   mesh,
+  gossip,
   documents,
   redis,
   redisPort,
@@ -112,6 +118,7 @@ const { values: options } = parseArgs({
     only: { type: 'string', multiple: true },
     runs: { type: 'string' },
     leaves: { type: 'string' },
+    members: { type: 'string' },
     records: { type: 'string' },
     spaces: { type: 'string' },
     rounds: { type: 'string' },
@@ -151,7 +158,9 @@ function integerOf(name: 'rounds' | keyof Effort['sizes']): number {
 }
 
 function sizesOf(): Effort['sizes'] {
-  const given = (['runs', 'leaves', 'records', 'spaces'] as const).filter((name) => options[name] !== undefined);
+  const given = (['runs', 'leaves', 'members', 'records', 'spaces'] as const).filter(
+    (name) => options[name] !== undefined,
+  );
   return Object.fromEntries(given.map((name) => [name, integerOf(name)]));
 }
 

@@ -2,7 +2,7 @@
  * dist/node and dist/bin: every entry point of package.json, and the `hearsay` command. They are one build, so that a process has one
  * copy of each module.
  *
- * Node takes as long to load a file as to parse 15 kB of it. What `import 'hearsay'` needs is therefore in three chunks. By default, the
+ * Node takes as long to load a file as to parse 15 kB of it. What `import 'hearsay'` needs is therefore in four chunks. By default, the
  * bundler would make about a hundred, one for each set of entry points and dynamic imports that share code.
  */
 import { type ChunkingContext, defineConfig, type Plugin } from 'rolldown';
@@ -16,20 +16,21 @@ const COMMAND = pathOf('bin/hearsay.ts');
 const CLIENT = pathOf('src/api/client/index.ts');
 /** `import 'hearsay'`, and how the Vite plugin opens a store. */
 const STORE = ['src/index.ts', 'src/api/store/open.ts'].map(pathOf);
-/** The Vite plugin loads it on demand. What it imports needs Node, and must stay out of the chunk `shared`. */
-const DEVELOPMENT_KEY = pathOf('src/app/vite/development-key.ts');
-const TESTING = pathOf('src/testing/index.ts');
+/** The entry points that run in any runtime. A bundler that does not ask for `browser` takes them from this build. */
+const PORTABLE = Object.values(entryPointsFor('browser', './dist/browser/')).filter((id) => !STORE.includes(id));
 
 /**
  * Returns the chunk of each module that `import 'hearsay'` loads. A chunk imports only those above it:
  *
- *     base      what the HTTP client and the subcommands need too
- *     shared    what the other entry points need too. It has nothing of Node, and a page's bundler drops the unused parts.
+ *     base      what the portable entry points need too, and also the HTTP client or the subcommands
+ *     system    what else the subcommands need
+ *     shared    what else the portable entry points need
  *     store     the rest
+ *
+ * `base` and `shared` have nothing of Node, and do not import `system`. An app's bundler drops their unused parts.
  */
 function chunksOfStore(graph: ChunkingContext): Map<string, string> {
-  const entries = Object.values(entryPoints);
-  const ends = new Set([...entries, ...STORE, DEVELOPMENT_KEY]);
+  const ends = new Set([...Object.values(entryPoints), ...STORE]);
   /** Does not go on from one entry point into another. */
   const reachedFrom = (roots: readonly string[], isFollowed: (dynamicImport: string) => boolean): Set<string> => {
     const reached = new Set(roots);
@@ -40,12 +41,12 @@ function chunksOfStore(graph: ChunkingContext): Map<string, string> {
     }
     return reached;
   };
-  const base = reachedFrom([COMMAND, CLIENT], (id) => id.startsWith(pathOf('bin/')));
-  const shared = reachedFrom(
-    entries.filter((id) => id !== TESTING && !STORE.includes(id)),
-    () => true,
-  );
-  const chunkOf = (id: string): string => (base.has(id) ? 'base' : shared.has(id) ? 'shared' : 'store');
+  const light = reachedFrom([COMMAND, CLIENT], (id) => id.startsWith(pathOf('bin/')));
+  const portable = reachedFrom(PORTABLE, () => true);
+  const chunkOf = (id: string): string => {
+    if (portable.has(id)) return light.has(id) ? 'base' : 'shared';
+    return light.has(id) ? 'system' : 'store';
+  };
   return new Map(
     Array.from(
       reachedFrom(STORE, () => false),

@@ -54,7 +54,13 @@ export type {
 } from '../crdts/handles/handles.ts';
 export type { StockHandle, TakeOptions } from '../crdts/stocks/stock.ts';
 export type { Completion, ReserveOptions } from '../crdts/handles/host.ts';
-export type { RecoveryDevice, RecoveryOperator, RecoveryOptions, RecoveryStatus } from './api/types/recovery.ts';
+export type {
+  RecoveryDevice,
+  RecoveryOperator,
+  RecoveryOptions,
+  RecoveryStatus,
+  TurnedAway,
+} from './api/types/recovery.ts';
 export type { Reclaimed, ReclaimOptions } from './api/types/stock.ts';
 export type { StockPage, StockReport, StockShare, StocksOptions } from './core/inspect/stock/stocks.ts';
 export type { HappenedTake } from './core/inspect/stock/take-notes.ts';
@@ -222,7 +228,7 @@ export type {
   SpacesOperator,
   SpacesWait,
 } from './runtime/spaces/operator.ts';
-export type { LeafStatus } from './api/types/status.ts';
+export type { CatchUp, LeafStatus } from './api/types/status.ts';
 export type { Session, View, WriteOptions } from './api/store/space/view.ts';
 export type { ListingBegins, ListingEnds, WatchChange, WatchItem, WatchOptions } from './api/types/data.ts';
 export type { Watch } from './api/store/space/watch.ts';

@@ -1,6 +1,6 @@
 /**
- * y-websocket's server with y-leveldb, and its clients, as the reference of leaves.ts. They are not dependencies of
- * this project. Install them beside the other references (references.ts):
+ * y-websocket's server with y-leveldb, and its clients, as the reference of the groups `leaves` and `distant`. They are
+ * not dependencies of this project. Install them beside the other references (references.ts):
  *
  *     npm install --prefix .hearsay-references ws yjs y-leveldb y-websocket y-websocket-server@npm:y-websocket@2.1.0
  */
@@ -30,22 +30,27 @@ export interface Client {
 interface ServerModule {
   readonly setupWSConnection: () => void;
   readonly docs: ReadonlyMap<string, Yjs.Doc>;
+  readonly getYDoc: (room: string) => Yjs.Doc;
+}
+
+interface Provider {
+  readonly synced: boolean;
+  readonly wsconnected: boolean;
+  readonly awareness: { setLocalState(state: null): void };
+  once(event: 'sync', listener: () => void): void;
 }
 
 interface ClientModule {
-  readonly WebsocketProvider: new (
-    url: string,
-    room: string,
-    doc: Yjs.Doc,
-    options: object,
-  ) => { readonly synced: boolean; readonly awareness: { setLocalState(state: null): void } };
+  readonly WebsocketProvider: new (url: string, room: string, doc: Yjs.Doc, options: object) => Provider;
 }
 
 const SERVER = 'y-websocket-server/bin/utils';
 /** A client reconnects after 30 s without a message, and these clients share no presence. */
 const RESYNC_MS = 20_000;
 
-const load = createRequire(resolve(REFERENCES_DIR, 'package.json'));
+export const load = createRequire(resolve(REFERENCES_DIR, 'package.json'));
+
+export const serverModule = (): ServerModule => load(SERVER) as ServerModule;
 
 export function hasYWebsocket(): boolean {
   try {
@@ -63,23 +68,15 @@ export const yWebsocket: System = {
     console.info = () => {};
     const { WebSocketServer } = load('ws') as typeof Ws;
     const server = new WebSocketServer({ port, host: '127.0.0.1' });
-    server.on('connection', (load(SERVER) as ServerModule).setupWSConnection);
+    server.on('connection', serverModule().setupWSConnection);
     await once(server, 'listening');
     return (server.address() as AddressInfo).port;
   },
 
-  read: (room, key) => (load(SERVER) as ServerModule).docs.get(room)?.getMap().get(key),
+  read: (room, key) => serverModule().docs.get(room)?.getMap().get(key),
 
   async connect(port, room) {
-    // Each client adds an exit listener, and expects a global WebSocket.
-    process.setMaxListeners(0);
-    Object.assign(globalThis, { WebSocket: load('ws') });
-    const { Doc } = load('yjs') as typeof Yjs;
-    const doc = new Doc();
-    const options = { disableBc: true, resyncInterval: RESYNC_MS * (0.5 + Math.random() / 2) };
-    const { WebsocketProvider } = load('y-websocket') as ClientModule;
-    const provider = new WebsocketProvider(`ws://127.0.0.1:${port}`, room, doc, options);
-    provider.awareness.setLocalState(null);
+    const { doc, provider } = connectDocument(port, room);
     const map = doc.getMap();
     return {
       set: (key, value) => void map.set(key, value),
@@ -88,3 +85,17 @@ export const yWebsocket: System = {
     };
   },
 };
+
+/** Starts a client with an empty document. */
+export function connectDocument(port: number, room: string): { readonly doc: Yjs.Doc; readonly provider: Provider } {
+  // Each client adds an exit listener, and expects a global WebSocket.
+  process.setMaxListeners(0);
+  Object.assign(globalThis, { WebSocket: load('ws') });
+  const { Doc } = load('yjs') as typeof Yjs;
+  const doc = new Doc();
+  const options = { disableBc: true, resyncInterval: RESYNC_MS * (0.5 + Math.random() / 2) };
+  const { WebsocketProvider } = load('y-websocket') as ClientModule;
+  const provider = new WebsocketProvider(`ws://127.0.0.1:${port}`, room, doc, options);
+  provider.awareness.setLocalState(null);
+  return { doc, provider };
+}

@@ -16,7 +16,7 @@ export interface Effort {
   readonly isQuick: boolean;
   readonly rounds: number;
   /** Sizes from the command line. Each group that reads one has its own default. */
-  readonly sizes: Readonly<Partial<Record<'runs' | 'leaves' | 'records' | 'spaces', number>>>;
+  readonly sizes: Readonly<Partial<Record<'runs' | 'leaves' | 'members' | 'records' | 'spaces', number>>>;
 }
 
 export type Limit = { readonly atLeast: number } | { readonly atMost: number };

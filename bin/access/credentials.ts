@@ -2,17 +2,20 @@
  * The secrets that a node starts with: where they come from, where the cluster key is saved, and when a new one is
  * created.
  *
- *     --key-file, HEARSAY_KEY or --ask-key ──▶ saved to DIR/cluster.key once it works; later starts need no key
+ *     --key-file, HEARSAY_KEY or --ask-key ──▶ saved to DIR/cluster.key; later starts need no key
  *     DIR/cluster.key ───────────────────────▶ used
  *     no key, but the options need one ──────▶ a new directory without --join creates a cluster with a new key
  *
  * A secret is never a command-line argument, because every user of the machine can read those.
  *
+ * A given key may be the wrong one. Until the node is first ready, `DIR/cluster.unconfirmed` exists. The next start then uses the
+ * key only if its options need one, and it passes neither another key nor `--new`.
+ *
  * Creating a cluster takes several steps: the key, the store, and its first entry. `DIR/cluster.founding` holds the key
  * until the last step is done, so a start that is killed in between can be repeated. A start that fails (for example,
  * the port is in use) removes the file, because the next start may be meant to join an existing cluster.
  */
-import { existsSync, mkdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import {
   type ClusterKey,
@@ -55,8 +58,10 @@ export interface Credentials {
   readonly isNewKey: boolean;
   /** This node creates the cluster and does not wait for other members. */
   readonly isFounding: boolean;
-  /** Saves the key. Call it when the node is ready, which proves that the key is correct. */
+  /** Saves a given key. Call it once the store is open, and the directory is therefore this node's. */
   readonly keep: () => void;
+  /** Call it when the node is ready or has reached a member, which proves that the key is correct. */
+  readonly confirm: () => void;
   /** Undoes the creation of the cluster. Call it if the store fails to open. */
   readonly giveUp: () => void;
 }
@@ -69,6 +74,7 @@ export function inviteLine(startCommand: string, key: ClusterKey, url: string | 
 }
 
 export const keyFileOf = (dir: string): string => join(dir, 'cluster.key');
+const unconfirmedFileOf = (dir: string): string => join(dir, 'cluster.unconfirmed');
 const foundingFileOf = (dir: string): string => join(dir, 'cluster.founding');
 
 /** Whether the directory holds a store that has been used. A store whose first start failed does not count. */
@@ -97,7 +103,11 @@ export async function credentialsOf(options: CredentialOptions, env = process.en
   }
   const { dir, join: urls = [] } = options;
   const provided = await keyFromOptions(options, env);
-  const saved = existsSync(keyFileOf(dir)) ? keyIn(keyFileOf(dir)) : undefined;
+  // A stray key must not cut a node off from a cluster that has none.
+  const isReplaced =
+    existsSync(unconfirmedFileOf(dir)) &&
+    (provided !== undefined || options.new === true || options.keyNeeded === undefined);
+  const saved = existsSync(keyFileOf(dir)) && !isReplaced ? keyIn(keyFileOf(dir)) : undefined;
   // After a rotation, a supervisor may still pass the first key.
   if (provided && saved && keyInUse(dir, provided).text() !== keyInUse(dir, saved).text()) throw otherKey(dir);
   // With --join, an interrupted attempt to create a cluster is not resumed.
@@ -106,13 +116,25 @@ export async function credentialsOf(options: CredentialOptions, env = process.en
   if (key !== undefined) {
     if (isBegun || (options.new === true && !(await holdsStore(dir))))
       return founding(dir, key, provided === undefined);
-    return { ...NOTHING, key, ...(saved === undefined && { keep: () => keepKey(dir, keyInUse(dir, key)) }) };
+    const confirm = (): void => rmSync(unconfirmedFileOf(dir), { force: true });
+    return {
+      ...NOTHING,
+      key,
+      confirm,
+      ...(saved === undefined && { keep: () => keepUnconfirmed(dir, keyInUse(dir, key)) }),
+    };
   }
   if (options.keyNeeded === undefined && options.new !== true) return NOTHING;
   return foundCluster(options, options.keyNeeded ?? '--new');
 }
 
-const NOTHING: Credentials = { isNewKey: false, isFounding: false, keep: () => {}, giveUp: () => {} };
+const NOTHING: Credentials = {
+  isNewKey: false,
+  isFounding: false,
+  keep: () => {},
+  confirm: () => {},
+  giveUp: () => {},
+};
 
 /** Like `loadKey`, but an `InvalidKey` error names the file. */
 function keyIn(file: string): ClusterKey | undefined {
@@ -207,8 +229,17 @@ function founding(dir: string, key: ClusterKey, isNewKey: boolean): Credentials 
 
 /** Finishes creating the cluster. From the next start on, this node is an ordinary member. */
 export function endFounding(dir: string, { key, isFounding }: Credentials): void {
-  if (isFounding && key !== undefined && !existsSync(keyFileOf(dir))) keepKey(dir, key);
+  if (isFounding && key !== undefined) {
+    if (existsSync(unconfirmedFileOf(dir)) || !existsSync(keyFileOf(dir)))
+      saveKey(keyFileOf(dir), key, { replace: true });
+    rmSync(unconfirmedFileOf(dir), { force: true });
+  }
   rmSync(foundingFileOf(dir), { force: true });
+}
+
+function keepUnconfirmed(dir: string, key: ClusterKey): void {
+  writeFileSync(unconfirmedFileOf(dir), '');
+  saveKey(keyFileOf(dir), key, { replace: true });
 }
 
 function keepKey(dir: string, key: ClusterKey, file = keyFileOf(dir)): void {

@@ -1,6 +1,7 @@
-/** Tells the user of a command that reads many keys if the node may lack some member's writes. */
+/** Tells the user of a command that lists or explains keys if the node may lack some member's writes. */
 import type { Status } from '../../src/api/client/index.ts';
 import { lackText, secondText } from '../../src/api/diagnosis/freshness.ts';
+import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
 import { WORDING } from '../formats/freshness-text.ts';
 import { EXIT, Failure } from '../output/failure.ts';
 import { oneLine, warn } from '../output/output.ts';
@@ -13,7 +14,7 @@ export async function checkFreshness({ client }: Source, { at, requireCurrent }:
   // The token may not allow the request.
   const status = await (requireCurrent ? client.status() : client.status().catch(() => undefined));
   if (status === undefined) return;
-  const lack = lackOf(status);
+  const lack = lackOf(shownStatus(status));
   const text = `${oneLine(status.name)} ${lack ?? 'runs a release that does not tell whether it is current'}.`;
   if (requireCurrent && (lack !== null || (status.role === 'member' && status.freshness === undefined))) {
     const hint = 'Start the other members and wait until "hearsay status" shows current, or omit --require-current.';

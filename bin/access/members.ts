@@ -1,6 +1,10 @@
 /** Finds the member that an argument names, and an address at which it answers. */
 import { isIP } from 'node:net';
-import type { Member } from '../../src/api/client/index.ts';
+import type { Member, Status } from '../../src/api/client/index.ts';
+import { problemsWith } from '../../src/api/diagnosis/network.ts';
+import { namesOf, shownStatus } from '../../src/api/diagnosis/shown-status.ts';
+import { WORDING } from '../formats/freshness-text.ts';
+import { withOwnCommands } from '../formats/suggested.ts';
 import { acceptSharedName, connect, type NodeAddress } from './client.ts';
 import { EXIT, Failure, failureOf, usageFailure } from '../output/failure.ts';
 import { note, oneLine } from '../output/output.ts';
@@ -28,7 +32,10 @@ export function memberOf(items: readonly Member[], argument: string): Member {
   }
   if (others.length === 0) return member;
   const list = matches.map(({ node, name }) => `${oneLine(name)} ${node}`).join(', ');
-  throw usageFailure(`'${oneLine(argument)}' matches several members: ${list}.`, 'Use the node id.');
+  throw usageFailure(
+    `'${oneLine(argument)}' matches several members: ${list}.`,
+    'Use the node id, or its first digits.',
+  );
 }
 
 /** Whether an argument can only be an address: it has a scheme or a port, or is an IP address. */
@@ -61,22 +68,27 @@ export async function urlOfNode(argument: string, via: NodeAddress): Promise<str
       if ([401, 403].includes((error as { status: number }).status)) throw failureOf(error);
     }
   }
-  throw new Failure(
-    EXIT.unreachable,
-    'Unreachable',
-    `Cannot reach the ${role} '${oneLine(name)}' at a known address.`,
-    {
-      hint: 'Pass its URL instead. See: hearsay members',
-    },
-  );
+  const text = `Cannot reach the ${role} '${oneLine(name)}' at a known address.`;
+  throw new Failure(EXIT.unreachable, 'Unreachable', text, { hint: withOwnCommands(await causeOf(node, via), via) });
 }
+
+/** Returns the diagnosis of the node at `via`, if it cannot reach the member either. */
+async function causeOf(node: string, via: NodeAddress): Promise<string> {
+  const reported = await statusAt(via);
+  const [problem] = reported === undefined ? [] : problemsWith(shownStatus(reported), node, WORDING);
+  return problem === undefined
+    ? 'Pass its URL instead. See: hearsay members'
+    : `${problem.text} ${problem.todo ?? ''}`.trim();
+}
+
+const statusAt = (via: NodeAddress): Promise<Status | undefined> =>
+  connect(via)
+    .status({ signal: AbortSignal.timeout(PROBE_MS) })
+    .catch(() => undefined);
 
 /** Returns the name under which a member serves its app, if the node at `via` tells it. */
 async function sharedNameOf(node: string, via: NodeAddress): Promise<string | undefined> {
-  const status = await connect(via)
-    .status({ signal: AbortSignal.timeout(PROBE_MS) })
-    .catch(() => undefined);
-  return status?.appServers?.find((server) => server.node === node)?.mdns?.name;
+  return (await statusAt(via))?.appServers?.find((server) => server.node === node)?.mdns?.name;
 }
 
 /** Throws if nothing answers at `host`, which may be a mistyped name. The command itself reports any other error. */
@@ -87,9 +99,10 @@ async function checkHost(host: string, via: NodeAddress, members: readonly Membe
   } catch (cause) {
     const { code, message } = failureOf(cause);
     if (code !== 'Unreachable' && !signal.aborted) return;
-    const names = members
-      .filter(({ role, status }) => role === 'member' && status !== 'removed')
-      .map(({ name }) => oneLine(name));
+    const current = members.filter(({ role, status }) => role === 'member' && status !== 'removed');
+    const distinct = namesOf(current);
+    // A name that several members share would be refused.
+    const names = current.map(({ node, name }) => (distinct.get(node) === name ? oneLine(name) : node.slice(0, 8)));
     const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
     const text = `No member is called '${oneLine(host)}', and no node answers at that host name. ${message}`;
     const hint = `Members: ${names.slice(0, NAMES_MAX).join(', ')}${more}. Pass one of them, or a URL.`;

@@ -6,6 +6,7 @@ import { EXIT, Failure } from '../output/failure.ts';
 import { type Json, note, oneLine, paint, print, printJson, valueCell, valueText } from '../output/output.ts';
 import { dataOf, type NodeOptions } from '../access/source.ts';
 import { change, printListing, type VotedOptions } from '../access/voted.ts';
+import { onStopSignal } from '../system/stop-signal.ts';
 
 export interface AgreedOptions extends VotedOptions {
   readonly local?: boolean;
@@ -62,8 +63,7 @@ export async function list(prefix: string, options: NodeOptions): Promise<void> 
 
 export async function watch(name: string, { json, count = Infinity, ...options }: AgreedOptions): Promise<void> {
   const stopping = new AbortController();
-  process.once('SIGINT', () => stopping.abort());
-  process.once('SIGTERM', () => stopping.abort());
+  using _ = onStopSignal(() => stopping.abort());
   let left = count;
   for await (const item of dataOf(connect(options), options.space).agreed(name).watch({ signal: stopping.signal })) {
     const { version } = item;

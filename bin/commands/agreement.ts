@@ -53,7 +53,8 @@ export async function init({ json, voters, trustDisks, ...options }: InitOptions
   const client = connect(options);
   const report = await client.agreement.init({ voters: voters && idsOf(await client.members(), voters), trustDisks });
   await printReport(report, client, 'Agreement is on.', json);
-  note(...(report.trustDisks ? TRUSTING : RESTART_HELP).split('\n'));
+  // A single voter is always a majority, so its restarts need no advice.
+  if (report.trustDisks || report.voters.length > 1) note(...(report.trustDisks ? TRUSTING : RESTART_HELP).split('\n'));
 }
 
 export async function setVoters(names: readonly string[], { json, ...options }: NodeOptions): Promise<void> {

@@ -28,7 +28,7 @@ export async function backup(
 ): Promise<void> {
   if (cluster && options.space)
     throw usageFailure('--cluster cannot be used with a space.', 'Omit --space, and unset HEARSAY_SPACE.');
-  const target = file === '-' ? file : await targetOf(file, 'use "hearsay backup -"');
+  const target = file === '-' ? file : await targetOf(file, 'pass - as the file');
   const body = since === undefined ? {} : { since: await backupSince(since) };
   if (since !== undefined && (await realpath(since)) === target)
     throw new Failure(EXIT.usage, 'Usage', `Cannot overwrite ${file}: it is the base of this incremental backup.`, {

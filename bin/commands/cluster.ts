@@ -10,12 +10,13 @@ import {
   saveKey,
   type SpaceRight,
 } from '../../src/index.ts';
+import { healthText } from '../../src/api/diagnosis/contact.ts';
 import { connect, type NodeAddress, parseNodeUrl } from '../access/client.ts';
 import { confirm } from '../input/confirm.ts';
 import { inviteLine, keyFileOf } from '../access/credentials.ts';
 import { askWithEitherScheme } from '../access/either-scheme.ts';
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
-import { lagText, membershipText, phiText, secondsText } from '../formats/format.ts';
+import { lagText, memberLagText, membershipText, phiText, releaseText, secondsText } from '../formats/format.ts';
 import { memberOf, PREFIX_MIN } from '../access/members.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output/output.ts';
 import { isLoopbackHost, ownCommand } from '../system/platform.ts';
@@ -25,30 +26,32 @@ import { sourceOf, type NodeOptions } from '../access/source.ts';
 import { counted } from '../formats/spaces-text.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
 
-export async function members({ json, ...options }: NodeOptions): Promise<void> {
+export async function members({
+  json,
+  verbose,
+  ...options
+}: NodeOptions & { readonly verbose?: boolean }): Promise<void> {
   await using source = await sourceOf(options);
-  const items = await source.client.members();
   if (json) {
-    for (const item of items) await printJson(item);
+    for (const item of await source.client.members()) await printJson(item);
     return;
   }
+  const status = await source.client.status();
   const lines = isTerminal
-    ? memberTable(items, process.stdout.columns)
-    : items.map((item) => memberRow(item).join('\t'));
+    ? memberTable(status, process.stdout.columns, verbose)
+    : status.members.map((item) => memberRow(status, item).join('\t'));
   for (const line of lines) await print(line);
-  if (items.length === 0) note('No members yet: this node has not written anything or connected to a peer.');
+  if (status.members.length === 0) note('No members yet: this node has not written anything or connected to a peer.');
 }
 
-const MEMBER_HEAD = ['NAME', 'ID', 'ROLE', 'STATUS', 'HEALTH', 'ADDRESSES', 'INC', 'φ', 'SILENCE', 'LAG'];
-/** A terminal narrower than this omits the `DETAILS` columns, so that the addresses stay readable. */
-const NARROW = 86;
-const DETAILS = new Set(['INC', 'φ'].map((title) => MEMBER_HEAD.indexOf(title)));
+const MEMBER_HEAD = ['NAME', 'ID', 'ROLE', 'STATUS', 'HEALTH', 'ADDRESSES', 'INC', 'φ', 'SILENCE', 'LAG', 'RELEASE'];
+/** A terminal shows these columns only with `--verbose`. A pipe gets all but `RELEASE`, because scripts count columns. */
+const DETAILS = new Set(['INC', 'φ', 'SILENCE'].map((title) => MEMBER_HEAD.indexOf(title)));
 
 /** `columns` is the terminal's width, or 0 if it is unknown. */
-export function memberTable(items: readonly Member[], columns: number): string[] {
-  const isNarrow = columns > 0 && columns < NARROW;
-  const part = (cells: readonly string[]): string[] => cells.filter((_, i) => !(isNarrow && DETAILS.has(i)));
-  const rows = items.map((item) => part(memberRow(item, SHORT)));
+export function memberTable(status: Status, columns: number, isVerbose = false): string[] {
+  const part = (cells: readonly string[]): string[] => cells.filter((_, i) => isVerbose || !DETAILS.has(i));
+  const rows = status.members.map((item) => part(memberRow(status, item, SHORT)));
   return table(part(MEMBER_HEAD), rows, columns);
 }
 
@@ -56,21 +59,25 @@ export function memberTable(items: readonly Member[], columns: number): string[]
 const SHORT = 8;
 
 /** A node raises its `incarnation` to announce itself again. φ measures how unusual its silence is; 8 is suspect. */
-function memberRow(
-  { node, name, role, status, addresses, isSelf, incarnation, peer }: Member,
-  length?: number,
-): string[] {
+function memberRow(of: Status, member: Member, length?: number): string[] {
+  const { node, name, role, status, addresses, isSelf, incarnation, peer } = member;
+  const isForScript = length === undefined;
   return [
     oneLine(name),
     node.slice(0, length),
     role,
-    length === undefined ? status : membershipText(status),
-    isSelf ? 'this node' : (peer?.state ?? ''),
-    addresses.map((each) => oneLine(length === undefined ? each : each.replace(/^http:\/\//, ''))).join(' '),
+    isForScript ? status : membershipText(status),
+    isSelf ? 'this node' : isForScript ? (peer?.state ?? '') : healthText(of, member),
+    addresses.map((each) => oneLine(isForScript ? each : each.replace(/^http:\/\//, ''))).join(' '),
     String(incarnation),
     phiText(peer?.phi),
     typeof peer?.silenceS === 'number' ? secondsText(peer.silenceS) : '',
-    isSelf || peer === null ? '' : lagText(peer.eventsToSend, peer.eventsToReceive),
+    isSelf || peer === null
+      ? ''
+      : isForScript
+        ? lagText(peer.eventsToSend, peer.eventsToReceive)
+        : memberLagText(member),
+    ...(isForScript ? [] : [isSelf ? oneLine(of.release ?? '') : releaseText(member)]),
   ];
 }
 

@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { EXIT } from '../output/failure.ts';
 import { note, paint, print, printJson } from '../output/output.ts';
-import { ownCommand, stopSignals } from '../system/platform.ts';
+import { ownCommand } from '../system/platform.ts';
+import { onStopSignal } from '../system/stop-signal.ts';
 import { DEMO_IDS } from './demo-cluster.ts';
 import { startDemo } from './demo-server.ts';
 
@@ -20,15 +21,10 @@ export interface DemoOptions {
 export async function demo(options: DemoOptions): Promise<void> {
   const dir = mkdtempSync(join(tmpdir(), 'hearsay-demo-'));
   process.on('exit', () => rmSync(dir, { recursive: true, force: true, maxRetries: 3 }));
-  let close: (() => Promise<void>) | undefined;
-  for (const signal of stopSignals()) {
-    process.on(signal, () => {
-      // Windows cannot delete open files, so the stores are closed first. A second signal does not wait for that.
-      const closed = close?.() ?? Promise.resolve();
-      close = undefined;
-      void closed.finally(() => process.exit(EXIT.ok));
-    });
-  }
+  let close = async (): Promise<void> => {};
+  const exit = (): never => process.exit(EXIT.ok);
+  // Windows cannot delete open files, so the stores are closed first. A second signal does not wait for that.
+  onStopSignal(() => void close().finally(exit), exit);
   const running = await startDemo({ dir });
   close = () => running.close();
   const { origin, url } = running;

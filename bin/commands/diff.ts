@@ -19,8 +19,17 @@ import { EXIT, usageFailure } from '../output/failure.ts';
 import { isAddress, urlOfNode } from '../access/members.ts';
 import { note, oneLine, print, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
-import { itemsOf, placeText, rowsText, timeText, valueText, writerText } from '../formats/records.ts';
+import {
+  itemsOf,
+  placeText,
+  rowsText,
+  timeText,
+  valueText,
+  writerNamer,
+  type WriterNamer,
+} from '../formats/records.ts';
 import { checkHolder, type Source, sourceOf, type NodeOptions } from '../access/source.ts';
+import { withTokenAdvice } from '../access/token-advice.ts';
 import { checkFreshness } from '../access/freshness.ts';
 
 export interface DiffOptions extends Omit<NodeOptions, 'dir'> {
@@ -37,6 +46,7 @@ const LIMIT_DEFAULT = 1_000;
 interface Side {
   readonly source: Source;
   readonly name: string;
+  readonly writerText: WriterNamer;
 }
 
 type Differing = Differences['items'][number];
@@ -46,7 +56,15 @@ interface Both {
   second: Differing | null;
 }
 
-export async function diff(
+export async function diff(first: string | undefined, second: string | undefined, options: DiffOptions): Promise<void> {
+  try {
+    await compare(first, second, options);
+  } catch (error) {
+    throw withTokenAdvice(error, options);
+  }
+}
+
+async function compare(
   firstPlace: string | undefined,
   secondPlace: string | undefined,
   { json, deep, at, ...options }: DiffOptions,
@@ -85,8 +103,8 @@ async function namedSides(first: Source, second: Source): Promise<[Side, Side]> 
       ? [`${oneLine(a.name)} ${a.node.slice(0, 8)}`, `${oneLine(b.name)} ${b.node.slice(0, 8)}`]
       : [oneLine(a.name), oneLine(b.name)];
   return [
-    { source: first, name: names[0] as string },
-    { source: second, name: names[1] as string },
+    { source: first, name: names[0] as string, writerText: writerNamer(a.members) },
+    { source: second, name: names[1] as string, writerText: writerNamer(b.members) },
   ];
 }
 
@@ -128,7 +146,7 @@ async function compareByClocks(
       );
       await printJson({ path, key, fields, type, element, about, first: one, second: two });
     } else {
-      rows.push(...rowsOf(first.name, ofFirst), ...rowsOf(second.name, ofSecond));
+      rows.push(...rowsOf(first, ofFirst), ...rowsOf(second, ofSecond));
     }
   }
   for (const line of rowsText(HEAD, rows)) await print(line);
@@ -139,7 +157,7 @@ async function compareByClocks(
 
 const HEAD = ['WHERE', 'TYPE', 'ONLY ON', 'WHAT', 'BY', 'WRITTEN'];
 
-function rowsOf(name: string, side: Differing | null): string[][] {
+function rowsOf({ name, writerText }: Side, side: Differing | null): string[][] {
   if (side === null) return [];
   const stock = stockOf(side);
   return side.dots.map((dot) => {

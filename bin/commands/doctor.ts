@@ -1,6 +1,6 @@
 /**
  * `hearsay doctor`: checks this machine, the data directory, the port and the network, and also the node and its
- * members if a node is running. Each problem comes with a suggested fix.
+ * members if a node is running. Problems come first, the likeliest cause on top, and each has a suggested fix.
  *
  * A finding is `good`, `bad` (something does not or will not work), `warning` (it works but needs attention) or
  * `skipped` (the check could not run). The exit code is 1 if any finding is bad. The command changes nothing: it writes
@@ -12,11 +12,15 @@ import type { NodeOptions } from '../access/source.ts';
 import { randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { existsSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
-import { createServer, connect as connectTcp } from 'node:net';
+import { createServer, isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Status } from '../../src/api/client/index.ts';
-import { diagnose, type Finding, type NodeFacts } from '../../src/api/diagnosis/diagnosis.ts';
+import { calmText, diagnose, type NodeFacts } from '../../src/api/diagnosis/diagnosis.ts';
+import { bad, type Finding, type Found, good, skipped, warning } from '../../src/api/diagnosis/finding.ts';
+import { isCutOff } from '../../src/api/diagnosis/network.ts';
+import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
+import { networkAddressesOf } from '../../src/platform/discovery/addresses.ts';
 import { diskSpaceIn, isFull, shortageAt } from '../../src/platform/storage/disk-space.ts';
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../access/client.ts';
@@ -25,24 +29,18 @@ import { EXIT, Failure, failureOf, isTlsFailure } from '../output/failure.ts';
 import { oneLine, paint, print, printJson } from '../output/output.ts';
 import { isLoopbackHost } from '../system/platform.ts';
 import { keyStatusOf, summaryOf } from './key.ts';
-import { isSwitchedOff } from '../../src/api/diagnosis/freshness.ts';
+import { withOwnCommands } from '../formats/suggested.ts';
 
 export interface DoctorOptions extends NodeOptions {
   readonly dir: string;
   /** Test multicast and look for nodes on the LAN, whether or not a node uses LAN discovery. */
   readonly lan?: boolean;
+  readonly verbose?: boolean;
 }
 
 export type { Finding };
 
-type Found = Omit<Finding, 'check'>;
-
-const good = (text: string): Found => ({ state: 'good', text, todo: null });
-const bad = (text: string, todo: string): Found => ({ state: 'bad', text, todo });
-const warning = (text: string, todo: string): Found => ({ state: 'warning', text, todo });
-const skipped = (text: string): Found => ({ state: 'skipped', text, todo: null });
-
-export async function doctor({ json, dir, lan, ...options }: DoctorOptions, version: string): Promise<void> {
+export async function doctor({ json, dir, lan, verbose, ...options }: DoctorOptions, version: string): Promise<void> {
   const { status, refusal } = await statusOf(options);
   const isHere = isLoopbackHost(connect(options).url.hostname);
   // A local node reports its own data directory.
@@ -61,13 +59,16 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['directory', () => [...checkDirectory(home), ...diagnosed('directory')]],
     [
       'keys',
-      async () => [...checkKeys(home), ...(status === null ? [] : await checkRotation(options, diagnosed('keys')))],
+      async () => [
+        ...checkKeys(home, status),
+        ...(status === null ? [] : await checkRotation(options, diagnosed('keys'))),
+      ],
     ],
     ['TLS', () => diagnosed('TLS')],
     ['tokens', () => diagnosed('tokens')],
     ['node', async () => (status === null ? [await checkAbsence(refusal, options.url)] : diagnosed('node'))],
     ['clocks', () => diagnosed('clocks')],
-    ['members', () => checkMembers(status, diagnosed('members'))],
+    ['members', () => diagnosed('members')],
     ['agreement', () => diagnosed('agreement')],
     ['spaces', () => diagnosed('spaces')],
     ['backups', () => diagnosed('backups')],
@@ -75,19 +76,29 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['stock', () => diagnosed('stock')],
     ['sign-in', () => diagnosed('sign-in')],
     ['app', () => diagnosed('app')],
-    ['multicast', () => (isLanWanted ? checkMulticast() : [noLan])],
+    ['multicast', () => (isLanWanted ? checkMulticast(status) : [noLan])],
     ['LAN', () => (hasDiscovery ? diagnosed('LAN') : isLanWanted ? checkLan() : [noLan])],
   ];
-  let isWell = true;
-  for (const [check, look] of checks) {
-    for (const found of await look()) {
-      isWell &&= found.state !== 'bad';
-      const finding: Finding = { check, ...found };
-      if (json) await printJson(finding);
-      else for (const line of linesOf(finding)) await print(line);
-    }
-  }
-  if (!isWell) process.exitCode = EXIT.failed;
+  const findings: Finding[] = [];
+  for (const [check, look] of checks) for (const found of await look()) findings.push({ check, ...found });
+  if (findings.some(({ state }) => state === 'bad')) process.exitCode = EXIT.failed;
+  if (json) for (const finding of findings) await printJson(finding);
+  else for (const line of reportOf(findings, calmText(status, oneLine), options, verbose === true)) await print(line);
+}
+
+/** The node's own problems come first, because they explain those of agreement, spaces and the app. */
+const rankOf = ({ check, state }: Finding): number => (state === 'bad' ? 0 : 2) + (check === 'node' ? 0 : 1);
+
+/** Lists the problems, or begins with `calm` if there are none. Checks that pass would only distract from one that fails. */
+function reportOf(findings: readonly Finding[], calm: string, node: NodeOptions, isVerbose: boolean): string[] {
+  const problems = findings
+    .filter(({ todo }) => todo !== null)
+    .toSorted((a, b) => rankOf(a) - rankOf(b))
+    .map((problem) => ({ ...problem, todo: withOwnCommands(problem.todo ?? '', node) }));
+  const lead = problems.length === 0 ? [calm] : problems.flatMap(linesOf);
+  if (problems[0]?.state === 'bad' && !isVerbose)
+    return [...lead, '', paint('Add --verbose to list the other checks.', 'dim')];
+  return [...lead, '', ...findings.filter(({ todo, text }) => todo === null && text !== lead[0]).flatMap(linesOf)];
 }
 
 const MARKS = { good: ['ok', 'green'], warning: ['!', 'yellow'], bad: ['!!', 'red'], skipped: ['-', 'dim'] } as const;
@@ -98,10 +109,18 @@ function linesOf({ check, state, text, todo }: Finding): string[] {
   return todo === null ? [line] : [line, `${' '.repeat(16)}${todo}`];
 }
 
-/** A node that takes longer to respond is treated as absent. */
 const ANSWER_MS = 5_000;
 
-/** Both fields are null if nothing responds. `refusal` is set if something responds but does not return a status. */
+function noAnswer(url: string): Failure {
+  const hint = isLoopbackHost(connect({ url }).url.hostname)
+    ? 'The node is frozen or overloaded, or another program has its port. Check the process, and restart it if it hangs.'
+    : 'Check that its machine is on and that no firewall blocks the port. Run "hearsay doctor" there for details.';
+  return new Failure(EXIT.unreachable, 'Unreachable', `No node answers at ${url} within ${ANSWER_MS / 1_000} s.`, {
+    hint,
+  });
+}
+
+/** Both fields are null if the connection fails at once. `refusal` is set if there is no status for another reason. */
 async function statusOf(options: NodeOptions): Promise<{ status: Status | null; refusal: Failure | null }> {
   const timeout = AbortSignal.timeout(ANSWER_MS);
   try {
@@ -112,8 +131,8 @@ async function statusOf(options: NodeOptions): Promise<{ status: Status | null; 
       const text = `A server responds at ${options.url}, but TLS fails: ${((error as Error).cause as Error).message}`;
       return { status: null, refusal: new Failure(failure.exitCode, failure.code, text, { hint: failure.hint ?? '' }) };
     }
-    const isAbsent = timeout.aborted || failure.code === 'Unreachable';
-    return { status: null, refusal: isAbsent ? null : failure };
+    if (timeout.aborted) return { status: null, refusal: noAnswer(options.url) };
+    return { status: null, refusal: failure.code === 'Unreachable' ? null : failure };
   }
 }
 
@@ -207,7 +226,7 @@ function diskOf(dir: string): NodeFacts['disk'] {
   return existsSync(dir) ? diskSpaceIn(statfsSync(dir)) : null;
 }
 
-function checkKeys(dir: string): Found[] {
+function checkKeys(dir: string, status: Status | null): Found[] {
   const file = keyFileOf(dir);
   const found: Found[] = [];
   if (existsSync(file)) {
@@ -227,7 +246,11 @@ function checkKeys(dir: string): Found[] {
     const todo = 'A key is needed only at the first start. A file (--key-file, --token-file) is safer than a variable.';
     found.push(warning(`${name} is set, so every program started from this shell can read it.`, todo));
   }
-  return found.length === 0 ? [skipped('No cluster key found. Without one, a node listens only on loopback.')] : found;
+  if (found.length > 0) return found;
+  if (status?.role === 'leaf') return [skipped('A leaf has no cluster key.')];
+  // Only a node with a key counts refused proofs.
+  if (status?.peers.refusedProofs) return [skipped(`The node has a cluster key, which is not in ${file}.`)];
+  return [skipped('No cluster key found. Without one, a node listens only on loopback.')];
 }
 
 /** Reports an unfinished rotation. Only `admin` may ask all members, so other tokens get the node's `own` findings. */
@@ -276,48 +299,6 @@ function checkPort(url: string): Promise<Found> {
   });
 }
 
-/** How long to wait for a connection to one of a member's addresses. */
-const CONNECT_MS = 2_000;
-
-async function checkMembers(status: Status | null, diagnosed: readonly Found[]): Promise<Found[]> {
-  if (status === null) return [];
-  const others = status.members.filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
-  const reached = await Promise.all(
-    others.map(async ({ node, name, addresses, peer }) => {
-      if (addresses.length === 0)
-        return skipped(`${oneLine(name)} advertises no address and only makes outgoing connections.`);
-      const open = await Promise.all(addresses.map(canConnect));
-      const at = addresses[open.indexOf(true)];
-      if (at !== undefined) return good(`${oneLine(name)} accepts connections at ${oneLine(at)}.`);
-      if (isSwitchedOff(status, node) || peer?.seenAs === 'stopped')
-        return skipped(`${oneLine(name)} seems to be switched off.`);
-      const text = `${oneLine(name)} is not reachable from here at ${addresses.map(oneLine).join(', ')}.`;
-      return warning(
-        text,
-        'Check that it is running and that no firewall blocks it. The two still sync if it can connect to this node.',
-      );
-    }),
-  );
-  const found = [...diagnosed, ...reached];
-  return found.length === 0 ? [skipped('The cluster has no other members.')] : found;
-}
-
-function canConnect(address: string): Promise<boolean> {
-  const url = URL.canParse(address) ? new URL(address) : null;
-  if (url === null) return Promise.resolve(false);
-  return new Promise((settle) => {
-    const port = Number(url.port) || (url.protocol === 'https:' ? 443 : 80);
-    const socket = connectTcp({ host: url.hostname.replace(/^\[|\]$/g, ''), port, timeout: CONNECT_MS });
-    const end = (isOpen: boolean): void => {
-      socket.destroy();
-      settle(isOpen);
-    };
-    socket.once('connect', () => end(true));
-    socket.once('timeout', () => end(false));
-    socket.once('error', () => end(false));
-  });
-}
-
 // ---------------------------------------------------------------- the network
 
 const MDNS_GROUP = '224.0.0.251';
@@ -326,17 +307,23 @@ const MDNS_PORT = 5353;
 const MULTICAST_TIMEOUT_MS = 1_500;
 
 /** Sends a query to the mDNS group from each address of this machine, and checks that it is received. */
-async function checkMulticast(): Promise<Found[]> {
-  const addresses = Object.values(networkInterfaces())
-    .flatMap((each) => each ?? [])
-    .filter(({ internal, family }) => !internal && family === 'IPv4')
-    .map(({ address }) => address);
+async function checkMulticast(status: Status | null): Promise<Found[]> {
+  const addresses = networkAddressesOf(networkInterfaces()).filter(isIPv4);
   if (addresses.length === 0) return [skipped('This machine has no IPv4 network address.')];
-  return Promise.all(addresses.map(async (address) => multicastFinding(address, await isMulticastReceived(address))));
+  const found = await Promise.all(
+    addresses.map(async (address) => multicastFinding(address, await isMulticastReceived(address))),
+  );
+  if (status === null || shownStatus(status).sync !== 'cut off' || found.some(({ state }) => state === 'good'))
+    return found;
+  // The check `node` has named the cause already.
+  if (isCutOff(shownStatus(status))) return found.map(({ text }) => skipped(text));
+  // The node takes the other members for switched off.
+  const text = 'This node reaches no member, and this machine does not even receive its own multicast.';
+  return [bad(text, `Its firewall probably blocks the LAN. Allow the node's TCP port, and UDP port ${MDNS_PORT}.`)];
 }
 
 function multicastFinding(address: string, received: boolean | Error): Found {
-  if (received === true) return good(`Multicast from ${address} works (UDP port ${MDNS_PORT}).`);
+  if (received === true) return good(`This machine receives its own multicast at ${address} (UDP port ${MDNS_PORT}).`);
   const why = received === false ? 'the test packet was not received' : received.message;
   return warning(
     `Multicast from ${address} does not work (${why}).`,
@@ -391,5 +378,7 @@ async function checkLan(): Promise<Found[]> {
   if (why !== null)
     return [warning(`LAN discovery may miss nodes: ${oneLine(why)}`, 'List the nodes with --join instead.')];
   const names = nodes.map(({ name }) => oneLine(name)).slice(0, 5);
-  return [good(nodes.length === 0 ? 'No nodes found on the LAN.' : `Nodes on the LAN: ${names.join(', ')}`)];
+  if (nodes.length === 0)
+    return [skipped('No nodes found on the LAN. If one runs with --lan, this network drops multicast.')];
+  return [good(`Nodes on the LAN: ${names.join(', ')}`)];
 }

@@ -1,8 +1,10 @@
 /** `hearsay explain KEY`: shows why a key has its value. Also implements its short form, `get --all-versions`. */
-import { type Explanation, keySegment } from '../../src/api/client/index.ts';
+import { type Explanation, keySegment, type Member } from '../../src/api/client/index.ts';
 import { jsonText } from '../output/controls.ts';
 import { EXIT, Failure } from '../output/failure.ts';
-import { namesOf } from '../formats/format.ts';
+import { namerOf } from '../formats/format.ts';
+import { checkFreshness } from '../access/freshness.ts';
+import { isConnected } from '../../src/api/diagnosis/contact.ts';
 import { note, oneLine, paint, print, printJson } from '../output/output.ts';
 import {
   dim,
@@ -14,29 +16,39 @@ import {
   rowsText,
   timeText,
   valueText,
-  writerText,
+  writerNamer,
+  type WriterNamer,
 } from '../formats/records.ts';
 import { accountLines } from '../formats/stock-text.ts';
 import { type Source, sourceOf, type NodeOptions } from '../access/source.ts';
-import { shownName } from '../../src/api/diagnosis/shown-name.ts';
 
 export interface ExplainOptions extends NodeOptions, PageOptions {
   readonly field?: readonly string[];
   readonly type?: string;
+  readonly verbose?: boolean;
+}
+
+/** What the lines of a record need besides the record. */
+interface Context {
+  readonly members: readonly Member[];
+  readonly writerText: WriterNamer;
+  readonly isVerbose: boolean;
 }
 
 type Explained = Explanation['items'][number] & { readonly partOf?: 'list' | 'document' | 'stock' };
 type Dot = Explained['dots'][number];
 
-export async function explain(key: string, { json, ...options }: ExplainOptions): Promise<void> {
+export async function explain(key: string, { json, verbose, ...options }: ExplainOptions): Promise<void> {
   await using source = await sourceOf(options);
-  const names = json ? new Map<string, string>() : namesOf(await source.client.members());
+  await checkFreshness(source, options);
+  const members = json ? [] : await source.client.members();
+  const context = { members, writerText: writerNamer(members), isVerbose: verbose === true };
   let journal: Explanation['journal'] = null;
   const records = recordsOf(source, key, options, (answer) => (journal = answer.journal));
   let count = 0;
   for await (const record of records) {
     if (json) await printJson(record);
-    else for (const line of lines(record, names, count > 0)) await print(line);
+    else for (const line of lines(record, context, count > 0)) await print(line);
     count++;
   }
   if (count > 0) return;
@@ -64,7 +76,7 @@ const SIGNS: Readonly<Record<Dot['outcome'], string>> = {
   remembered: '×',
 };
 
-function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther: boolean): Generator<string> {
+function* lines(record: Explained, { members, writerText, isVerbose }: Context, isFurther: boolean): Generator<string> {
   const { type, isPresent, value, rule, dots, dotCount, residue, replaced, expiresMs } = record;
   if (isFurther) yield '';
   yield `${paint(placeText(record), 'bold')}  ${typeText(record)}  ${readsText(type, isPresent, value)}`;
@@ -76,8 +88,8 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
       payloadText(type, dot),
       `by ${writerText(dot)}`,
       timeText(dot.timeMs),
-      dim(dotText(dot.dot)),
-      whereText(dot, names),
+      isVerbose ? dim(dotText(dot.dot)) : '',
+      whereText(dot, members),
     ];
     yield `  ${head.filter((part) => part !== '').join('  ')}`;
     yield `      ${oneLine(dot.why)}`;
@@ -87,7 +99,7 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
   }
   if (dotCount !== undefined) yield dim(`  and ${dotCount - dots.length} more events`);
   if (expiresMs !== undefined) yield dim(`  expires ${timeText(expiresMs)}`);
-  if (residue > 0)
+  if (residue > 0 && isVerbose)
     yield dim(
       `  ${residue} more events are in this record's causal context until the next anti-entropy round completes`,
     );
@@ -97,7 +109,7 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
       was.replacedBy === null
         ? ''
         : ` by ${oneLine(was.replacedByDeviceName ?? was.replacedByName ?? dotText(was.replacedBy))}`;
-    yield `    ${payloadText(type, { ...was, kind: 'value' })}  by ${oneLine(shownName(was) ?? was.node?.slice(0, 8) ?? dotText(was.dot))}  ${timeText(was.timeMs)}  replaced ${timeText(was.atMs)}${by}`;
+    yield `    ${payloadText(type, { ...was, kind: 'value' })}  by ${writerText({ ...was, actor: was.dot.split(':')[0] ?? '' })}  ${timeText(was.timeMs)}  replaced ${timeText(was.atMs)}${by}`;
   }
 }
 
@@ -121,15 +133,23 @@ function payloadText(type: string, dot: Pick<Dot, 'kind' | 'value' | 'valueBytes
   return dot.added === undefined ? valueText(dot) : `counts ${jsonCell(dot.value)}`;
 }
 
-/** Says which members have the event. Returns an empty string if that is not known. */
-function whereText({ holders, missing, unknown }: Dot, names: ReadonlyMap<string, string>): string {
+/**
+ * Says which members have the event. Returns an empty string if that is not known. The node knows each member's clock only as
+ * of their last contact, and one that is not connected may have received or replaced the value since.
+ */
+function whereText({ holders, missing, unknown }: Dot, members: readonly Member[]): string {
   if (holders === null || missing === null || unknown === null) return '';
   const all = holders.length + missing.length + unknown.length;
-  if (all === holders.length) return all === 1 ? '' : `on all ${all} members`;
-  const who = (ids: readonly string[]): string => ids.map((id) => oneLine(names.get(id) ?? id.slice(0, 8))).join(', ');
-  const parts = [`on ${holders.length} of ${all} members`];
-  if (missing.length > 0) parts.push(paint(`not on ${who(missing)}`, 'yellow'));
-  if (unknown.length > 0) parts.push(`unknown for ${who(unknown)}`);
+  const absent = new Set(members.filter((member) => !member.isSelf && !isConnected(member)).map(({ node }) => node));
+  const [had, have] = [holders.filter((node) => absent.has(node)), holders.filter((node) => !absent.has(node))];
+  if (all === have.length) return all === 1 ? '' : `on all ${all} members`;
+  const lacking = missing.filter((node) => !absent.has(node));
+  const unsure = [...missing.filter((node) => absent.has(node)), ...unknown];
+  const who = (ids: readonly string[]): string => ids.map(namerOf(members)).toSorted().join(', ');
+  const parts = [`on ${have.length} of ${all} members`];
+  if (had.length > 0) parts.push(paint(`was on ${who(had)} when last heard`, 'yellow'));
+  if (lacking.length > 0) parts.push(paint(`not on ${who(lacking)}`, 'yellow'));
+  if (unsure.length > 0) parts.push(paint(`not known to be on ${who(unsure)}`, 'yellow'));
   return parts.join(', ');
 }
 
@@ -138,6 +158,8 @@ function whereText({ holders, missing, unknown }: Dot, names: ReadonlyMap<string
 /** Prints all concurrent values with their writers, the winner first. */
 export async function versions(key: string, { json, ...options }: ExplainOptions): Promise<void> {
   await using source = await sourceOf(options);
+  // The token may not allow the request.
+  const writerText = writerNamer(json ? [] : await source.client.members().catch(() => []));
   let count = 0;
   for await (const record of recordsOf(source, key, { ...options, all: options.limit === undefined })) {
     if (record.type === 'stock' && record.isPresent) {

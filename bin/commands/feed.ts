@@ -11,7 +11,7 @@ import { EXIT, Failure } from '../output/failure.ts';
 import { FEED_HEAD, feedRows } from '../formats/feeds-text.ts';
 import { withoutOmitted } from '../formats/internal-fields.ts';
 import { isTerminal, note, oneLine, print, printJson, table, valueCell } from '../output/output.ts';
-import { stopSignals } from '../system/platform.ts';
+import { onStopSignal } from '../system/stop-signal.ts';
 import type { NodeOptions } from '../access/source.ts';
 
 export interface ReadFeedOptions extends NodeOptions {
@@ -38,7 +38,7 @@ export async function read(name: string, options: ReadFeedOptions): Promise<void
   const scope = isScopeOmitted && known !== undefined ? scopeOf(known) : { spaces, defaultSpace, prefix };
   if (typeof known?.node === 'string' && !ifAvailable && !json) note('Another process has the feed. Waiting for it.');
   const stopping = new AbortController();
-  for (const signal of stopSignals()) process.once(signal, () => stopping.abort());
+  using _ = onStopSignal(() => stopping.abort());
   const onError = (error: Error): void => note(`${error.message} Reconnecting; changes may be printed again.`);
   let wasCaughtUp = false;
   try {

@@ -46,7 +46,10 @@ interface Imported {
 /** The options that only CSV and other JSON have. */
 const TABLE_OPTIONS = [
   'key',
+  'makeIds',
+  'rows',
   'only',
+  'ignore',
   'replaceSlash',
   'encoding',
   'delimiter',
@@ -66,10 +69,13 @@ const GUESSED =
   'Read as an export, because the first line looks like a line of one. To import each line as a row instead, add --format jsonl.';
 
 export async function importValues(file: string, options: ImportOptions): Promise<void> {
-  const { format, skip, collection, ignore, lookup, empty, date, dateOrder, timeZone } = options;
+  const { format, skip, collection, lookup, empty, date, dateOrder, timeZone, setSeparator } = options;
+  if (options.idPrefix !== undefined && !options.makeIds) throw usageFailure('--id-prefix needs --make-ids.');
+  if (options.idPrefix?.includes('/')) throw usageFailure('--id-prefix cannot have a slash, because an id cannot.');
   if (collection !== undefined) return await importCollection(file, collection, options);
-  if ((ignore ?? lookup ?? empty ?? date ?? dateOrder ?? timeZone) !== undefined)
-    throw usageFailure('--ignore, --lookup, --empty, --date, --date-order and --time-zone need --collection.');
+  if ((lookup ?? empty ?? date ?? timeZone ?? setSeparator) !== undefined)
+    throw usageFailure('--lookup, --empty, --date, --time-zone and --set-separator need --collection.');
+  if (dateOrder !== undefined && !options.makeIds) throw usageFailure('--date-order needs --collection or --make-ids.');
   const isTable = (format ?? 'export') !== 'export' || TABLE_OPTIONS.some((name) => options[name] !== undefined);
   const isExport = format === 'export' || skip !== undefined;
   if (isTable && isExport)

@@ -70,9 +70,22 @@ export async function lock(name: string, command: readonly string[], options: Lo
       throw new Failure(EXIT.outcomeUnknown, code, text, { hint: 'See: hearsay agreement status', cause: error });
     }
     if (code !== 'LockHeld' && code !== 'Timeout') throw error;
+    // A short wait can end before the node has given up on the voters.
+    if (code === 'Timeout' && (await lacksMajority(options))) {
+      const text = `No majority of the voters is available, so it is unknown whether '${oneLine(name)}' is held.`;
+      throw new Failure(EXIT.noMajority, 'NoMajority', text, { hint: 'See: hearsay agreement status', cause: error });
+    }
     // With exit code 0, a held lock is expected, and cron would mail any output.
     if (conflictExitCode !== EXIT.ok) throw new Failure(conflictExitCode, code, message, { cause: error });
   }
+}
+
+/** False if the node does not tell. */
+async function lacksMajority(options: LockOptions): Promise<boolean> {
+  const status = await connect(options)
+    .status()
+    .catch(() => undefined);
+  return status?.agreement?.state === 'unavailable';
 }
 
 interface Running {

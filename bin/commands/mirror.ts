@@ -4,7 +4,7 @@ import { connect, type NodeAddress } from '../access/client.ts';
 import { usageFailure } from '../output/failure.ts';
 import { createLogger, type LogLevel } from '../output/logging.ts';
 import { oneLine } from '../output/output.ts';
-import { stopSignals } from '../system/platform.ts';
+import { onStopSignal } from '../system/stop-signal.ts';
 import { collectionsIn } from '../input/rules-file.ts';
 import { wildcardHint } from '../input/wildcards.ts';
 
@@ -33,19 +33,8 @@ export async function runMirror(options: MirrorCommandOptions): Promise<void> {
   const hint = wildcardHint(spaces, /^[*%]/.test(spaces) ? "--spaces ''" : '--spaces');
   if (hint !== undefined) logger.warn({}, hint);
   const stopping = new AbortController();
-  const stop = (): void => stopping.abort();
-  for (const signal of stopSignals()) process.once(signal, stop);
-  try {
-    await mirror(connect(options), {
-      ...rest,
-      collections,
-      types,
-      signal: stopping.signal,
-      logger,
-    });
-  } finally {
-    for (const signal of stopSignals()) process.off(signal, stop);
-  }
+  using _ = onStopSignal(() => stopping.abort());
+  await mirror(connect(options), { ...rest, collections, types, signal: stopping.signal, logger });
 }
 
 function typeOf(text: string): [string, ColumnType] {

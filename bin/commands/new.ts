@@ -4,6 +4,8 @@
  * The app gets a tarball of the running hearsay in vendor/ and depends on that file. So it installs however hearsay was
  * obtained, and keeps installing after that copy is gone. The command itself downloads nothing.
  *
+ * examples/frameworks has only those files of the to-do app that differ in Vue and Svelte. They replace React's.
+ *
  * Invariant: no existing file is changed. If a write fails, the files that were written are removed.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,10 +18,14 @@ import { filesIn, tarballOf } from '../system/tarball.ts';
 export interface NewOptions {
   /** A directory of examples/. Its store has the same name. */
   readonly template: string;
+  /** `react`, or a directory of examples/frameworks. */
+  readonly framework?: string;
   readonly json?: boolean;
 }
 
 type Files = ReadonlyMap<string, string | Buffer>;
+
+type Manifest = Record<'scripts' | 'dependencies' | 'devDependencies', Record<string, string>>;
 
 /** The longest name of a store. */
 const NAME_LENGTH_MAX = 64;
@@ -28,20 +34,31 @@ const NAME_LENGTH_MAX = 64;
 const GITIGNORE = 'node_modules/\ndist/\n.hearsay*/\n*.key\n';
 
 /** Returns the file that opens the store, and the command that starts the app. Only the shop has no bundler. */
-const layoutOf = (template: string): { readonly main: string; readonly start: string } =>
-  template === 'shop' ? { main: 'app/main.js', start: 'npm start' } : { main: 'src/main.tsx', start: 'npm run dev' };
+function layoutOf(template: string): { readonly opener: string; readonly start: string } {
+  if (template === 'shop') return { opener: 'app/main.js', start: 'npm start' };
+  return { opener: template === 'todo' ? 'src/store.ts' : 'src/main.tsx', start: 'npm run dev' };
+}
 
-export async function newApp(argument: string, { template, json }: NewOptions): Promise<void> {
+export async function newApp(argument: string, { template, framework, json }: NewOptions): Promise<void> {
   // An empty value usually comes from an unset shell variable and must not mean the current directory.
   if (argument === '') throw usageFailure('The directory name is empty.', 'Pass a name, as in: hearsay new my-app');
+  if (framework !== undefined) checkFramework(template, framework);
   const dir = resolve(argument);
   checkEmpty(dir);
   const name = nameOf(basename(dir));
-  write(dir, filesOf(template, name));
+  write(dir, filesOf(template, framework ?? 'react', name));
   if (json) return printJson({ dir, name, template });
   const cd = dir === process.cwd() ? [] : [`cd ${oneLine(quotePath(argument))}`];
   await print(`Created ${name} in ${oneLine(dir)}. To start it:\n`);
   for (const command of [...cd, 'npm install', layoutOf(template).start]) await print(`  ${command}`);
+}
+
+function checkFramework(template: string, framework: string): void {
+  if (template === 'todo' || (framework === 'react' && template !== 'shop')) return;
+  throw usageFailure(
+    `The template ${template} does not exist for ${framework}.`,
+    'todo exists for react, vue and svelte. notes and team use react. shop uses no framework.',
+  );
 }
 
 function checkEmpty(dir: string): void {
@@ -64,25 +81,52 @@ function nameOf(text: string): string {
   return words?.join('-').slice(0, NAME_LENGTH_MAX) ?? 'app';
 }
 
-function filesOf(template: string, name: string): Files {
+function filesOf(template: string, framework: string, name: string): Files {
   const require = createRequire(import.meta.url);
   const root = dirname(require.resolve('hearsay/package.json'));
   const own = require('hearsay/package.json') as { version: string; files: string[] };
-  const example = join(root, 'examples', template);
-  const textOf = (path: string): string => readFileSync(join(example, path), 'utf8');
-  const { main } = layoutOf(template);
+  const example = read(join(root, 'examples', template));
+  const files =
+    framework === 'react'
+      ? example
+      : replaceReact(example, framework, read(join(root, 'examples/frameworks', framework)));
+  const { opener } = layoutOf(template);
   const tarball = `vendor/hearsay-${own.version}.tgz`;
-  const manifest = JSON.parse(textOf('package.json')) as { dependencies: object };
+  const manifest = manifestIn(files);
   const dependencies = { ...manifest.dependencies, hearsay: `file:${tarball}` };
   return new Map<string, string | Buffer>([
-    ...filesIn(example).map((path) => [path, readFileSync(join(example, path))] as const),
+    ...files,
     ['package.json', `${JSON.stringify({ ...manifest, name, dependencies }, null, 2)}\n`],
     // Apps take turns on one port, and so share an origin. Each needs a store of its own there.
-    [main, textOf(main).replace(`name: '${template}'`, `name: '${name}'`)],
+    [opener, textIn(files, opener).replace(`name: '${template}'`, `name: '${name}'`)],
     ['.gitignore', GITIGNORE],
     [tarball, tarballOf(root, own)],
   ]);
 }
+
+/** Returns the React app `app` with the files and packages of another framework, `overlay`, in the place of React's. */
+function replaceReact(app: Files, framework: string, overlay: Files): Files {
+  const [manifest, added] = [manifestIn(app), manifestIn(overlay)];
+  for (const section of ['scripts', 'dependencies', 'devDependencies'] as const) {
+    const kept = Object.entries(manifest[section]).filter(([name]) => !name.includes('react'));
+    manifest[section] = { ...Object.fromEntries(kept), ...added[section] };
+  }
+  const title = framework.charAt(0).toUpperCase() + framework.slice(1);
+  return new Map([
+    ...[...app].filter(([path]) => !path.endsWith('.tsx')),
+    ...overlay,
+    ['package.json', JSON.stringify(manifest)],
+    ['index.html', textIn(app, 'index.html').replace('main.tsx', 'main.ts')],
+    ['tsconfig.json', textIn(app, 'tsconfig.json').replace(/ *"jsx":.*\r?\n/, '')],
+    ['README.md', textIn(app, 'README.md').replace('React', title).replace('App.tsx', `App.${framework}`)],
+  ]);
+}
+
+const read = (dir: string): Files => new Map(filesIn(dir).map((path) => [path, readFileSync(join(dir, path))]));
+
+const textIn = (files: Files, path: string): string => String(files.get(path));
+
+const manifestIn = (files: Files): Manifest => JSON.parse(textIn(files, 'package.json')) as Manifest;
 
 function write(dir: string, files: Files): void {
   const created: string[] = [];

@@ -1,9 +1,9 @@
 /** `hearsay recovery`: opens and closes the window in which devices return what a restored cluster lacks. */
-import type { RecoveryStatus } from '../../src/api/client/index.ts';
-import { admittedText, RECOVERY_RISK } from '../../src/api/diagnosis/recovery.ts';
+import type { RecoveryStatus, TurnedAway } from '../../src/api/client/index.ts';
+import { admittedText, RECOVERY_RISK, turnedAwayAdvice, turnedAwayText } from '../../src/api/diagnosis/recovery.ts';
 import { connect } from '../access/client.ts';
 import type { NodeOptions } from '../access/source.ts';
-import { DEVICE_HEAD, deviceRows, windowText } from '../formats/recovery-text.ts';
+import { DEVICE_HEAD, deviceRows, TURNED_AWAY_HEAD, turnedAwayRows, windowText } from '../formats/recovery-text.ts';
 import { counted } from '../formats/spaces-text.ts';
 import { confirm } from '../input/confirm.ts';
 import { note, oneLine, print, printJson, table } from '../output/output.ts';
@@ -45,7 +45,18 @@ export async function close({ json, ...options }: NodeOptions): Promise<void> {
 }
 
 export async function status({ json, ...options }: NodeOptions): Promise<void> {
-  await report(await connect(options).recovery.status(), json);
+  const client = connect(options);
+  // This call refuses a token without mode admin, for which the status would only leave out the list.
+  const recovery = await client.recovery.status();
+  const { turnedAway = [] } = await client.status();
+  if (json) return printJson({ recovery, ...(turnedAway.length > 0 && { turnedAway }) });
+  await report(recovery, false);
+  if (turnedAway.length > 0) await reportTurnedAway(turnedAway, recovery);
+}
+
+async function reportTurnedAway(all: readonly TurnedAway[], recovery: RecoveryStatus | null): Promise<void> {
+  for (const line of ['', turnedAwayText(all), '', ...table(TURNED_AWAY_HEAD, turnedAwayRows(all))]) await print(line);
+  note(turnedAwayAdvice(recovery));
 }
 
 async function report(recovery: RecoveryStatus | null, json: boolean | undefined): Promise<void> {

@@ -14,16 +14,16 @@ import { admittedText } from '../../src/api/diagnosis/recovery.ts';
 import { secondText, unheardText } from '../../src/api/diagnosis/freshness.ts';
 import { WORDING } from '../formats/freshness-text.ts';
 import { keyFromOptions } from '../access/credentials.ts';
-import { bytesText, exactCountText, secondsText, shellQuote } from '../formats/format.ts';
+import { bytesText, exactCountText, secondsText } from '../formats/format.ts';
 import { counted } from '../formats/spaces-text.ts';
-import { PORT_DEFAULT } from '../input/arguments.ts';
 import { agrees, canAsk, confirm } from '../input/confirm.ts';
 import { promptHidden } from '../input/prompt.ts';
 import { EXIT, Failure } from '../output/failure.ts';
 import { note, oneLine, print, printJson } from '../output/output.ts';
 import { Progress } from '../output/progress.ts';
 import { interruptible } from '../system/interruptible.ts';
-import { isLoopbackHost, ownCommand } from '../system/platform.ts';
+import { ownCommand } from '../system/platform.ts';
+import { isReachable, listeningFlags, restoredStart } from '../service/restored-start.ts';
 
 export interface LostClusterOptions {
   readonly dir: string;
@@ -82,7 +82,7 @@ async function run(from: readonly string[], flags: LostClusterOptions): Promise<
   if (json) return await printJson({ dir, ...restored, isRecoveryOpen: recovery !== undefined });
   const spaces = plan.spaces === undefined ? '' : `, with ${counted(restored.spaceCount, 'space')}`;
   await print(`${dir}: restored as new member ${restored.node.slice(0, 8)}${spaces}`);
-  note(...nextSteps(plan, dir, recovery));
+  note(...(await nextSteps(plan, dir, recovery)));
 }
 
 const WINDOW_TEXT = [
@@ -173,23 +173,35 @@ const KEY_TEXTS = {
   none: 'none',
 } as const;
 
-function nextSteps(plan: ClusterRestorePlan, dir: string, recovery: RecoveryOptions | undefined): string[] {
-  const { start, client } = ownCommand();
-  const addresses = plan.members.flatMap((member) => member.addresses).filter((address) => URL.canParse(address));
-  const urls = addresses.map((address) => new URL(address));
-  const host = plan.key !== 'none' && urls.some(({ hostname }) => !isLoopbackHost(hostname)) ? ' --host 0.0.0.0' : '';
-  const port = urls[0]?.port ?? '';
-  const portFlag = port === '' || Number(port) === PORT_DEFAULT ? '' : ` --port ${port}`;
-  const where = portFlag === '' ? '' : ` --url ${urls[0]?.protocol}//127.0.0.1:${port}`;
+function rightsToCheck({ asOfMs, spaces }: ClusterRestorePlan, statusCommand: string): string[] {
+  const since = asOfMs === null ? 'the backup' : secondText(asOfMs);
   return [
-    `Start it with: ${start} --dir ${shellQuote(dir)}${host}${portFlag}`,
+    `Rights are as old as the backup. Repeat what was taken away since ${since}: revoked tokens, and in your app removed users, lowered roles and revoked invitations.`,
+    ...(spaces
+      ? [`A device whose user has got a right since then keeps its data, and waits for that right: ${statusCommand}`]
+      : []),
+  ];
+}
+
+async function nextSteps(
+  plan: ClusterRestorePlan,
+  dir: string,
+  recovery: RecoveryOptions | undefined,
+): Promise<string[]> {
+  const addresses = plan.members.flatMap((member) => member.addresses);
+  const { start, commandFor } = restoredStart(dir, await listeningFlags(addresses, plan.key !== 'none'));
+  return [
+    `Start it with: ${start}`,
     "Add the old member's other options, such as --backups, --rules, --backend or --serve. Devices look for it at an old address.",
     recovery === undefined
-      ? `The recovery window is closed. To open it, start the member while the devices are off, and run: ${client} recovery open${where}`
-      : `The recovery window is open for ${oneLine(admittedText(recovery.users ?? null))}. See which devices have returned: ${client} recovery status${where}`,
-    ...(plan.members.length > 1 ? [`Then add machines with empty directories: ${client} invite${where}`] : []),
+      ? `The recovery window is closed. To open it, start the member while the devices are off, and run: ${commandFor('recovery open')}`
+      : `The recovery window is open for ${oneLine(admittedText(recovery.users ?? null))}. See which devices have returned: ${commandFor('recovery status')}`,
+    ...(plan.key === 'none' ? [] : rightsToCheck(plan, commandFor('recovery status'))),
+    ...(plan.members.length > 1 && plan.key !== 'none' && isReachable(addresses)
+      ? [`Then add machines with empty directories: ${commandFor('invite')}`]
+      : []),
     ...(plan.hasAgreement && plan.members.length > 1
-      ? [`It is the only voter. Name more: ${client} agreement voters${where}`]
+      ? [`It is the only voter. To name more, see: ${ownCommand().client} agreement voters --help`]
       : []),
   ];
 }

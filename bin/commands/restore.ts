@@ -1,6 +1,8 @@
 /** `hearsay restore`: builds a data directory from backup files, and says how to start the node. */
-import { restore, type RestoredSpaces } from '../../src/index.ts';
-import { bytesText, exactCountText, shellQuote } from '../formats/format.ts';
+import { openReadOnly, restore, type Restored, type RestoredSpaces } from '../../src/index.ts';
+import { bytesText, exactCountText } from '../formats/format.ts';
+import { PORT_DEFAULT } from '../input/arguments.ts';
+import { isReachable, listeningFlags, portFlag, type RestoredStart, restoredStart } from '../service/restored-start.ts';
 import { interruptible } from '../system/interruptible.ts';
 import { note, oneLine, print, printJson, warn } from '../output/output.ts';
 import { ownCommand } from '../system/platform.ts';
@@ -41,25 +43,57 @@ export async function restoreFiles(
   const events = `${exactCountText(dots)} events${restored.spaces === undefined ? '' : ' in the default space'}`;
   await print(`${dir}: ${who}, as of ${new Date(unheard?.[0]?.heardMs ?? createdMs).toISOString()}, ${events}`);
   if (unheard !== undefined) warn(`The backup may lack ${unheardText(unheard, WORDING)}.`);
-  const { start } = ownCommand();
-  note(
-    `Start it with: ${start} --dir ${shellQuote(dir)} --join URL`,
-    'Add --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, restore with --lost-cluster instead, or add --alone.',
-  );
-  if (restored.spaces !== undefined) reportSpaces(restored.spaces);
+  const { commandFor } = await explainStart(dir, restored);
+  if (restored.spaces !== undefined) reportSpaces(restored.spaces, commandFor);
   if (restored.spacesLeftOut !== undefined)
     note(
       `The backup lacks the leaf's ${counted(restored.spacesLeftOut, 'named space')}. They sync again when the app opens them.`,
     );
   if (restored.hasAgreementView !== true) return;
   note(
-    'It has a view of agreed keys, leases and queues, but no vote. To make it a voter: hearsay agreement voters',
-    'If most voters are permanently gone: hearsay agreement recover',
+    `It has a view of agreed keys, leases and queues, but no vote. To make it a voter, see: ${ownCommand().client} agreement voters --help`,
+    `If most voters are permanently gone, see: ${ownCommand().client} agreement recover --help`,
   );
 }
 
-function reportSpaces({ count: spaceCount, copies, missingSlots }: RestoredSpaces): void {
-  const enable = `hearsay spaces enable${copies === null ? '' : ` --copies ${copies}`}`;
+/** Prints the command that starts the node, and what it cannot know. */
+async function explainStart(dir: string, { of, role, space, hasKey }: Restored): Promise<RestoredStart> {
+  await using store = await openReadOnly({ dir });
+  const { members } = store.status();
+  const original = members.find(({ node }) => node === of.node)?.addresses ?? [];
+  const peers = members.filter(({ isCurrent, isSelf }) => isCurrent && !isSelf).flatMap(({ addresses }) => addresses);
+  const needsKey = hasKey ?? (isReachable([...original, ...peers]) || undefined);
+  // A member dials the members that its store lists, so it needs no --join.
+  const join = peers.length === 0 ? ['Add --join with the URL of a member.'] : [];
+  if (role === 'leaf') {
+    const holding = space === undefined ? await portFlag(PORT_DEFAULT, false) : { space: [space] };
+    const commands = restoredStart(dir, { role: ['leaf'], ...holding, ...(peers.length > 0 && { join: peers }) });
+    note(
+      `Start it with: ${commands.start}`,
+      ...join,
+      'If the cluster has a key, pass a token with --token-file or HEARSAY_TOKEN.',
+    );
+    return commands;
+  }
+  const listening = await listeningFlags(original.length > 0 ? original : peers, needsKey === true);
+  const commands = restoredStart(dir, { ...listening, ...(needsKey && { 'ask-key': [] }) });
+  note(
+    `Start it with: ${commands.start}`,
+    ...join,
+    ...(needsKey === true
+      ? ['That asks for the cluster key. In a script, replace --ask-key with --key-file FILE.']
+      : []),
+    ...(needsKey === undefined ? ['Add --ask-key if the cluster has a key.'] : []),
+    'The node catches up with another member before it sends anything. If all other members are permanently gone, restore with --lost-cluster instead, or add --alone.',
+  );
+  return commands;
+}
+
+function reportSpaces(
+  { count: spaceCount, copies, missingSlots }: RestoredSpaces,
+  commandFor: RestoredStart['commandFor'],
+): void {
+  const enable = commandFor(`spaces enable${copies === null ? '' : ` --copies ${copies}`}`);
   note(
     `It has ${counted(spaceCount, 'space')} to hand over to the cluster that it joins. If all old members are gone, remove them and run: ${enable}`,
   );

@@ -3,30 +3,36 @@
  * it down gracefully.
  *
  * On the first signal, the node finishes its work in progress, commits, notifies its peers and exits with 0. It exits
- * immediately on a second signal, or `STOP_MS` after the first. Acknowledged writes are on disk and are not lost.
+ * immediately on a deliberate second signal, or `STOP_MS` after the first. Acknowledged writes are on disk.
  *
  * If the disk fails, the node keeps serving reads and rejects writes until an operator frees space and restarts it. It
  * does not exit, because a supervisor would restart it immediately and reads would be lost too.
  */
 import { existsSync, statSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
 import { resolve } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { type Backend, open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
+import { networkProblemsOf } from '../../src/api/diagnosis/network.ts';
+import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
+import { reachableHosts } from '../../src/platform/discovery/addresses.ts';
 import { PORT_DEFAULT } from '../input/arguments.ts';
 import { parseNodeUrl } from '../access/client.ts';
 import { harmless } from '../output/controls.ts';
 import { type Credentials, credentialsOf, endFounding, inviteLine, keyFileOf } from '../access/credentials.ts';
 import { EXIT, usageFailure } from '../output/failure.ts';
 import { shellQuote } from '../formats/format.ts';
+import { WORDING } from '../formats/freshness-text.ts';
 import { createLogger, type LogLevel, type Logger } from '../output/logging.ts';
 import { type OidcFlags, oidcOf } from '../input/oidc-flags.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output/output.ts';
-import { flagsKeptByNpm, isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../system/platform.ts';
+import { flagsKeptByNpm, isLoopbackHost, ownCommand, urlOf } from '../system/platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../output/qr.ts';
 import { authorizeIn, backendIn, rulesIn } from '../input/rules-file.ts';
 import { saveSetup, setupOf } from '../service/setup.ts';
 import type { Flags } from '../input/typed-flags.ts';
 import { wildcardHint } from '../input/wildcards.ts';
+import { exitSurely } from '../system/exit.ts';
+import { onStopSignal } from '../system/stop-signal.ts';
 
 export interface StartOptions extends OidcFlags {
   readonly dir: string;
@@ -148,15 +154,20 @@ export async function start(flags: StartOptions, version: string): Promise<void>
     ? printJson(introduction(store, options, credentials, version))
     : introduce(store, options, credentials, version));
   if (!(await reachesMember(store, logger))) return;
-  credentials.keep();
+  credentials.confirm();
   logProgress(store, logger);
   // A failure is reported elsewhere.
   await store.ready().catch(() => {});
   if (store.isReady) await printReady(store, options);
 }
 
-/** Saves the options for `hearsay service` and `hearsay invite`. A node on a full disk must start without that. */
-function recordStart(store: Store, { dir, port, typed }: Settings, { token }: Credentials, logger: Logger): void {
+/** Saves a given key, and the options for `hearsay service` and `hearsay invite`. A node on a full disk must start without that. */
+function recordStart(store: Store, { dir, port, typed }: Settings, { token, keep }: Credentials, logger: Logger): void {
+  try {
+    keep();
+  } catch (cause) {
+    logger.warn({ cause }, 'cannot save the cluster key; pass it again at the next start');
+  }
   // A service must come back at the port that its peers know.
   const flags = port === 0 ? { ...typed, port: [String(store.port)] } : typed;
   try {
@@ -285,49 +296,42 @@ const peerUrl = (text: string): string => (/^[a-z]+:\/\//i.test(text) ? text : p
 
 function stopOnSignal(store: Store, logger: Logger, hasBackups: boolean): void {
   let isStopping = false;
-  for (const signal of stopSignals()) {
-    process.on(signal, () => {
-      if (isStopping) process.exit(EXIT.failed);
-      isStopping = true;
-      logger.info({ signal }, 'stopping gracefully; signal again to exit immediately');
-      stop(store, logger, hasBackups);
-    });
-  }
-  store.on('left', () => {
+  const stopOnce = (): void => {
+    if (!isStopping) stop(store, logger, hasBackups);
     isStopping = true;
+  };
+  onStopSignal(
+    (signal) => {
+      logger.info({ signal }, 'stopping gracefully; signal again to exit immediately');
+      stopOnce();
+    },
+    () => void exitSurely(EXIT.failed),
+  );
+  store.on('left', () => {
     logger.info({}, 'left the cluster');
-    stop(store, logger, hasBackups);
+    stopOnce();
   });
 }
 
 function stop(store: Store, logger: Logger, hasBackups: boolean): void {
   const limitMs = hasBackups ? STOP_WITH_BACKUP_MS : STOP_MS;
-  setTimeout(() => {
+  const limit = setTimeout(() => {
     logger.error({}, `still not stopped after ${limitMs / 1_000} s; exiting now, acknowledged writes are on disk`);
-    process.exit(EXIT.failed);
+    void exitSurely(EXIT.failed);
   }, limitMs).unref();
   const closed = store.drain().then(() => store.close());
-  closed.then(
-    async () => {
-      logger.info({}, 'stopped');
-      if (hasBackups && store.backups.status().failure?.code === 'Timeout') await endIfDiskHangs();
-      process.exit(EXIT.ok);
-    },
-    (error: unknown) => {
-      logger.error({ error }, 'stopped, but failed to save the last writes');
-      process.exit(EXIT.failed);
-    },
-  );
-}
-
-/** `process.exit` waits for file operations, which a hung disk never ends. systemd counts SIGTERM as a clean exit. */
-async function endIfDiskHangs(): Promise<void> {
-  const isHung = (): boolean => process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'));
-  // A disk that is only slow ends the aborted backup soon.
-  for (let turn = 0; turn < 10 && isHung(); turn++) await pause(100);
-  if (!isHung()) return;
-  process.removeAllListeners('SIGTERM');
-  process.kill(process.pid, 'SIGTERM');
+  closed
+    .finally(() => clearTimeout(limit))
+    .then(
+      () => {
+        logger.info({}, 'stopped');
+        return exitSurely(EXIT.ok);
+      },
+      (error: unknown) => {
+        logger.error({ error }, 'stopped, but failed to save the last writes');
+        return exitSurely(EXIT.failed);
+      },
+    );
 }
 
 // ---------------------------------------------------------------- output
@@ -348,18 +352,18 @@ function warnOfOtherClusters(store: Store, logger: Logger): void {
 const urlsOf = (store: Store, { host, tlsCert }: Settings): string[] =>
   store.port === undefined
     ? []
-    : reachableHosts(host).map((each) => urlOf(each, store.port ?? 0, tlsCert !== undefined));
+    : reachableHosts(host, networkInterfaces()).map((each) => urlOf(each, store.port ?? 0, tlsCert !== undefined));
 
 /** Returns the console's URL at the node's first address, or null if the console is off. */
 function consoleUrl(store: Store, options: Settings): string | null {
   const port = store.consolePort;
-  const [host = options.host] = reachableHosts(options.host);
+  const [host = options.host] = reachableHosts(options.host, networkInterfaces());
   return port === undefined ? null : `${urlOf(host, port, options.tlsCert !== undefined)}/ui/`;
 }
 
 /** Returns the URL for Redis clients at the node's first address. */
 function redisUrl(store: Store, options: Settings): string {
-  const [host = options.host] = reachableHosts(options.host);
+  const [host = options.host] = reachableHosts(options.host, networkInterfaces());
   return urlOf(host, store.redisPort ?? 0, options.tlsCert !== undefined).replace(/^http/, 'redis');
 }
 
@@ -516,15 +520,17 @@ function logProgress(store: Store, logger: Logger): void {
 }
 
 function warnNoPeers(store: Store, logger: Logger): void {
-  const { isRemoved, peers } = store.status();
+  const status = store.status();
+  const { isRemoved, peers } = status;
   // The removal has already been reported, with a hint.
   if (isRemoved) return;
+  const [problem] = networkProblemsOf(shownStatus(status), WORDING);
   const failures = peers.targets.flatMap(({ addresses: [address], lastError }) => {
     return lastError === null ? [] : [`${address ?? 'a node without an address'}: ${lastError}`];
   });
   const tried = failures.length === 0 ? {} : { tried: failures.slice(0, 5) };
   logger.warn(
-    tried,
+    { ...tried, ...(problem?.state === 'bad' && { cause: problem.text, todo: problem.todo }) },
     'not ready: no member has responded yet; retrying (restart with --alone to continue without them)',
   );
 }

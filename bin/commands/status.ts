@@ -1,58 +1,77 @@
 /**
- * `hearsay status`: a one-screen summary of a node, its problems, its peers and their replication lag. Problems come
- * first, each with a suggested fix. If a table does not fit the terminal, the most important rows are shown and the
- * rest are counted.
+ * `hearsay status`: a one-screen summary of a node, its problems, its peers and their replication lag. It begins with the
+ * likeliest problem and the next step, or with a sentence that there is none. If a table does not fit the terminal, the most
+ * important rows are shown and the rest are counted.
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/api/client/index.ts';
 import { backupsText } from '../../src/api/diagnosis/backups.ts';
-import * as diagnosis from '../../src/api/diagnosis/diagnosis.ts';
-import { healthText, isSwitchedOff, lackText } from '../../src/api/diagnosis/freshness.ts';
+import { healthText, othersOf } from '../../src/api/diagnosis/contact.ts';
+import { calmText, problemsOf, syncText } from '../../src/api/diagnosis/diagnosis.ts';
+import { lackText } from '../../src/api/diagnosis/freshness.ts';
+import { isCutOff } from '../../src/api/diagnosis/network.ts';
+import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
 import { stockProblemsOf } from '../../src/api/diagnosis/stock.ts';
 import { agreementFacts, agreementProblemsOf } from '../formats/agreement-text.ts';
 import { FEED_HEAD, feedRows } from '../formats/feeds-text.ts';
-import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../formats/format.ts';
+import {
+  bytesText,
+  equalText,
+  lagText,
+  memberLagText,
+  membershipText,
+  namerOf,
+  releaseText,
+  secondsText,
+  trafficText,
+} from '../formats/format.ts';
 import { DEVICE_HEAD, deviceRows, windowText } from '../formats/recovery-text.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output/output.ts';
-import { WORDING } from '../formats/freshness-text.ts';
+import { seenText, WORDING } from '../formats/freshness-text.ts';
 import { sourceOf, type NodeOptions } from '../access/source.ts';
 import { spacesFacts, spacesOffFacts, spacesProblemLines } from '../formats/spaces-text.ts';
+import { withOwnCommands } from '../formats/suggested.ts';
 import { warningLines } from '../formats/warnings-text.ts';
 import { shownName } from '../../src/api/diagnosis/shown-name.ts';
+
+export interface StatusOptions extends NodeOptions {
+  readonly verbose?: boolean;
+}
 
 /** The minimum number of rows per table, however small the screen. */
 const ROWS_MIN = 3;
 
-export async function status({ json, ...options }: NodeOptions): Promise<void> {
+export async function status({ json, verbose, ...options }: StatusOptions): Promise<void> {
   await using source = await sourceOf(options);
   // An older node has no such route, and a failed node cannot count. Its status matters all the more.
   const [state, usage] = await Promise.all([source.client.status(), source.client.usage().catch(() => undefined)]);
   const answer = { ...state, ...(usage && { usage }) };
-  if (json) await printJson(answer);
-  else {
-    const { rows, columns } = process.stdout;
-    for (const line of isTerminal ? statusLines(answer, rows, columns) : statusLines(answer)) await print(line);
-  }
+  if (json) return await printJson(answer);
+  const { rows, columns } = process.stdout;
+  const advise = (text: string): string => withOwnCommands(text, options);
+  for (const line of statusLines(answer, { ...(isTerminal && { rows, columns }), isVerbose: verbose, advise }))
+    await print(line);
 }
 
 type StatusWithUsage = Status & { readonly usage?: Usage };
 
-/** `rows` is the screen height, including one row for the shell's prompt. 0 means unlimited. */
-export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): string[] {
+interface Layout {
+  /** The screen height, including one row for the shell's prompt. Default: unlimited. */
+  readonly rows?: number;
+  readonly columns?: number;
+  /** Adds the details of links, dials and the failure detector. */
+  readonly isVerbose?: boolean | undefined;
+  /** Adapts the commands in a piece of advice. */
+  readonly advise?: (text: string) => string;
+}
+
+export function statusLines(reported: StatusWithUsage, layout: Layout = {}): string[] {
+  const { rows = 0, columns = 80, isVerbose = false, advise = (text) => text } = layout;
+  const status = shownStatus(reported);
   const { links, members, peers } = status;
-  const problems = [
-    ...problemsOf(status),
-    ...clockTroubleOf(status),
-    ...agreementProblemsOf(status),
-    ...spacesProblemLines(status, status.freshness?.isRestSwitchedOff),
-    ...warningLines(status),
-    ...stockLines(status, 'bad'),
-  ];
-  const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
+  const top = [...leadLines(status, advise), '', ...facts(factsOf(status, isVerbose))];
   const others = othersOf(members);
   const known = new Set(others.map(({ node }) => node));
-  // Only the members shown count, so that a replaced id does not make its successor's name ambiguous.
-  const names = namesOf(others);
   const further = links.filter(({ node }) => node === null || !known.has(node));
   const waiting = peers.targets.filter(
     ({ state, lastError }) => state !== 'linked' && (state !== 'idle' || lastError !== null),
@@ -60,8 +79,8 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
   const feeds = (status.feeds ?? []).toSorted((a, b) => b.lagMs - a.lagMs);
   const tables = [
     {
-      head: MEMBER_HEAD,
-      lines: others.map((member) => memberRow(status, member, names)),
+      head: [...MEMBER_HEAD, ...(isVerbose ? DETAIL_HEAD : [])],
+      lines: others.map((member) => [...memberRow(status, member), ...(isVerbose ? detailRow(member) : [])]),
       rest: 'run "hearsay members" to list all',
     },
     {
@@ -71,7 +90,7 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
     },
     { head: FEED_HEAD, lines: feedRows(feeds, members), rest: 'run "hearsay feed list" to list all' },
     { head: LINK_HEAD, lines: further.map(linkRow), rest: '' },
-    { head: DIAL_HEAD, lines: waiting.map((target) => dialRow(target, names)), rest: '' },
+    { head: DIAL_HEAD, lines: isVerbose ? waiting.map((target) => dialRow(target, namerOf(others))) : [], rest: '' },
   ].filter(({ lines }) => lines.length > 0);
   const lines = [...top];
   for (const [i, { head, lines: all, rest }] of tables.entries()) {
@@ -92,31 +111,42 @@ export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): st
 const rowsOf = (lines: readonly string[], columns: number): number =>
   lines.reduce((sum, line) => sum + Math.max(1, Math.ceil(stripVTControlCharacters(line).length / (columns || 80))), 0);
 
-const STATE_RANKS = ['down', 'suspect', null, 'alive'];
+/** Returns the problems, each with its next step, or one sentence that there is none. */
+function leadLines(status: Status, advise: (text: string) => string): string[] {
+  const further = [
+    ...(isCutOff(status)
+      ? []
+      : [...agreementProblemsOf(status), ...spacesProblemLines(status, status.freshness?.isRestSwitchedOff)]),
+    ...warningLines(status),
+    ...stockLines(status, 'bad'),
+  ];
+  const lines = [
+    ...problemsOf(status, oneLine).flatMap(({ state, text, todo }) => [
+      paint(`! ${text}`, state === 'bad' ? 'red' : 'yellow'),
+      `  ${advise(todo ?? '')}`,
+    ]),
+    ...further.map((text) => paint(`! ${advise(text)}`, 'red')),
+  ];
+  return lines.length > 0 ? lines : [calmText(status, oneLine)];
+}
 
-/** Returns the other current members, least healthy first. */
-export const othersOf = (members: readonly Member[]): Member[] =>
-  members
-    .filter(({ isSelf, isCurrent }) => isCurrent && !isSelf)
-    .toSorted((a, b) => rankOf(a) - rankOf(b) || a.name.localeCompare(b.name));
-
-const rankOf = ({ peer }: Member): number => STATE_RANKS.indexOf(peer?.state ?? null);
-
-function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
+function factsOf(status: StatusWithUsage, isVerbose: boolean): (readonly [string, string])[] {
   const { storage, links, members } = status;
   const self = members.find(({ isSelf }) => isSelf);
+  const release = status.release === undefined ? '' : `, hearsay ${oneLine(status.release)}`;
   return [
-    ['node', `${oneLine(status.name)} (${status.node}), ${status.role}${selfText(self)}`],
+    ['node', `${oneLine(status.name)} (${status.node}), ${status.role}${selfText(self)}${release}`],
     ['cluster', status.cluster ?? 'none yet: it joins the cluster of the first node it connects to'],
     ['data', `${storage.kind}${storage.dir === null ? '' : ` in ${oneLine(storage.dir)}`}`],
     ...sizeFacts(status.usage),
     ['contents', `${status.fingerprint} (fingerprint: the same on nodes that are in sync)`],
-    ...(status.sync === null ? [] : [['sync', syncText(status) + readinessText(status)] as const]),
+    ...(status.sync === null ? [] : [['sync', syncText(status, oneLine) + readinessText(status)] as const]),
     ...freshnessFacts(status),
     // A data directory has no information about connections or the node's key.
-    ...(status.state === 'read-only'
+    ...(status.state === 'read-only' || (status.sync === 'cut off' && !isVerbose)
       ? []
-      : [['peers', summary(links)] as const, ['network', networkText(status)] as const]),
+      : [['peers', summary(links)] as const]),
+    ...(status.state === 'read-only' ? [] : [['network', networkText(status)] as const]),
     ...agreementFacts(status),
     ...spacesFacts(status),
     ...spacesOffFacts(status),
@@ -166,21 +196,10 @@ function freshnessFacts({ freshness, members }: Status): (readonly [string, stri
   return [['current', text]];
 }
 
-export const syncText = (status: Status): string => diagnosis.syncText(status, oneLine);
-
 const selfText = (self: Member | undefined): string =>
   self === undefined || self.status === 'up' || self.role === 'leaf' ? '' : `, ${self.status}`;
 
-// ---------------------------------------------------------------- problems
-
-export const problemsOf = (status: Status): string[] => diagnosis.problemsOf(status, oneLine);
-
-export const { clockTroubleOf } = diagnosis;
-
-function blockers({ blockedBy, members }: Status): string {
-  const names = namesOf(members);
-  return blockedBy.map((node) => oneLine(names.get(node) ?? node)).join(', ');
-}
+const blockers = ({ blockedBy, members }: Status): string => blockedBy.map(namerOf(members)).join(', ');
 
 // ---------------------------------------------------------------- summary and tables
 
@@ -201,47 +220,38 @@ function networkText({ listening, role, peers: { discovery, refusedProofs, swarm
   // A leaf has no cluster key. It encrypts its links with its token.
   if (role !== 'leaf') parts.push(refusedProofs === null ? 'no key: links are not encrypted' : 'links are encrypted');
   const refused = Object.entries(refusedProofs ?? {}).map(([code, count]) => `${count} × ${code}`);
-  if (refused.length > 0) parts.push(`rejected: ${refused.join(', ')}`);
-  if (discovery === null) parts.push('LAN discovery off');
-  else parts.push(`LAN ${discovery.state}, ${sightingsText(discovery.sightings)}`);
+  if (refused.length > 0) parts.push(`rejected since the start: ${refused.join(', ')}`);
+  parts.push(`LAN discovery ${discovery === null ? 'off' : discovery.state === 'listening' ? 'on' : discovery.state}`);
   if (swarmConnections !== null) parts.push(`${swarmConnections} hyperswarm connections`);
   return parts.join('; ');
 }
 
-function sightingsText(sightings: readonly { readonly isOurs: boolean }[]): string {
-  const ours = sightings.filter(({ isOurs }) => isOurs).length;
-  const others = sightings.length - ours;
-  return `found ${ours} of this cluster${others === 0 ? '' : `, ${others} of other clusters`}`;
-}
+const MEMBER_HEAD = ['MEMBER', 'STATUS', 'HEALTH', 'RELEASE', 'LAG', 'EQUAL', 'LAST SEEN'];
 
-const MEMBER_HEAD = ['MEMBER', 'STATUS', 'HEALTH', 'LINK', 'LAG', 'EQUAL', 'TRAFFIC', 'WHY'];
+const memberRow = (of: Status, member: Member): string[] => [
+  oneLine(member.name),
+  membershipText(member.status),
+  healthText(of, member),
+  releaseText(member),
+  memberLagText(member),
+  equalText(member),
+  seenText(member),
+];
 
-function memberRow(of: Status, member: Member, names: ReadonlyMap<string, string>): string[] {
-  const { node, name, status, peer } = member;
-  return [
-    oneLine(names.get(node) ?? name),
-    membershipText(status),
-    healthText(of, member),
-    peer?.link ?? 'none',
-    lagText(peer?.eventsToSend, peer?.eventsToReceive),
-    equalText(peer?.secondsSinceEqual),
-    trafficText(peer?.bytesSent ?? 0, peer?.bytesReceived ?? 0),
-    whyText(of, member),
-  ];
-}
+const DETAIL_HEAD = ['LINK', 'TRAFFIC', 'DETECTOR'];
 
-export function whyText(status: Status, { node, peer }: Member): string {
-  const isStopped = peer?.seenAs === 'stopped';
-  if (typeof peer?.seenMs === 'number' && (isStopped || isSwitchedOff(status, node)))
-    return `${isStopped ? 'shut down at' : 'last seen running at'} ${WORDING.timeText(peer.seenMs)}`;
-  return peer?.state === 'alive' ? '' : oneLine(peer?.reason ?? '');
-}
+const detailRow = ({ peer }: Member): string[] => [
+  peer?.link ?? 'none',
+  trafficText(peer?.bytesSent ?? 0, peer?.bytesReceived ?? 0),
+  oneLine(peer?.reason ?? ''),
+];
 
-const LINK_HEAD = ['PEER', 'ROLE', 'LINK', 'LAG', 'TRAFFIC'];
+const LINK_HEAD = ['PEER', 'ROLE', 'RELEASE', 'LINK', 'LAG', 'TRAFFIC'];
 
 const linkRow = (link: Link): string[] => [
   oneLine(shownName(link) ?? link.node ?? '(handshake pending)'),
   link.role ?? '',
+  oneLine(link.release ?? ''),
   link.state,
   lagText(link.eventsToSend, link.eventsToReceive),
   trafficText(link.bytesSent, link.bytesReceived),
@@ -251,9 +261,9 @@ const DIAL_HEAD = ['DIALLING', 'ADDRESS', 'STATE', 'FAILURES', 'LAST ERROR'];
 
 const dialRow = (
   { node, addresses, state, failures, lastError }: Target,
-  names: ReadonlyMap<string, string>,
+  nameOf: (node: string) => string,
 ): string[] => [
-  oneLine(node === null ? '(from --join)' : (names.get(node) ?? node)),
+  node === null ? '(from --join)' : nameOf(node),
   oneLine(addresses[0] ?? ''),
   state,
   String(failures),

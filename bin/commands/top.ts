@@ -14,18 +14,21 @@ import {
   bytesText,
   countText,
   equalText,
-  lagText,
+  memberLagText,
   membershipText,
-  phiText,
+  releaseText,
   secondsText,
   sentence,
 } from '../formats/format.ts';
 import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output/output.ts';
+import { onStopSignal } from '../system/stop-signal.ts';
 import { shellSession } from '../shell/session.ts';
 import { sourceOf, type NodeOptions } from '../access/source.ts';
 import { warningLines } from '../formats/warnings-text.ts';
-import { clockTroubleOf, othersOf, problemsOf, syncText, whyText } from './status.ts';
-import { healthText } from '../../src/api/diagnosis/freshness.ts';
+import { seenText } from '../formats/freshness-text.ts';
+import { healthText, othersOf } from '../../src/api/diagnosis/contact.ts';
+import { problemsOf, syncText } from '../../src/api/diagnosis/diagnosis.ts';
+import { shownStatus } from '../../src/api/diagnosis/shown-status.ts';
 
 export interface TopOptions extends NodeOptions {
   /** Milliseconds between samples. */
@@ -195,7 +198,7 @@ async function draw(client: Client, first: Sample, { interval, count }: Pace): P
   stdout.write(ENTER);
   stdin.setRawMode(true).resume().on('data', keys);
   stdout.on('resize', redraw);
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, quit);
+  using _ = onStopSignal(quit);
   try {
     redraw();
     next();
@@ -267,7 +270,8 @@ export class View {
   }
 
   lines(columns: number, rows: number): string[] {
-    const { status, timeMs } = this.#now;
+    const { timeMs } = this.#now;
+    const status = shownStatus(this.#now.status);
     const cut = (text: string): string => cutLine(text, columns);
     const time = new Date(timeMs).toTimeString().slice(0, 8);
     const title = cut(
@@ -275,8 +279,7 @@ export class View {
     );
     const problems = [
       ...(this.#lost === null ? [] : [`${sentence(this.#lost)} Retrying.`]),
-      ...problemsOf(status),
-      ...clockTroubleOf(status),
+      ...problemsOf(status, oneLine).map(({ text, todo }) => `${text} ${todo}`),
       ...warningLines(status),
     ];
     const above = [
@@ -320,7 +323,7 @@ function factLines({ status, totals }: Sample): string[] {
     [
       node.slice(0, 8),
       role,
-      syncText(status),
+      syncText(status, oneLine),
       isReady ? 'ready' : 'not ready',
       `contents ${fingerprint.slice(0, 8)}`,
     ].join('  '),
@@ -349,7 +352,7 @@ const rateLines = (rates: Rates): string[] => [
   ].join('  '),
 ];
 
-const HEAD = ['MEMBER', 'STATUS', 'HEALTH', 'φ', 'SILENCE', 'LINK', 'LAG', 'EQUAL', 'WHY'];
+const HEAD = ['MEMBER', 'STATUS', 'HEALTH', 'RELEASE', 'LINK', 'LAG', 'EQUAL', 'LAST SEEN'];
 
 const NARROW = 70;
 const NARROW_COLUMNS = new Set(['MEMBER', 'HEALTH', 'LAG', 'EQUAL'].map((title) => HEAD.indexOf(title)));
@@ -360,11 +363,10 @@ function row(of: Status, member: Member): string[] {
     oneLine(name),
     membershipText(status),
     healthText(of, member),
-    phiText(peer?.phi),
-    typeof peer?.silenceS === 'number' ? secondsText(peer.silenceS) : '',
+    releaseText(member),
     peer?.link ?? 'none',
-    lagText(peer?.eventsToSend, peer?.eventsToReceive),
-    equalText(peer?.secondsSinceEqual),
-    whyText(of, member),
+    memberLagText(member),
+    equalText(member),
+    seenText(member),
   ];
 }

@@ -8,6 +8,7 @@ import { kindOf } from '../formats/documents.ts';
 import { isOmitted } from '../formats/internal-fields.ts';
 import { note, oneLine, paint, print, valueCell } from '../output/output.ts';
 import { warnOfWildcards } from '../input/wildcards.ts';
+import { onStopSignal } from '../system/stop-signal.ts';
 
 export interface WatchOptions extends NodeOptions {
   readonly since?: string;
@@ -20,8 +21,7 @@ export async function watch(
   { json, since, count = Number.POSITIVE_INFINITY, ...options }: WatchOptions,
 ): Promise<void> {
   const stopping = new AbortController();
-  process.once('SIGINT', () => stopping.abort());
-  process.once('SIGTERM', () => stopping.abort());
+  using _ = onStopSignal(() => stopping.abort());
   let left = count;
   if (!json) warnOfWildcards(prefix, 'hearsay watch');
   const items = dataOf(connect(options), options.space).watch(prefix, {

@@ -41,6 +41,7 @@ export function defineCluster(program: Command): void {
     });
 
   const memberCommands = readOnlyCommand(program, 'members', 'List the members of the cluster, or remove one.')
+    .option('--verbose', "also show each member's incarnation, φ and silence")
     .enablePositionalOptions()
     .hook('preAction', (members, acting) => {
       if (acting === members) return;

@@ -31,6 +31,7 @@ export function defineWhy(program: Command): void {
     .argument('<key>')
     .option('-f, --field <name>', "a field of the key's map; repeat for nested maps", collect)
     .addOption(program.createOption('-t, --type <type>', 'explain only this type').choices(TYPES))
+    .option('--verbose', 'also show the dot that identifies each write')
     .addHelpText(
       'after',
       examples('hearsay explain greeting', 'hearsay explain user:1 --field name', 'hearsay explain cart --json'),

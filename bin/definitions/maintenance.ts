@@ -16,11 +16,15 @@ export function defineMaintenance(program: Command): void {
   nodeCommand(program, 'doctor', 'Check this machine, the node and its members for problems, and suggest fixes.')
     .option('--dir <directory>', 'data directory to check if no node is running here', './.hearsay')
     .option('--lan', 'test multicast even if no node with LAN discovery is running')
+    .option('--verbose', 'list the checks that pass even if others fail')
     .addHelpText(
       'after',
       `
 The checks "multicast" and "LAN" send multicast packets. They are skipped
-unless the node uses LAN discovery or --lan is given.`,
+unless the node uses LAN discovery or --lan is given.
+
+Exits with code 1 if something does not work, as when the node cannot sync with
+a member that is not switched off.`,
     )
     .addHelpText('after', examples('hearsay doctor', 'hearsay doctor --dir /var/lib/hearsay', 'hearsay doctor --json'))
     .action(async (options: DoctorOptions) =>
@@ -155,7 +159,11 @@ records, except counters.`,
     .argument('<file>', 'CSV, TSV, JSON, JSON Lines or an export; - is standard input')
     .option('--collection <name>', 'convert and check the rows by the schema of this collection')
     .option('--key <column>', 'the column that identifies a row; repeatable; default: id or key', collect)
+    .option('--make-ids', 'derive ids from all cells of a row, or from those of --key; safe to repeat')
+    .option('--id-prefix <text>', 'put this before each id of --make-ids, such as the name of an account')
     .option('--only <column>', 'import only this column, and the key; repeatable', collect)
+    .option('--ignore <column>', 'leave out this column; repeatable', collect)
+    .option('--rows <member>', 'JSON: the member that has the rows, such as cards or data.items')
     .option('--replace-slash <text>', 'put this in place of each slash in an id')
     .option('--prefix <prefix>', 'put this before each key, such as people/')
     .option('--dry-run', 'check the file and show its first rows; needs a node only with --collection')
@@ -190,15 +198,20 @@ records, except counters.`,
       'collection: its cells have this field of the parent, not the id; repeatable',
       collect,
     )
-    .option('--ignore <column>', 'collection: leave out this column; repeatable', collect)
     .addOption(
       new Option('--empty <action>', 'collection: what an empty cell does to a stored value; default: keep').choices([
         'keep',
         'clear',
       ]),
     )
+    .option(
+      '--set-separator <text>',
+      'collection: what separates the elements of a set, or "newline"; default: detected',
+    )
     .option('--date <column>', 'collection: read this column as dates, also serial numbers; repeatable', collect)
-    .addOption(new Option('--date-order <order>', 'collection: how to read 01/02/2027').choices(['dmy', 'mdy']))
+    .addOption(
+      new Option('--date-order <order>', 'collection, --make-ids: how to read 01/02/2027').choices(['dmy', 'mdy']),
+    )
     .option('--time-zone <name>', 'collection: the zone of dates that have none, such as Europe/Berlin')
     .option('--skip <lines>', 'export: skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))
     .addHelpText(
@@ -220,6 +233,7 @@ import, which then prints the --skip value to resume with.`,
         'hearsay import tasks.csv --collection tasks',
         'hearsay import people.csv --key email --prefix people/ --dry-run',
         'hearsay import products.csv --key sku --prefix products/ --stock left',
+        'hearsay import statement.csv --make-ids --prefix payments/',
         'hearsay import all.jsonl',
         'hearsay import all.jsonl --skip 200000',
       ),

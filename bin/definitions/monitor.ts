@@ -1,17 +1,18 @@
 /** Definitions of the read-only monitoring commands. */
-import type { NodeOptions } from '../access/source.ts';
 import { type Command, Option } from 'commander';
 import { parseCount, parseInterval } from '../input/arguments.ts';
 import type { ListOptions } from '../commands/data.ts';
 import type { HealthOptions } from '../commands/health.ts';
+import type { StatusOptions } from '../commands/status.ts';
 import type { TopOptions } from '../commands/top.ts';
 import type { WatchOptions } from '../commands/watch.ts';
 import { atOption, examples, listingCommand, nodeCommand, readOnlyCommand, withPages, withSpace } from './common.ts';
 
 export function defineMonitor(program: Command): void {
   readOnlyCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
+    .option('--verbose', 'also show links, dials and what the failure detector has measured')
     .addHelpText('after', examples('hearsay status', 'hearsay status --url http://127.0.0.1:7718 --json'))
-    .action(async (options: NodeOptions) => (await import('../commands/status.ts')).status(options));
+    .action(async (options: StatusOptions) => (await import('../commands/status.ts')).status(options));
 
   nodeCommand(program, 'health', 'Exit with 0 if the node responds, and with 1 otherwise.')
     .option('--ready', 'also require that the node is ready for requests')

@@ -31,7 +31,7 @@ export function defineRestore(program: Command): void {
     .command('restore')
     .description('Create a data directory from backups, for one node or for a lost cluster.')
     .argument('<files...>', 'directories of --backups, or a full backup and then its incremental backups in order')
-    .requiredOption('--dir <directory>', 'the data directory to create')
+    .requiredOption('--dir <directory>', 'the data directory to create, or an empty one to fill')
     .option('--keep-id', 'keep the id of the node that was backed up; the original must never run again')
     .addOption(
       new Option('--part <i/n>', 'restore only the i-th of n shares of the spaces, one per machine')
@@ -66,6 +66,7 @@ from --key-file to --yes need --lost-cluster. See docs/lan/RECOVERY.md.`,
       ),
     )
     .action(async (files: string[], options: RestoreOptions & LostClusterOptions & { lostCluster?: boolean }) => {
+      if (options.dir === '') throw usageFailure('--dir is empty.', 'Pass the directory to fill.');
       const given = ofCluster.find((option) => option.attributeName() in options);
       if (options.lostCluster !== true && given !== undefined)
         throw usageFailure(`${given.long} requires --lost-cluster.`);

@@ -1,17 +1,13 @@
 /** Compact, human-readable formats for numbers, durations and node names. */
 import type { Member } from '../../src/api/client/index.ts';
-import { bytesText } from '../../src/api/diagnosis/text.ts';
+import { isConnected } from '../../src/api/diagnosis/contact.ts';
+import { SILENT_RELEASE } from '../../src/api/diagnosis/diagnosis.ts';
+import { namesOf } from '../../src/api/diagnosis/shown-status.ts';
+import { bytesText, sentence } from '../../src/api/diagnosis/text.ts';
 import { harmlessLine } from '../output/controls.ts';
 import { oneLine } from '../output/output.ts';
 
-export { bytesText };
-
-/** Maps node ids to names. A name that several nodes share gets an id prefix, as in the node's own errors. */
-export function namesOf(members: readonly Pick<Member, 'node' | 'name'>[]): ReadonlyMap<string, string> {
-  const all = members.map(({ name }) => name);
-  const shared = new Set(all.filter((name, i) => all.indexOf(name) !== i));
-  return new Map(members.map(({ node, name }) => [node, shared.has(name) ? `${name} ${node.slice(0, 8)}` : name]));
-}
+export { bytesText, namesOf, sentence };
 
 /** Returns a function that gives the printable name of a node, or the start of its id if it is unknown. */
 export function namerOf(members: readonly Pick<Member, 'node' | 'name'>[]): (node: string) => string {
@@ -37,10 +33,13 @@ export function secondsText(seconds: number): string {
 export const phiText = (phi: number | null | undefined): string =>
   typeof phi !== 'number' ? '' : phi < 100 ? phi.toFixed(1) : '>99';
 
-/** Formats the time since two nodes were last in sync. Null means not since the node started. */
-export function equalText(seconds: number | null | undefined): string {
-  if (typeof seconds !== 'number') return 'not yet';
-  return seconds < 2 ? 'now' : `${secondsText(seconds)} ago`;
+/** Formats the time since this node was last in sync with a member, in this run. */
+export function equalText(member: Member): string {
+  const seconds = member.peer?.secondsSinceEqual;
+  if (typeof seconds !== 'number') return isConnected(member) ? 'not yet' : '';
+  if (seconds >= 2) return `${secondsText(seconds)} ago`;
+  // The clocks of a link that has fallen silent stay equal.
+  return isConnected(member) ? 'now' : '';
 }
 
 /** Formats the events to send (↑) and to receive (↓). Returns `?` if the peer has not advertised its clock. */
@@ -49,10 +48,20 @@ export function lagText(toSend: number | null | undefined, toReceive: number | n
   return toSend === 0 && toReceive === 0 ? '0' : `↑${countText(toSend)} ↓${countText(toReceive)}`;
 }
 
-export const trafficText = (sent: number, received: number): string => `↑${bytesText(sent)} ↓${bytesText(received)}`;
+/** Like `lagText`. What a member without a link has written since its last one is unknown. */
+export function memberLagText(member: Member): string {
+  const { eventsToSend, eventsToReceive } = member.peer ?? {};
+  if (isConnected(member) || typeof eventsToSend !== 'number') return lagText(eventsToSend, eventsToReceive);
+  return `↑${countText(eventsToSend)} ↓?`;
+}
 
-/** Ends text from another source with a full stop, so that a sentence can follow it. */
-export const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : `${text}.`);
+/** The release that a member runs. It is empty without a link, because the member may have been upgraded since. */
+export function releaseText({ peer }: Member): string {
+  if (peer?.release === undefined || (peer.link !== 'syncing' && peer.link !== 'equal')) return '';
+  return peer.release === null ? `≤${SILENT_RELEASE}` : oneLine(peer.release);
+}
+
+export const trafficText = (sent: number, received: number): string => `↑${bytesText(sent)} ↓${bytesText(received)}`;
 
 /** Quotes a word for a POSIX shell if necessary. Control characters become escapes in `$'…'`, so a command stays on one line. */
 export function shellQuote(text: string): string {

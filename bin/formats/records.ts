@@ -1,8 +1,9 @@
 /** Human-readable formats for records, events and times, and paginated listings of them. */
-import type { NamedDot, RecordPlace } from '../../src/api/client/index.ts';
+import type { Member, NamedDot, RecordPlace } from '../../src/api/client/index.ts';
 import { jsonText } from '../output/controls.ts';
 import { isTerminal, type Json, note, oneLine, paint, table, valueCell } from '../output/output.ts';
 import { shownName } from '../../src/api/diagnosis/shown-name.ts';
+import { namesOf } from '../../src/api/diagnosis/shown-status.ts';
 
 /** Formats a path: `user:1 → address → city`, `tags ∋ milk` for a set element, or the subject of an internal record. */
 export function placeText({ key, fields = [], element, about }: RecordPlace): string {
@@ -27,6 +28,14 @@ export function valueText({ value, valueBytes }: { value?: unknown; valueBytes?:
 /** Names a writer by its shown name, else by node id prefix, else by actor. */
 export const writerText = (writer: Pick<NamedDot, 'node' | 'name' | 'deviceName' | 'actor'>): string =>
   oneLine(shownName(writer) ?? writer.node?.slice(0, 8) ?? `actor ${writer.actor}`);
+
+export type WriterNamer = typeof writerText;
+
+/** Returns a `writerText` that adds an id prefix to a name that several of these members share. */
+export function writerNamer(members: readonly Member[]): WriterNamer {
+  const names = namesOf(members);
+  return (writer) => writerText({ ...writer, name: names.get(writer.node ?? '') ?? writer.name });
+}
 
 /** Shortens a dot to `5d1c…:7`. Actor ids are random, so a few digits distinguish them. */
 export const dotText = (dot: string): string => dot.replace(/^([0-9a-f]{4})[0-9a-f]{12}:/, '$1…:');

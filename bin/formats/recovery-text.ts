@@ -1,5 +1,5 @@
 /** The recovery window in `hearsay status` and `hearsay recovery`. */
-import type { RecoveryStatus } from '../../src/api/client/index.ts';
+import type { RecoveryStatus, TurnedAway } from '../../src/api/client/index.ts';
 import { admittedText, awaitedFirst, returnsText } from '../../src/api/diagnosis/recovery.ts';
 import { oneLine } from '../output/output.ts';
 import { exactCountText } from './format.ts';
@@ -16,6 +16,11 @@ export function windowText(recovery: RecoveryStatus): string {
     : `closed since ${minuteText(closesAtMs)}`;
   return `${state}; ${returnsText(recovery)}`;
 }
+
+export const TURNED_AWAY_HEAD = ['USER', 'SPACE', 'LISTED AT'];
+
+export const turnedAwayRows = (all: readonly TurnedAway[]): string[][] =>
+  all.map(({ user, space, atMs }) => [oneLine(user), oneLine(space), minuteText(atMs)]);
 
 export const DEVICE_HEAD = ['DEVICE', 'NODE', 'USER', 'RECOVERY', 'RECORDS', 'RETURNED AT'];
 

@@ -4,16 +4,19 @@ import { usageFailure } from '../output/failure.ts';
 import { type Column, KEY_HEADER } from '../../src/api/text/cells.ts';
 import { amountTypesOf } from './amounts.ts';
 import { columnOf, textOf, valueOf } from './cells.ts';
-import { chosenAmong } from './chosen-columns.ts';
+import { isData } from './cell-shapes.ts';
+import { checkIgnored, chosenAmong } from './chosen-columns.ts';
 import { checkNotRounded, type ColumnType, groupingIn, typeOf, whyFraction, whyText } from './column-types.ts';
-import { detectedKey, emptyKey, idOf, isKeyName, keyColumnsOf } from './keys.ts';
+import { detectedKey, emptyKey, idOf, isKeyName, type Key, keyOf } from './keys.ts';
 import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
+import { idMaker } from './made-ids.ts';
 import { numberReader } from './numbers.ts';
 import { checkOneTable } from './second-table.ts';
-import { headerMatcher, totalsRows } from './summary-rows.ts';
+import { headerMatcher, isBalanceRow, totalsRows } from './summary-rows.ts';
 import {
   type Cell,
   count,
+  flagsFor,
   isPairs,
   listOf,
   plainCells,
@@ -27,22 +30,32 @@ import {
 } from './table.ts';
 
 /** The rows of a CSV file, before its columns have types. */
-export interface Grid extends Layout {
-  /** By position. A column that is empty, or that `--only` leaves out, has the name ''. */
+export interface Grid extends Layout, Key {
+  /** By position. A column that is empty, or that a flag leaves out, has the name ''. */
   readonly names: readonly string[];
-  readonly keyColumns: readonly string[];
+  /** Like `names`, with the columns that a flag leaves out. */
+  readonly allNames: readonly string[];
   readonly warnings: readonly string[];
 }
 
 export function csvTable(text: string, options: TableOptions): Table {
   const layout = layoutOf(text, options);
-  if (!layout.header.cells.includes(KEY_HEADER)) return typedTable(gridOf(layout, options), options);
+  const { cells, line } = layout.header;
+  if (!cells.includes(KEY_HEADER)) {
+    checkIgnored(
+      cells.map((name) => name.trim()),
+      options,
+      line,
+    );
+    return typedTable(gridOf(layout, options), options);
+  }
   const warnings = checkOneTable(layout.records, options.key);
   return { ...exportedTable(withoutRowNumbers(layout), options), warnings };
 }
 
-/** Checks the shape of the table, finds its key, and leaves out what is no data. */
-export function gridOf(whole: Layout, options: TableOptions): Grid {
+/** Checks the shape of the table, finds its key, and leaves out what is no data. Columns may share a name if `mayRepeat` allows it. */
+export function gridOf(whole: Layout, options: TableOptions, mayRepeat?: (name: string) => boolean): Grid {
+  if (options.rows !== undefined) throw usageFailure('--rows applies only to JSON.', 'Leave it out.');
   const warnings = checkOneTable(whole.records, options.key);
   const layout = withoutRowNumbers(whole);
   if (layout !== whole)
@@ -50,19 +63,32 @@ export function gridOf(whole: Layout, options: TableOptions): Grid {
   const { header } = layout;
   const headers = header.cells.slice(0, widthOf(header.cells)).map((name) => name.trim());
   const isChosen = chosenAmong(headers, options, header.line);
+  const isKeyless = options.makeIds === true || !headers.some((name) => isKeyName(name, options.key));
+  if (isKeyless && options.headerLine === undefined) checkHasHeader(layout);
+  // Without a key, nothing else shows that the right line is the header.
+  if (options.makeIds && layout.hasTitle)
+    warnings.push(`The lines above the header on line ${header.line} are left out.`);
   // A column that is left out may lack a name, or share one.
   const isSkipped = (name: string): boolean => !isChosen(name) && !isKeyName(name, options.key);
   const isUnclear = (name: string, at: number): boolean => name === '' || headers.indexOf(name) < at;
   checkShape(
     layout,
-    headers.map((name, at) => (isSkipped(name) && isUnclear(name, at) ? `${name} (column ${at + 1})` : name)),
+    headers.map((name, at) =>
+      (isSkipped(name) || mayRepeat?.(name)) && isUnclear(name, at) ? `${name} (column ${at + 1})` : name,
+    ),
     options,
   );
   const names = respelled(headers, options, header.line);
   const present = names.filter((name) => name !== '');
-  const keyColumns = keyColumnsOf(present, options.key, header.line);
+  function* cellsIn(name: string): Generator<unknown> {
+    const at = names.indexOf(name);
+    for (const { cells } of layout.records) yield cells[at];
+  }
+  const key = keyOf(present, cellsIn, options, header.line);
+  const { keyColumns } = key;
   const [firstKey = ''] = keyColumns;
-  checkOneHeader(layout, headerMatcher(names, firstKey));
+  checkOneHeader(layout, headerMatcher(names, firstKey || (present[0] ?? '')));
+  if (options.makeIds) warnings.push(...footerWarnings(layout));
   const totals = new Set(totalsToSkip(layout, present.length, names.indexOf(firstKey), options));
   if (totals.size > 0) warnings.push(`Rows of totals left out: ${count(totals.size)}.`);
   const kept = names.map((name, at) => (isChosen(headers[at]!) || keyColumns.includes(name) ? name : ''));
@@ -70,24 +96,39 @@ export function gridOf(whole: Layout, options: TableOptions): Grid {
     ...layout,
     records: layout.records.filter((record) => !totals.has(record)),
     names: kept,
-    keyColumns,
+    allNames: names,
+    ...key,
     warnings,
   };
 }
 
-/** Returns the record's cells in the key columns. Throws if a spreadsheet has rounded one. */
-export function keyCellsOf({ names, keyColumns }: Grid, { line, cells }: CsvRecord, { text }: TableOptions): string[] {
-  return keyColumns.map((column) => {
-    const cell = cells[names.indexOf(column)] ?? '';
-    if (!text?.includes(column)) readCell(line, column, cell, () => checkNotRounded(cell.trim(), column));
-    return cell;
-  });
+/**
+ * Returns the function that gives the id of each record in turn. `tidied` gives the text of a key cell. The function throws if
+ * a spreadsheet has rounded one.
+ */
+export function idReader(
+  { allNames, records, keyColumns, idsMadeFrom }: Grid,
+  options: TableOptions,
+  tidied: (cell: string) => string,
+): (record: CsvRecord) => string {
+  if (idsMadeFrom !== undefined) {
+    const used = [...allNames.entries()].filter(([, name]) => idsMadeFrom.includes(name));
+    return idMaker(records, ({ cells }) => used.map(([at, name]) => [name, cells[at] ?? '']), options);
+  }
+  return ({ line, cells }) => {
+    const parts = keyColumns.map((column) => {
+      const cell = cells[allNames.indexOf(column)] ?? '';
+      if (!options.text?.includes(column)) readCell(line, column, cell, () => checkNotRounded(cell.trim(), column));
+      return tidied(cell);
+    });
+    return idOf(parts, keyColumns, line, options);
+  };
 }
 
 function typedTable(grid: Grid, options: TableOptions): Table {
   const { delimiter, header, records, names, keyColumns } = grid;
   const present = names.filter((name) => name !== '');
-  const { keyColumn } = detectedKey(keyColumns);
+  const { keyColumn = '' } = detectedKey(grid);
   const isKey = names.map((name) => keyColumns.includes(name));
   const grouping = groupingIn(records, delimiter);
   const mayGroup = names.map((_, at) => grouping(at) === 'likely');
@@ -119,7 +160,7 @@ function typedTable(grid: Grid, options: TableOptions): Table {
   const hasPairs = isPairs(present, keyColumn);
   const columns = names.map((name, at) => ({ name, type: types[at] as string })).filter(({ name }) => name !== '');
   return {
-    detected: { format: 'csv', delimiter, headerLine: header.line, ...detectedKey(keyColumns), columns },
+    detected: { format: 'csv', delimiter, headerLine: header.line, ...detectedKey(grid), columns },
     warnings: [
       ...grid.warnings,
       ...names.flatMap((name, at) => {
@@ -129,14 +170,10 @@ function typedTable(grid: Grid, options: TableOptions): Table {
       }),
     ],
     *rows() {
+      const idIn = idReader(grid, options, (cell) => cell.trim());
       for (const record of records) {
         const { line, cells } = record;
-        const key = idOf(
-          keyCellsOf(grid, record, options).map((cell) => cell.trim()),
-          keyColumns,
-          line,
-          options,
-        );
+        const key = idIn(record);
         const fields: [string, Value][] = [];
         for (const [at, typed] of cells.entries()) {
           const name = names[at] as string;
@@ -161,26 +198,54 @@ function withoutRowNumbers(layout: Layout): Layout {
   return { ...layout, records: records.map((record) => ({ ...record, cells: record.cells.with(0, '') })) };
 }
 
+/** Some banks write no header. The first transaction would become the names of the columns. */
+function checkHasHeader({ header }: Layout): void {
+  const cell = header.cells.find((each) => /\d/.test(each) && isData(each));
+  if (cell !== undefined)
+    throw refusal(
+      `Line ${header.line} has ${quoted(cell)}, so it looks like a row and not like a header.`,
+      `Add a first line with the names of the columns. If the file has one, give its line with --header-line.`,
+    );
+}
+
+/** Finds a note below the table: it has one cell, in a column of dates or numbers. No empty key would stop it. */
+function footerWarnings({ records }: Layout): string[] {
+  const at = records.findLastIndex(({ cells }) => cells.filter((cell) => cell !== '').length > 1);
+  const [last, next] = [records[at], records[at + 1]];
+  if (last === undefined || next === undefined) return [];
+  const column = widthOf(next.cells) - 1;
+  if (!isData(last.cells[column] ?? '') || isData(next.cells[column]!)) return [];
+  return [
+    `Line ${next.line} has only text, and is read as a row. If it starts a footer, use --last-line ${next.line - 1}`,
+  ];
+}
+
 /** Throws unless each cell belongs to exactly one named column. */
 function checkShape({ header, records }: Layout, names: readonly string[], { allowShortRows }: TableOptions): void {
-  const twice = names.find((name, at) => name !== '' && names.indexOf(name) !== at);
-  if (twice !== undefined)
+  const repeated = [...new Set(names.filter((name, at) => name !== '' && names.indexOf(name) !== at))];
+  if (repeated[0] !== undefined)
     throw refusal(
-      `Line ${header.line}: two columns are called ${quoted(twice)}.`,
-      'Rename one. If this line is not the header, use --header-line.',
+      `Line ${header.line}: two columns are called ${quoted(repeated[0])}.`,
+      `Rename one, or leave out the repeated columns with ${flagsFor('--ignore', repeated)}. If this line is not the header, use --header-line.`,
     );
   // Some programs end every row except the header with a delimiter.
   const shortest = records.reduce((least, { cells }) => Math.min(least, cells.length), Number.POSITIVE_INFINITY);
   const lengthMax = Math.max(header.cells.length, shortest);
-  for (const { line, cells } of records) {
+  const footerAt = records.findLastIndex(({ cells }) => cells.length >= names.length) + 1;
+  for (const [at, { line, cells }] of records.entries()) {
     const sizes = `Line ${line} has ${cells.length} ${cells.length === 1 ? 'cell' : 'cells'}, but the header on line ${header.line} has ${names.length}.`;
     if (cells.length > lengthMax || widthOf(cells) > header.cells.length)
       throw refusal(
         sizes,
-        'Put quotes around a cell that contains the delimiter, or use --delimiter or --header-line.',
+        cells.some(isData) || records[at + 1]?.cells.length !== cells.length
+          ? 'Put quotes around a cell that contains the delimiter, or use --delimiter or --header-line.'
+          : `If that line is the header, use --header-line ${line}. Otherwise put quotes around a cell that contains the delimiter.`,
       );
     if (cells.length < names.length && allowShortRows !== true)
-      throw refusal(sizes, 'Complete or remove the row. If the missing cells are empty, use --allow-short-rows.');
+      throw refusal(
+        sizes,
+        `${at > 0 && at === footerAt ? `If a footer starts there, use --last-line ${line - 1}.` : 'Complete or remove the row.'} If the missing cells are empty, use --allow-short-rows.`,
+      );
     const unnamed = cells.findIndex((cell, at) => cell !== '' && !names[at]);
     if (unnamed >= 0)
       throw refusal(
@@ -200,10 +265,17 @@ function checkOneHeader({ records }: Layout, isHeader: (cells: readonly string[]
 function totalsToSkip({ records }: Layout, columnCount: number, keyAt: number, options: TableOptions): CsvRecord[] {
   if (options.totals === 'keep') return [];
   const isDecided = (record: CsvRecord): boolean => options.lastRow === 'keep' && record === records.at(-1);
-  const totals = totalsRows(records, columnCount, keyAt).filter((record) => !isDecided(record));
+  const sums = new Set(totalsRows(records, columnCount, keyAt));
+  // A row with a key of its own may be about a balance.
+  const isTotals = (record: CsvRecord): boolean =>
+    sums.has(record) || (options.makeIds === true && isBalanceRow(record));
+  const totals = records.filter((record) => isTotals(record) && !isDecided(record));
   const [first] = totals;
   if (first === undefined || options.totals === 'skip') return totals;
-  throw refusal(`Line ${first.line} could be a row of totals.`, 'Use --totals skip, or --totals keep.');
+  throw refusal(
+    `Line ${first.line} could be a row of totals${sums.has(first) ? '' : ' or a balance'}.`,
+    'Use --totals skip, or --totals keep.',
+  );
 }
 
 function exportedTable(layout: Layout, options: TableOptions): Table {
@@ -214,12 +286,18 @@ function exportedTable(layout: Layout, options: TableOptions): Table {
   checkOneHeader(layout, (cells) => names.length > 1 && names.every((name, at) => name === cells[at]?.trimStart()));
   if (
     String(options.key ?? KEY_HEADER) !== KEY_HEADER ||
-    (options.only ?? options.replaceSlash ?? options.text ?? options.number ?? options.stock ?? options.counter) !==
-      undefined
+    (options.makeIds ??
+      options.only ??
+      options.ignore ??
+      options.replaceSlash ??
+      options.text ??
+      options.number ??
+      options.stock ??
+      options.counter) !== undefined
   )
     throw refusal(
       `Line ${header.line} has the column ${KEY_HEADER}, so the file is an export with its own keys and types.`,
-      'Leave out --key, --only, --replace-slash, --text, --number, --stock and --counter.',
+      'Leave out --key, --make-ids, --only, --ignore, --replace-slash, --text, --number, --stock and --counter.',
     );
   const keyAt = names.indexOf(KEY_HEADER);
   const columns = names.map((name) => reading(header.line, name, () => columnOf(name)));

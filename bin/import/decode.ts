@@ -7,6 +7,7 @@
  */
 import { EXIT, Failure, usageFailure } from '../output/failure.ts';
 import { decodeText, encodingOf, type TextEncoding } from '../input/text.ts';
+import { checkNotForeign, SAVE_AS } from './foreign-formats.ts';
 import { quoted } from './table.ts';
 
 export interface Decoded {
@@ -17,28 +18,10 @@ export interface Decoded {
   readonly warning?: string;
 }
 
-const SIGNATURES: readonly (readonly [RegExp, string])[] = [
-  [/^PK\u0003\u0004/, 'a ZIP archive, such as an .xlsx, .ods or .numbers workbook'],
-  [/^\u00d0\u00cf\u0011\u00e0/, 'an .xls workbook or another Office document'],
-  [/^\u001f\u008b/, 'compressed with gzip'],
-  [/^%PDF-/, 'a PDF document'],
-  [/^SQLite format 3\0/, 'an SQLite database'],
-  [/^(?:\u00ff\u00fe\0\0|\0\0\u00fe\u00ff)/, 'UTF-32 text'],
-  [/^(?:\u00ef\u00bb\u00bf)?\s*<(?:\?xml|!doctype|html|table)/i, 'XML or HTML'],
-];
-
-const SAVE_AS = 'Import reads CSV, TSV and JSON. Unpack the file, or in a spreadsheet choose Save As, CSV UTF-8.';
-
 const invalid = (message: string, hint: string): Failure => new Failure(EXIT.failed, 'InvalidText', message, { hint });
 
-/** Throws `InvalidText` if the first bytes are those of a known format that cannot be imported. */
-function checkSignature(bytes: Buffer): void {
-  const start = bytes.toString('latin1', 0, 64);
-  for (const [signature, what] of SIGNATURES) if (signature.test(start)) throw invalid(`The file is ${what}.`, SAVE_AS);
-}
-
 export function decodeFile(bytes: Buffer, wanted?: string): Decoded {
-  checkSignature(bytes);
+  checkNotForeign(bytes, unicodeOf(bytes));
   const decoded = wanted === undefined ? detected(bytes) : named(bytes, wanted);
   // Ctrl-Z and NUL pad the end of files from old programs.
   let end = decoded.text.length;

@@ -13,17 +13,19 @@ export interface Located {
 }
 
 export interface Document extends Located {
-  /** The elements or members of the first value in the text. */
+  /** The elements or members of the first value in the text, or of the value at `path` in it. */
   readonly children: readonly (Located & { readonly name: string })[];
 }
 
 const LITERAL = /true|false|null|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 
-export function parseDocuments(text: string): Document[] {
+/** `path` has the names of nested members, joined with dots. */
+export function parseDocuments(text: string, path = ''): Document[] {
   const documents: Document[] = [];
   let children: Document['children'][number][] = [];
   let at = 0;
   let line = 1;
+  const depthMax = DEPTH_MAX + 1 + Math.min(DEPTH_MAX, path === '' ? 1 : path.split('.').length + 1);
 
   /** Skips white space and returns the next character. */
   const peek = (): string | undefined => {
@@ -53,9 +55,9 @@ export function parseDocuments(text: string): Document[] {
       throw invalid('a closed string without line breaks or unknown escapes');
     }
   };
-  const container = (isArray: boolean, depth: number): Value => {
+  const container = (isArray: boolean, depth: number, rest: string | undefined): Value => {
     // A value may be inside a row, which is inside an array.
-    if (depth >= DEPTH_MAX + 2) throw tooDeep(line);
+    if (depth >= depthMax) throw tooDeep(line);
     const elements: Value[] = [];
     const members = new Map<string, Value>();
     const close = isArray ? ']' : '}';
@@ -68,19 +70,19 @@ export function parseDocuments(text: string): Document[] {
       if (members.has(name))
         throw refusal(`Line ${line}: an object has the name ${quoted(name)} twice.`, 'Remove or rename one.');
       if (!isArray) take(':');
-      const value = any(depth + 1);
+      const value = any(depth + 1, rest?.startsWith(`${name}.`) ? rest.slice(name.length + 1) : undefined);
       if (isArray) elements.push(value);
       else members.set(name, value);
-      if (depth === 0 && documents.length === 0 && children.push({ line: start, name, value }) > ROWS_MAX)
-        throw tooMany(start, 'rows');
+      if (rest === '' && children.push({ line: start, name, value }) > ROWS_MAX) throw tooMany(start, 'rows');
     }
     at++;
     return isArray ? elements : Object.fromEntries(members);
   };
-  const any = (depth: number): Value => {
+  /** `rest` is what remains of the path, if this value is on it. */
+  const any = (depth: number, rest: string | undefined): Value => {
     const char = peek();
     if (char === '"') return string();
-    if (char === '[' || char === '{') return container(char === '[', depth);
+    if (char === '[' || char === '{') return container(char === '[', depth, rest);
     LITERAL.lastIndex = at;
     const literal = LITERAL.exec(text)?.[0];
     if (literal === undefined) throw invalid('a value');
@@ -89,7 +91,8 @@ export function parseDocuments(text: string): Document[] {
   };
 
   while (peek() !== undefined) {
-    if (documents.push({ line, value: any(0), children }) > ROWS_MAX) throw tooMany(line, 'rows');
+    const rest = documents.length > 0 ? undefined : path && `${path}.`;
+    if (documents.push({ line, value: any(0, rest), children }) > ROWS_MAX) throw tooMany(line, 'rows');
     children = [];
   }
   return documents;

@@ -2,11 +2,13 @@
  * Splits CSV text into a header and records. It finds the delimiter and the header from the first lines.
  *
  * The name of the key column is the strongest evidence: the header is the line that has it, and the delimiter is the one
- * that separates it from other names. Lines above the header are a title if they have fewer cells than the header.
+ * that separates it from other names. Without a key, a header has neither data nor another delimiter. Lines above the
+ * header are a title if they have fewer cells than the header.
  */
 import { CsvError, parse } from 'csv-parse/sync';
 import { usageFailure } from '../output/failure.ts';
 import { KEY_HEADER } from '../../src/api/text/cells.ts';
+import { isData } from './cell-shapes.ts';
 import { isKeyName } from './keys.ts';
 import { COLUMNS_MAX, quoted, refusal, ROWS_MAX, type TableOptions, tooMany } from './table.ts';
 
@@ -23,6 +25,8 @@ export interface Layout {
   readonly header: CsvRecord;
   /** The records below the header, without blank ones. */
   readonly records: readonly CsvRecord[];
+  /** Whether lines above the header were taken for a title. */
+  readonly hasTitle: boolean;
 }
 
 const DELIMITERS = [',', ';', '\t', '|'];
@@ -56,7 +60,9 @@ export function layoutOf(file: string, options: TableOptions): Layout {
   if (header === undefined) throw refusal(`There is no header at or after line ${line}.`, 'Check the file.');
   if (widthOf(header.cells) > COLUMNS_MAX) throw tooMany(header.line, 'columns');
   if (options.lastRow === 'skip') records.pop();
-  return { delimiter, header, records };
+  // A Markdown table has a line of dashes below its header.
+  if (delimiter === '|' && records[0]?.cells.every((cell) => /^(?::?-{3,}:?|:-+:?|-+:)?$/.test(cell))) records.shift();
+  return { delimiter, header, records, hasTitle: guess.hasTitle };
 }
 
 function delimiterOf(option: string | undefined): string | undefined {
@@ -85,16 +91,26 @@ function couldName(above: CsvRecord, row: CsvRecord): boolean {
   return indexCount < widthOf(row.cells) && filledIn(above) >= filledIn({ ...row, cells: row.cells.slice(indexCount) });
 }
 
+const areNames = ({ cells }: CsvRecord): boolean => !cells.some((cell) => isData(cell) || /[,;\t|]/.test(cell));
+
 interface Guess {
   readonly delimiter: string;
   /** The line of the header. */
   readonly line: number;
   /** An earlier line that could also be the header. */
   readonly otherHeaderLine: number | undefined;
+  readonly hasTitle: boolean;
   readonly isSplit: boolean;
-  /** Higher is more plausible. */
+  /** Higher is more plausible. A key column outweighs the rest: names without data, several cells, and rows of equal length. */
   readonly rank: number;
 }
+
+/** Whether a record is the header below a preamble, such as the account and balance at the top of a bank statement. */
+const startsTable = (record: CsvRecord, all: readonly CsvRecord[], widest: number): boolean =>
+  filledIn(record) === widest &&
+  !record.cells.some(isData) &&
+  record !== all.at(-1) &&
+  all.every((other) => other.line >= record.line || filledIn(other) < widest);
 
 function guessOf(sample: string, first: number, delimiter: string, { key, headerLine }: TableOptions): Guess {
   const records: CsvRecord[] = [];
@@ -114,9 +130,11 @@ function guessOf(sample: string, first: number, delimiter: string, { key, header
   const header =
     named.find((record) => filledIn(record) > 1) ??
     named[0] ??
+    candidates.find((record) => record.blanksAbove > 0 && startsTable(record, candidates, widest)) ??
     candidates.find((record) => filledIn(record) > widest / 2 && filledIn(record) > 1) ??
     candidates[0];
-  if (header === undefined) return { delimiter, line: first, otherHeaderLine: undefined, isSplit: false, rank: 0 };
+  if (header === undefined)
+    return { delimiter, line: first, otherHeaderLine: undefined, hasTitle: false, isSplit: false, rank: 0 };
   const at = records.indexOf(header);
   const isSplit = header.cells.length > 1;
   const below = records.slice(at + 1);
@@ -125,8 +143,9 @@ function guessOf(sample: string, first: number, delimiter: string, { key, header
     delimiter,
     line: header.line,
     otherHeaderLine: records.slice(0, at).find((record) => couldName(record, header))?.line,
+    hasTitle: at > 0,
     isSplit,
-    rank: (named.length > 0 ? 4 : 0) + (isSplit ? 1 + Number(isRegular) : 0),
+    rank: (named.length > 0 ? 8 : isSplit && areNames(header) ? 2 : 0) + (isSplit ? 1 + Number(isRegular) : 0),
   };
 }
 

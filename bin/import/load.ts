@@ -115,13 +115,13 @@ function shown({ cells }: Row): Json {
 }
 
 async function printPreview(table: CheckedTable, first: readonly PreviewRow[]): Promise<void> {
-  const { format, delimiter, headerLine, keyColumn, columns } = table.detected;
+  const { format, delimiter, headerLine, keyColumn, idsMadeFrom, columns } = table.detected;
   const facts = {
     format,
     encoding: table.encoding,
     delimiter: delimiter && jsonText(delimiter),
     header: headerLine && `line ${headerLine}`,
-    key: keyColumn && oneLine(keyColumn),
+    key: idsMadeFrom === undefined ? keyColumn && oneLine(keyColumn) : `made from ${oneLine(idsMadeFrom.join(', '))}`,
     columns: columns?.map(({ name, type }) => `${oneLine(name)} (${type})`).join(', '),
     rows: count(table.rowCount),
   };

@@ -5,6 +5,7 @@
  * them is the name of a key column, or stands in a column of numbers, dates, booleans, addresses or codes. Two tables
  * that hold only words cannot be told apart, and get a warning.
  */
+import { isData, shapeOf } from './cell-shapes.ts';
 import { isKeyName } from './keys.ts';
 import type { CsvRecord } from './layout.ts';
 import { refusal, type TableOptions } from './table.ts';
@@ -13,16 +14,6 @@ import { refusal, type TableOptions } from './table.ts';
 const SAMPLE_ROWS = 20;
 /** The most lines of a title above a header. */
 const TITLE_LINES_MAX = 3;
-
-type Shape = 'empty' | 'year' | 'value' | 'code' | 'word';
-
-function shapeOf(cell = ''): Shape {
-  if (/^(?:[-–?]*|#?n\/?a|nan|null|none|unknown|tbd)$/i.test(cell)) return 'empty';
-  if (/^(?:19|20)\d\d$/.test(cell)) return 'year';
-  if (/^(?:true|false)$|\S@\S|^\d{4}-\d\d-\d\d/i.test(cell)) return 'value';
-  if (!/\d/.test(cell)) return 'word';
-  return /\p{L}/u.test(cell) ? 'code' : 'value';
-}
 
 /** Throws if a second table starts among `records`. Returns a warning if one may. */
 export function checkOneTable(records: readonly CsvRecord[], key: TableOptions['key']): string[] {
@@ -37,7 +28,7 @@ export function checkOneTable(records: readonly CsvRecord[], key: TableOptions['
       .findIndex(({ cells }) => cells.filter((cell) => cell !== '').length > 1);
     const at = start + Math.max(0, titleCount);
     const { line, cells } = records[at] as CsvRecord;
-    if (cells.some((cell) => shapeOf(cell) === 'value')) continue;
+    if (cells.some(isData)) continue;
     const sides = [records.slice(Math.max(0, start - SAMPLE_ROWS), start), records.slice(at + 1, at + 1 + SAMPLE_ROWS)];
     const advice = `Import each table on its own: --last-line ${first.line - first.blanksAbove - 1}, then --header-line ${line}.`;
     if (cells.some((cell, column) => isKeyName(cell, key) || sides.some((rows) => standsOut(cell, column, rows))))

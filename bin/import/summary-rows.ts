@@ -1,5 +1,5 @@
 /**
- * Finds the rows of a spreadsheet that are not data: totals, and headers that a report or `cat` has repeated.
+ * Finds the rows of a spreadsheet that are not data: totals, balances, and headers that a report or `cat` has repeated.
  *
  * A word such as "Total" may also be data, so a totals row needs a second sign: it has gaps, it is the last row and has a
  * number, or one of its numbers is the sum of the rows above it. A longer label, such as "North Total", needs the sum.
@@ -45,6 +45,12 @@ export function totalsRows(records: readonly CsvRecord[], columnCount: number, k
   }
   return found;
 }
+
+const BALANCE =
+  /^(?:(?:opening|closing|beginning|ending|starting|previous) balance|balance (?:brought|carried) forward|balance(?::?$| as of)|(?:anfangs|end|schluss)?saldo(?::?$| (?:am|per|vom|anterior|inicial|final)\b)|(?:alter |neuer )?kontostand\b|(?:ancien|nouveau) solde\b|solde au\b)/i;
+
+/** Whether a row states the balance of an account, and is no transaction. */
+export const isBalanceRow = ({ cells }: CsvRecord): boolean => cells.some((cell) => BALANCE.test(cell));
 
 /** The sum of each column over some rows. */
 class Sums {

@@ -1,6 +1,7 @@
 /** The rows that the CSV and JSON readers produce, and the limits and checks that both share (docs/reference/FORMATS.md). */
 import { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX } from '../../src/api/text/sheet.ts';
 import type { ExportedItem, Value } from '../../src/index.ts';
+import { shellQuote } from '../formats/format.ts';
 import { jsonText } from '../output/controls.ts';
 import { EXIT, Failure } from '../output/failure.ts';
 import { cutLine } from '../output/output.ts';
@@ -10,7 +11,12 @@ export { COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX };
 export interface TableOptions {
   readonly format?: 'export' | 'csv' | 'json' | 'jsonl';
   readonly key?: string | readonly string[];
+  readonly makeIds?: boolean;
+  readonly idPrefix?: string;
+  readonly dateOrder?: 'dmy' | 'mdy';
+  readonly rows?: string;
   readonly only?: readonly string[];
+  readonly ignore?: readonly string[];
   readonly replaceSlash?: string;
   readonly prefix?: string;
   readonly encoding?: string;
@@ -46,6 +52,8 @@ export interface Table {
     readonly keyColumn?: string;
     /** Only for a key of several columns. */
     readonly keyColumns?: readonly string[];
+    /** With `--make-ids`, the columns from which the ids are made. There is no key column then. */
+    readonly idsMadeFrom?: readonly string[];
     readonly columns?: readonly { readonly name: string; readonly type: string }[];
   };
   /** Results that the user may not expect. */
@@ -110,6 +118,13 @@ export function respelled(names: readonly string[], options: TableOptions, line:
   return result;
 }
 
+/** Returns a flag once for each column, as a shell takes it. */
+export const flagsFor = (flag: string, names: readonly string[]): string =>
+  names
+    .slice(0, 50)
+    .map((name) => `${flag} ${shellQuote(name.slice(0, 200))}`)
+    .join(' ');
+
 export const listOf = (names: readonly string[]): string =>
   names.slice(0, 12).map(quoted).join(', ') + (names.length > 12 ? ', …' : '');
 
@@ -161,7 +176,7 @@ export function checkRows(table: Table, prefix: string): Checked {
     if (earlier !== undefined)
       throw refusal(
         `Line ${line} repeats the key ${quoted(key)} of line ${earlier}.`,
-        'Remove one of the rows, or choose a column with unique values with --key. For a key of several columns, repeat --key.',
+        'Remove one of the rows, or choose a column with unique values with --key. For a key of several columns, repeat --key. If the rows have no ids, use --make-ids without --key.',
       );
     if (lines.set(key, line).size > ROWS_MAX) throw tooMany(line, 'rows');
     if (hasIds && key.includes('/') && cells[0]?.fields !== undefined) slashed.push(key);

@@ -2,6 +2,7 @@
  * How a command reports failure: a line that says what happened, a line that says what to do, and an exit code. Stack
  * traces are shown only by `start --log-level debug`.
  */
+import { TLS_CODE } from '../../src/api/diagnosis/contact.ts';
 import { jsonText } from './controls.ts';
 
 export const EXIT = {
@@ -77,7 +78,8 @@ export const HINTS: Readonly<Record<string, string>> = {
   TokenRevoked: 'Run "hearsay token create" on the machine of a node to get a new token.',
   NotPermitted:
     "Get the required mode and prefix. Rights come from the token or, in a space, from the app's authorize function.",
-  NotRemoved: 'Start the node without --rejoin.',
+  NotRemoved:
+    'Start the node without --rejoin. If it was removed while it was off, it then says so, and --rejoin works.',
   DependencyMissing: 'Install the package next to hearsay.',
   QuorumNotReached:
     'Run "hearsay status" to see which members are unreachable. To require fewer members, lower --w or --r.',
@@ -153,9 +155,6 @@ const UNTRUSTED_CODES: ReadonlySet<unknown> = new Set([
   'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ]);
-
-/** OpenSSL's reasons to reject a certificate, Node's own checks, and a handshake with a server that does not speak TLS. */
-const TLS_CODE = /CERT|^ERR_(TLS|SSL)_|^UNABLE_TO_|^INVALID_(CA|PURPOSE)$|^EPROTO$/;
 
 /** Whether a server has answered a request that is `Unreachable`, but no TLS connection came about. */
 export function isTlsFailure(error: unknown): boolean {

@@ -8,6 +8,7 @@ import { constants } from 'node:os';
 import type { Command } from 'commander';
 import { EXIT, usageFailure } from '../output/failure.ts';
 import { stopSignals } from '../system/platform.ts';
+import { onStopSignal } from '../system/stop-signal.ts';
 import { report } from '../output/report.ts';
 import type { SourceOptions } from '../access/source.ts';
 import { refuseInputInShell, type Session, setShellSession } from './session.ts';
@@ -131,9 +132,10 @@ const outside = (name: string): Error =>
 
 /** Returns a function that removes the handler, and the handlers that the command has added meanwhile. */
 function catchSignals(handle: (signal: NodeJS.Signals) => void): () => void {
+  const listening = onStopSignal(handle, handle);
   const earlier = stopSignals().map((signal) => [signal, process.listeners(signal)] as const);
-  for (const [signal] of earlier) process.on(signal, handle);
   return () => {
+    listening[Symbol.dispose]();
     for (const [signal, kept] of earlier)
       for (const listener of process.listeners(signal)) if (!kept.includes(listener)) process.off(signal, listener);
   };

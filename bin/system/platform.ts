@@ -1,8 +1,8 @@
 /**
  * Differences between operating systems. Each function takes the platform as an argument, so it is testable anywhere.
  */
-import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { relative } from 'node:path';
+import { shellQuote } from '../formats/format.ts';
 
 /**
  * Returns the signals that stop a node. Windows has no SIGTERM: it reports Ctrl-C, Ctrl-Break and a closing window as
@@ -27,7 +27,8 @@ export function ownCommand(
   platform: NodeJS.Platform = process.platform,
 ): OwnCommand {
   const near = relative(directory, script);
-  const file = `node ${near.startsWith('..') ? script : near}`;
+  const path = near.startsWith('..') ? script : near;
+  const file = `node ${platform !== 'win32' ? shellQuote(path) : path.includes(' ') ? `"${path}"` : path}`;
   // In PowerShell, `npm` is a script, and some versions of it lose the `--`.
   const npm = platform === 'win32' ? 'npm.cmd' : 'npm';
   if (env['npm_lifecycle_event'] === 'start') return { start: `${npm} start --`, client: file };
@@ -52,25 +53,9 @@ export function flagsKeptByNpm(env: NodeJS.ProcessEnv = process.env): string[] {
 export const isRecoded = (isTerminal: boolean, platform: NodeJS.Platform = process.platform): boolean =>
   platform === 'win32' && !isTerminal;
 
-type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
-
-const isAny = (host: string): boolean => host === '0.0.0.0' || host === '::';
-
 /** Whether a server on `host` is reachable only from this machine. */
 export const isLoopbackHost = (host: string): boolean =>
   host === 'localhost' || host === '::1' || /^127\./.test(host) || host === '[::1]';
-
-/** Returns the addresses at which other machines can reach a server on `host`, best first. */
-export function reachableHosts(host: string, interfaces: Interfaces = networkInterfaces()): readonly string[] {
-  if (!isAny(host)) return [host];
-  const all = Object.values(interfaces).flatMap((each) => each ?? []);
-  // 0.0.0.0 covers all IPv4 addresses and no IPv6 address.
-  const outside = all.filter(({ internal, family, scopeid }) => {
-    return !internal && (family === 'IPv4' || (host === '::' && scopeid === 0));
-  });
-  const addresses = outside.toSorted((a, b) => a.family.localeCompare(b.family)).map(({ address }) => address);
-  return addresses.length === 0 ? ['127.0.0.1'] : addresses;
-}
 
 export const urlOf = (host: string, port: number, isTls = false): string =>
   `${isTls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`;

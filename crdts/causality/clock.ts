@@ -1,6 +1,6 @@
 /**
- * A clock is the set of dots that a replica has seen, stored as intervals per actor. It is a version vector that can
- * have gaps.
+ * The vector clock: the set of dots that a replica has seen, stored as intervals per actor. Strictly, it is a version
+ * vector that can have gaps. Dynamo keeps one with each value. Here a replica has one for all its keys.
  *
  * Gaps are needed because pushes overtake each other and deliver single events, such as event 9 of actor A before
  * events 5–8. A plain version vector cannot represent that. Gaps close when an anti-entropy round completes, so a clock

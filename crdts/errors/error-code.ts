@@ -215,6 +215,12 @@ export type ErrorCode =
    * Remedy: Retry. The member's log has the cause.
    */
   | 'AuthorizeFailed'
+  /**
+   * Members refuse a right that this device had, and lack data of the space that they once confirmed, as after a restore.
+   * The device keeps its copy, and does not sync it.
+   * Remedy: Grant the user that access again. `hearsay recovery status` lists them.
+   */
+  | 'HistoryLost'
   /** The session token is invalid, or from another cluster or space. Remedy: Start a new session. */
   | 'InvalidSession'
   /**
@@ -474,7 +480,7 @@ export type ErrorCode =
   | 'MemberAlive'
   /** A node cannot remove itself. Remedy: Let it leave, or remove it from another node. */
   | 'RemoveSelf'
-  /** The node was not removed, so it needs no new id. Remedy: Start it without rejoining. */
+  /** The node does not know that it was removed. Remedy: Start it without rejoining. If it was removed while it was off, it then learns that. */
   | 'NotRemoved'
   /**
    * Spaces cannot be enabled, or `copies` changed: a member is not connected or too old, or another call has set a

@@ -7,6 +7,7 @@
  *
  * A handle holds a path and no data. Creating one is cheap and reads nothing, and a handle never goes stale.
  */
+import { Opaque } from './opaque.ts';
 import { readStored } from '../errors/corruption.ts';
 import { HearsayError } from '../errors/error.ts';
 import {
@@ -62,12 +63,13 @@ function isOffWinning<W>(host: Host<W>, options?: BiasOption): boolean {
 }
 
 /** Base class of the handles: a host and the path of one typed value in it. */
-class Handle<W> {
+class Handle<W> extends Opaque {
   protected readonly host: Host<W>;
   /** Internal. */
   readonly path: Path;
 
   constructor(host: Host<W>, path: Path) {
+    super();
     this.host = host;
     this.path = path;
   }
@@ -235,11 +237,12 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
  * A key of the store or a field of a map. Its methods return a handle of each type. One place can hold several types at
  * once, and they are independent: writing the counter does not affect the register.
  */
-export class Place<W> {
+export class Place<W> extends Opaque {
   protected readonly host: Host<W>;
   protected readonly prefix: Path;
 
   constructor(host: Host<W>, prefix: Path) {
+    super();
     this.host = host;
     this.prefix = prefix;
   }

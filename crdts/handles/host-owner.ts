@@ -5,11 +5,13 @@
  * Each owner declares the type of its host, and `hostOf` returns that type. The field is not a `#private` one, because an
  * entry point may get a store from another copy of hearsay.
  */
+import { Opaque } from './opaque.ts';
 
-export class HostOwner<H> {
+export class HostOwner<H> extends Opaque {
   protected readonly host: H;
 
   constructor(host: H) {
+    super();
     this.host = host;
   }
 }

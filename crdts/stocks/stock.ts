@@ -1,4 +1,5 @@
 /** The handle of a stock: a counter that never falls below zero. stock-ledger.ts explains how. */
+import { Opaque } from '../handles/opaque.ts';
 import { HearsayError } from '../errors/error.ts';
 import type { Completion, Host, ReserveOptions, StockKeeper } from '../handles/host.ts';
 import type { Path } from '../encoding/path.ts';
@@ -17,12 +18,13 @@ export interface TakeOptions {
  * An amount that never falls below zero, even while replicas are cut off from each other. It is divided into shares,
  * and each replica takes only from its own, unless the stock `allowsShortfall`.
  */
-export class StockHandle<W> {
+export class StockHandle<W> extends Opaque {
   readonly #host: Host<W>;
   /** Internal. The path of the map that holds the stock. */
   readonly path: Path;
 
   constructor(host: Host<W>, path: Path) {
+    super();
     this.#host = host;
     this.path = path;
   }

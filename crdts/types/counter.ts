@@ -142,6 +142,16 @@ export const resetCounter = (path: Path): Edit => ({
   },
 });
 
+/** Removes the chains among `dots` and keeps all else. Only for the chains of undos and seeds, which never grow. */
+export const removeChains = (path: Path, dots: readonly Entry[]): Edit => ({
+  path,
+  decide(seen) {
+    const isRemoved = ({ kind, actor, n }: Entry): boolean =>
+      kind === 'live' && dots.some((dot) => dot.actor === actor && dot.n === n);
+    return { keep: seen.filter((entry) => !isRemoved(entry)), kind: 'ghost', body: NO_BYTES, expires: 0 };
+  },
+});
+
 /**
  * Returns the chains that a reset tombstone must list: those that may still grow beyond what the reset saw. This
  * actor's own chains end with the reset. An actor that started a newer chain had seen its older one end, so any replica

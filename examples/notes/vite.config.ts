@@ -4,4 +4,6 @@ import { defineConfig } from 'vite';
 
 export default defineConfig({
   plugins: [react(), hearsay({ rules: 'src/rules.ts' }), offline({ opensFromCache: true })],
+  // In kB before compression. The default of 500 is less than a framework and the store need.
+  build: { chunkSizeWarningLimit: 2_000 },
 });

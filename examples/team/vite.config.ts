@@ -27,7 +27,8 @@ export default defineConfig(({ command, mode, isSsrBuild }) => {
     return {
       define,
       plugins: [react(), hearsay(), offline({ opensFromCache: true })],
-      build: { outDir: 'dist/web', chunkSizeWarningLimit: 1_200 },
+      // In kB before compression. The default of 500 is less than a framework and the store need.
+      build: { outDir: 'dist/web', chunkSizeWarningLimit: 2_000 },
     };
 
   // Without a provider, any name signs in. Its token needs no rights, because the backend's `authorize` gives them.

@@ -52,7 +52,8 @@ export const EXPORTS: Groups = {
   'Handle errors': 'HearsayError ErrorCode',
   'Sell from a stock': 'StockHandle TakeOptions ReserveOptions ReclaimOptions Reclaimed',
   'Run a device': `
-    Device DeviceStatus DeviceSpace DropOptions LostSpace Tally UnsavedCounts LeafStatus SpaceStatus TokenFunction
+    Device DeviceStatus DeviceSpace DropOptions LostSpace Tally UnsavedCounts LeafStatus CatchUp SpaceStatus
+    TokenFunction
     SignInStatus UpdateRequired`,
   'Manage keys and tokens': `
     generateKey parseKey loadKey saveKey keyInUse issueToken ClusterKey KeySource KeyStatus MemberKeys LockedOut
@@ -76,7 +77,8 @@ export const EXPORTS: Groups = {
   'Restore and repair': `
     restore restoreCluster planClusterRestore compact RestoreOptions RestoreProgress Restored RestoredSpaces
     ClusterRestoreOptions ClusterRestoreProgress RestoredCluster ClusterRestorePlan PlannedChain PlannedSpaces
-    DamagedBackup RecoveryOperator RecoveryOptions RecoveryStatus RecoveryDevice CompactOptions Compacted Lost`,
+    DamagedBackup RecoveryOperator RecoveryOptions RecoveryStatus RecoveryDevice TurnedAway CompactOptions
+    Compacted Lost`,
   'Find and tune peers': 'nearby NearbyOptions Nearby Sighting SwarmOptions Pace DetectorOptions',
   'Read the status': `
     StoreStatus StoreFailure ReplicaStatus SyncProgress Freshness UnheardMember ClockTrouble StockStatus MemberReport

@@ -30,6 +30,7 @@ import { type LoadedSpaces, type SpacesHome, spacesOnDemand } from './spaces/spa
 import { pageAgreement } from './store/stand-ins.ts';
 import { TabCoordinator } from './tabs/tab-coordinator.ts';
 import { TabStore } from './store/tab-store.ts';
+import { outboxOf } from './storage/file-entries.ts';
 import { statingVersion } from '../platform/transport/app-version.ts';
 
 /**
@@ -157,7 +158,7 @@ function featuresOf(
   space: string | undefined,
 ): Omit<StoreFeatures, 'spaces'> {
   return {
-    files: { name, hash: sha256, dial, space },
+    files: { name, outbox: name === false ? undefined : outboxOf(name), hash: sha256, dial, space },
     agreement: pageAgreement({ context, name, dial }),
   };
 }

@@ -1,13 +1,14 @@
 /** The frame around every page: the navigation, the node's name and warnings, and the caller's rights. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
+import { shownStatus } from '../api/diagnosis/shown-status.ts';
 import { RecoveryNotice } from './devices/recovery.ts';
 import { html } from './html.ts';
 import { PAGES } from './pages.ts';
 import { usePoll } from './poll.ts';
 import { hrefOf, useRoute } from './router.ts';
 import { useSession } from './session.ts';
-import { FreshnessNotice, Warnings } from './warnings.ts';
+import { FreshnessNotice, shownProblemsOf, Warnings } from './warnings.ts';
 
 /** Warnings change slowly, and the status of a node with many leaves is large. */
 const STATUS_MS = 15_000;
@@ -16,7 +17,10 @@ export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode 
   const { client, rights, canWrite } = useSession();
   const route = useRoute();
   const page = PAGES.find(({ name }) => name === route.page) ?? PAGES[0];
-  const { data: status } = usePoll((signal) => client.status({ signal }), STATUS_MS, [client]);
+  const { data: status } = usePoll(async (signal) => shownStatus(await client.status({ signal })), STATUS_MS, [client]);
+  // A warning such as "is connecting" ends before the next poll. The Cluster page polls faster, and shows its own list.
+  const problems = status ? shownProblemsOf(status).filter(({ state }) => state === 'bad') : [];
+  const isOnCluster = page.name === 'cluster';
   const nodeName = status?.name;
   const main = useRef<HTMLElement>(null);
   const shown = useRef(page);
@@ -53,8 +57,8 @@ export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode 
       </div>
     </header>
     <main id="main" tabindex="-1" aria-label=${page.title} ref=${main}>
-      ${page.name !== 'health' && html`<${Warnings} warnings=${status?.warnings ?? []} />`}
-      <${FreshnessNotice} status=${status} />
+      ${page.name !== 'health' && html`<${Warnings} warnings=${[...(isOnCluster ? [] : problems), ...(status?.warnings ?? [])]} />`}
+      ${!(isOnCluster && problems.length > 0) && html`<${FreshnessNotice} status=${status} />`}
       ${page.name !== 'devices' && html`<${RecoveryNotice} recovery=${status?.recovery} />`}
       <${Boundary} key=${page.name}><${page.component} params=${route.params} /><//>
     </main>`;

@@ -1,7 +1,9 @@
-/** Shows the node's warnings above a page, and whether its data is current. Nobody opens the Health page while all seems well. */
+/** Shows the node's problems and warnings above a page, and whether its data is current. Nobody opens the Health page while all seems well. */
 import type { VNode } from 'preact';
-import type { Status, Warning } from '../api/client/index.ts';
+import type { Status } from '../api/client/index.ts';
+import type { Found } from '../api/diagnosis/finding.ts';
 import { lackText } from '../api/diagnosis/freshness.ts';
+import { networkProblemsOf } from '../api/diagnosis/network.ts';
 import { WORDING } from './format.ts';
 import { html } from './html.ts';
 import { hrefOf } from './router.ts';
@@ -19,15 +21,19 @@ export function FreshnessNotice({ status }: { readonly status: Status | undefine
   </section>`;
 }
 
-export function Warnings({ warnings }: { readonly warnings: readonly Warning[] }): VNode | null {
+/** Only the server of `hearsay demo` adds this tag. */
+export const isDemo = (): boolean => document.querySelector('meta[name="hearsay-demo"]') !== null;
+
+/** The demo cuts links inside its own relays, so there the symptoms would name a wrong cause. */
+export const shownProblemsOf = (status: Status): Found[] => (isDemo() ? [] : networkProblemsOf(status, WORDING));
+
+export const ProblemNotice = ({ state, text, todo }: Found): VNode =>
+  html`<p class="notice ${state === 'bad' ? 'bad' : 'warn'}"><strong>${text}</strong> ${todo}</p>`;
+
+export function Warnings({ warnings }: { readonly warnings: readonly Found[] }): VNode | null {
   if (warnings.length === 0) return null;
   return html`<section class="warnings" aria-label="Warnings">
-    ${warnings
-      .slice(0, SHOWN_MAX)
-      .map(
-        ({ state, text, todo }) =>
-          html`<p class="notice ${state === 'bad' ? 'bad' : 'warn'}"><strong>${text}</strong> ${todo}</p>`,
-      )}
+    ${warnings.slice(0, SHOWN_MAX).map(ProblemNotice)}
     ${warnings.length > SHOWN_MAX && html`<a href=${hrefOf('health')}>Show all ${warnings.length} warnings</a>`}
   </section>`;
 }

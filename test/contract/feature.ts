@@ -1,6 +1,7 @@
 /** How the contract declares a feature: what it must do, and the places where it does not work. */
 import { expect } from 'vitest';
 import { refusedWrites } from '../../src/app/accounts/index.ts';
+import type { Store } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import type { Local, Opened, Place, Rights } from './places.ts';
 
@@ -12,6 +13,8 @@ export type Scene = Opened & {
   readonly witness: Local;
   /** The same space on the second member that holds it. */
   readonly holder: Local;
+  /** The store of that member. */
+  readonly holderStore: Store;
   /** Opens the place once more, for a user with these rights. */
   readonly openWith: (rights: Rights) => Promise<Opened>;
 };

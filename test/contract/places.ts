@@ -10,17 +10,24 @@ const key = generateKey();
 
 /** What a user may do, in whichever space the place has. */
 export interface Rights {
+  /** The name of another space. */
+  readonly alsoRead?: string;
   readonly write: readonly string[];
   readonly read?: readonly string[];
   readonly quotaBytes?: number;
 }
 
-function tokenFor(isInSpace: boolean, { write, read, quotaBytes }: Rights = { write: [''] }): string {
+function tokenFor(isInSpace: boolean, { write, read, quotaBytes, alsoRead }: Rights = { write: [''] }): string {
   // A user's uploads count against their quota in every place.
   const user = quotaBytes === undefined ? 'ann' : `ann ${write[0]}`;
-  if (!isInSpace) return issueToken(key, { user, write, read, quotaBytes });
+  const others = alsoRead === undefined ? undefined : [{ name: alsoRead, mode: 'read' as const }];
+  if (!isInSpace) return issueToken(key, { user, write, read, quotaBytes, spaces: others });
   const readable = read === undefined ? [] : [{ name: SPACE, mode: 'read' as const, keys: read }];
-  const spaces = [{ name: SPACE, mode: 'write' as const, ...(write[0] !== '' && { keys: write }) }, ...readable];
+  const spaces = [
+    { name: SPACE, mode: 'write' as const, ...(write[0] !== '' && { keys: write }) },
+    ...readable,
+    ...(others ?? []),
+  ];
   return issueToken(key, { user, spaces, quotaBytes });
 }
 
@@ -34,6 +41,8 @@ export type Local = Store | Space;
 export type Opened = {
   /** Where a feature's calls go. It may be a client, so that a call which a client lacks fails as it would for an app. */
   readonly here: Local;
+  /** The store that has it. A client has none. */
+  readonly store?: Store;
 } & (
   | { readonly local: Local; readonly remote?: undefined }
   /** `client` has the user's token. `admin` has none, which a member accepts from its own machine. */
@@ -100,7 +109,7 @@ function local(kind: Place['kind'], name: string, what: string, how: 'store' | '
       const store = await open(cluster, tokenFor(isInSpace, rights));
       const here = how === 'space' ? await store.space(SPACE) : store;
       await here.synced();
-      return { here, local: here };
+      return { here, local: here, store };
     },
   };
 }

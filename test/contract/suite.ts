@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { tidy } from '../support/stores.ts';
 import { AGREEMENT } from './agreement.ts';
 import { APP } from './app.ts';
+import { CONNECTION } from './connection.ts';
 import { DATA } from './data.ts';
 import { gapOf, type Scene } from './feature.ts';
 import { FEED } from './feed.ts';
@@ -10,8 +11,10 @@ import { FILES } from './files.ts';
 import { OPERATIONS } from './operations.ts';
 import { openContractCluster, type Place, SPACE } from './places.ts';
 import { RULES } from './rules.ts';
+import { SEEDS } from './seeds.ts';
+import { UNSENT } from './unsent.ts';
 
-export const FEATURES = [...DATA, ...APP, ...FILES, ...RULES, ...AGREEMENT, ...FEED, ...OPERATIONS];
+export const FEATURES = [DATA, APP, SEEDS, FILES, UNSENT, RULES, AGREEMENT, FEED, CONNECTION, OPERATIONS].flat();
 
 /**
  * Declares the tests for `places`. Each place gets its own cluster, and they run in turn. All stores are in this process, and with
@@ -27,7 +30,15 @@ export function testFeaturesIn(places: readonly Place[]): void {
       const opened = await place.open(members);
       const witness = place.isInSpace ? await members.other.space(SPACE) : members.other;
       const holder = place.isInSpace ? await members.holder.space(SPACE) : members.holder;
-      sceneAt = (p) => ({ ...opened, place, p, witness, holder, openWith: (rights) => place.open(members, rights) });
+      sceneAt = (p) => ({
+        ...opened,
+        place,
+        p,
+        witness,
+        holder,
+        holderStore: members.holder,
+        openWith: (rights) => place.open(members, rights),
+      });
     });
     afterAll(tidy);
 

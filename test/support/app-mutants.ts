@@ -164,7 +164,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     law: 'Law7',
     fault: 'a handle leads to another loaded space',
     options: VOTING_TEAMS,
-    seed: 1,
+    seed: 2,
     replay: [1, 2, 3],
     patches: [
       ['api/store/device/leaf-spaces', 'device.retain(name)', 'device.retain([...device.loaded()][0]?.name ?? name)'],

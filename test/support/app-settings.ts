@@ -15,6 +15,12 @@ export const APP_SETTINGS: readonly [name: string, options: BoardOptions, count:
   ['two tabs, with redo and failing storage', { tabs: 2, hasRedo: true, faults: ['storage'] }, 6],
   ['the spaces of two tabs, which may be deleted', { tabs: 2, spaces: TEAMS, faults: ['storage', 'deletedSpace'] }, 3],
   ['the default space of two members that stop', { members: 2, faults: ['outage'] }, 5],
+  ['distant devices', { faults: ['distance'] }, 4],
+  [
+    'distant devices with two tabs and spaces, and two members that stop',
+    { tabs: 2, spaces: TEAMS, members: 2, faults: ['distance', 'outage'] },
+    4,
+  ],
   ['a named space of three members', { space: 'team:7', members: 3 }, 3],
   ['several spaces per device, on four members', { spaces: TEAMS, members: 4 }, 3],
   ['an app without rules whose edits meet deletes', { isOnlyEditing: true, hasRules: false }, 2],

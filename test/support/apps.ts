@@ -34,14 +34,24 @@ export const appEnvironment = { ...process.env, NODE_ENV: undefined, NO_COLOR: '
 
 /** Runs a script of the app with our own tools, and returns its output. A failure has all of the output in its message. */
 export async function npmRun(app: string, args: readonly string[], variables = {}): Promise<string> {
+  const { stdout, stderr } = await npmOutputs(app, args, variables);
+  if (args[0] === 'build' && stderr.includes('(!)')) throw new Error(`Vite warns:\n${stderr}`);
+  return stdout;
+}
+
+/** Like `npmRun`, but also returns standard error. */
+export function npmOutputs(
+  app: string,
+  args: readonly string[],
+  variables = {},
+): Promise<{ stdout: string; stderr: string }> {
   const PATH = [join(repository, 'node_modules', '.bin'), process.env['PATH']].join(delimiter);
   const options = { cwd: app, env: { ...appEnvironment, PATH, ...variables }, shell: process.platform === 'win32' };
-  const { stdout } = await promisify(execFile)('npm', ['run', '--silent', ...args], options).catch(
+  return promisify(execFile)('npm', ['run', '--silent', ...args], options).catch(
     (error: { stdout: string; stderr: string }) => {
       throw new Error(error.stdout + error.stderr, { cause: error });
     },
   );
-  return stdout;
 }
 
 /** Runs the app's `dev` script, or another command of Vite, on a free port. Resolves when Vite and the node both listen. */

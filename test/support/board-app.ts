@@ -6,7 +6,7 @@ import * as Y from 'yjs';
 import { z } from 'zod';
 import { withheldWrites } from '../../src/app/accounts/index.ts';
 import { counter, defineCollection, rowRules, schemaRule, set, storedAs } from '../../src/app/collections/index.ts';
-import { HearsayProvider, refusedDocument } from '../../src/app/documents/yjs.ts';
+import { HearsayProvider, refusedDocument, refusedPassages } from '../../src/app/documents/yjs.ts';
 import { filesOf } from '../../src/app/files/index.ts';
 import type { ReadingRule, Space, Store } from '../../src/index.ts';
 import type { AppAction, AppDevice, AppTestOptions, UserRights } from '../../src/testing/app/options.ts';
@@ -124,9 +124,9 @@ const type: AppAction<Current, Editor> = async ({ space: store, state, random, e
     // A user who may not read the document gets only the bytes of their own edits.
     const isReadable = device.status().signIn?.read.includes('') === true;
     const withheld = withheldWrites(device).get();
-    return (
-      !isReadable && withheld.some(({ value }) => value instanceof Uint8Array && Buffer.from(value).includes(word))
-    );
+    if (isReadable) return false;
+    if (refusedPassages(device, 'note').some((passage) => passage.includes(word))) return true;
+    return withheld.some(({ value }) => value instanceof Uint8Array && Buffer.from(value).includes(word));
   });
 };
 

@@ -1,6 +1,7 @@
 /** Runs the compiled `hearsay` command in child processes, as a user does. `npm test` builds it first. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -20,6 +21,8 @@ export interface RunningOptions {
   readonly cwd?: string | undefined;
   /** A shell command to run before the program in the same shell, to set its resource limits. */
   readonly first?: string | undefined;
+  /** A shell's command line to run instead of the program. */
+  readonly line?: string | undefined;
   /** The path of another copy of the program. */
   readonly program?: string | undefined;
   /** Runs it on a terminal, made by util-linux's `script`. Both output streams then arrive on standard output. */
@@ -55,12 +58,14 @@ function launch(args: readonly string[], given: RunningOptions = {}): ChildProce
   const options = { env: { ...environment, ...env }, cwd, stdio: 'pipe' } as const;
   const words = [...nodeArgs(args), program, ...args];
   if (isOnTerminal) {
-    const line = [process.execPath, ...words].map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ');
+    const line =
+      given.line ?? [process.execPath, ...words].map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ');
     return spawn('script', ['-qec', `exec ${line}`, '/dev/null'], {
       ...options,
       env: { ...options.env, NO_COLOR: '1' },
     });
   }
+  if (given.line !== undefined) return spawn('sh', ['-c', `exec ${given.line}`], options);
   if (first === undefined) return spawn(process.execPath, words, options);
   return spawn('sh', ['-c', `${first} && exec "$@"`, 'sh', process.execPath, ...words], options);
 }
@@ -154,6 +159,13 @@ export interface StartedNode extends Running {
   readonly node: string;
   /** The line that it prints once it listens. */
   readonly introduction: object;
+}
+
+/** Runs a command line that the program has printed, as a shell reads it. */
+export function runPrinted(line: string, options: RunningOptions = {}): Running {
+  const preload = `--import=data:text/javascript,${encodeURIComponent(LOOPBACK_ALONE).replaceAll("'", '%27')}`;
+  const PATH = `${dirname(process.execPath)}:${process.env['PATH']}`;
+  return new Running([], { ...options, env: { PATH, NODE_OPTIONS: preload, ...options.env }, line });
 }
 
 /** `hearsay start` on a free port; resolves when it listens. */

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { collection, defineCollection } from '../../src/app/collections/index.ts';
 import type { Store } from '../../src/index.ts';
 import { type UndoHistory, undoHistory } from '../../src/app/live/index.ts';
-import { PAUSE_MS } from '../../src/app/react/draft.ts';
+import { PAUSE_MS } from '../../src/app/binding/draft.ts';
 import { StoreProvider, useField, useQueryIds, useSearchInput } from '../../src/app/react/index.ts';
 
 const tasks = defineCollection('tasks', {

@@ -291,6 +291,22 @@ function someMessages(): { name: string; number: number; message: Message }[] {
       'horizon',
       { type: 'horizon', shard, told: new Uint8Array(0), rows: Uint8Array.of(...new Uint8Array(16), 9, 7, 9, 2) },
     ],
+    [
+      'offer',
+      {
+        type: 'offer',
+        entries: {
+          type: 'entries',
+          shard,
+          clockBuckets: none,
+          clock: none,
+          floorsBuckets: none,
+          floors: none,
+          sketches: 0,
+        },
+        ask: { type: 'ask', shard, clock: none, floors: null },
+      },
+    ],
     ['staying', { type: 'staying', shard }],
     ['stopping', { type: 'stopping', shard }],
     ['reclaim', { type: 'reclaim', shard, request: 8, holder: 'ab'.repeat(16) }],

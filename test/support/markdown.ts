@@ -1,4 +1,4 @@
-/** Extracts the references in documents and messages: links with their headings, and file names. */
+/** Extracts the references in documents and messages: links with their headings, file names and commands. */
 import { posix } from 'node:path';
 
 /** A relative link of a page, resolved to a path from the repository's root. */
@@ -38,6 +38,18 @@ export function namedIn(text: string): string[] {
   const names = text.matchAll(new RegExp(`(?<![\\w./-])(?:${folders})/[\\w-]+(?:[./][\\w-]+)*`, 'g'));
   // `test/fixtures/vX.Y.Z` is a pattern, not a folder.
   return Array.from(names, ([name]) => name.replace(/\/vX\.Y\.Z$/, ''));
+}
+
+/** The text below the `##` heading with this title, up to the next one. Throws if the page has no such heading. */
+export function sectionOf(markdown: string, title: string): string {
+  const section = markdown.split(/^## /m).find((text) => text.startsWith(`${title}\n`));
+  if (section === undefined) throw new Error(`The page has no section "${title}".`);
+  return section.slice(title.length);
+}
+
+/** The arguments of each `npx hearsay` command, in code blocks and in inline code. Quoting is not supported. */
+export function commandsIn(markdown: string): string[][] {
+  return Array.from(markdown.matchAll(/(?:^|`)npx hearsay ([^`\n]+)/gm), ([, words = '']) => words.split(' '));
 }
 
 const withoutCode = (markdown: string): string => markdown.replace(/^```.*?^```/gms, '');

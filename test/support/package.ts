@@ -56,9 +56,14 @@ export async function commit(copy: string): Promise<string> {
 export async function install(app: string, what: string, options: readonly string[]): Promise<string | undefined> {
   mkdirSync(app);
   writeFileSync(join(app, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
+  return npmInstall(app, [...options, what]);
+}
+
+/** Runs `npm install` in `app`. Returns why not, if the registry cannot be reached. */
+export async function npmInstall(app: string, args: readonly string[]): Promise<string | undefined> {
   const quiet = ['--no-audit', '--no-fund', '--prefer-offline'];
   const patience = ['--fetch-retries=1', '--fetch-retry-mintimeout=1000', '--fetch-timeout=30000'];
-  const { succeeded, all } = await run(app, 'npm', ['install', ...quiet, ...patience, ...options, what], BUILD_MS);
+  const { succeeded, all } = await run(app, 'npm', ['install', ...quiet, ...patience, ...args], BUILD_MS);
   if (succeeded) return undefined;
   const network = /^.*\b(ENOTFOUND|EAI_AGAIN|ECONN\w+|ETIMEDOUT|E\w+UNREACH|E\w*TIMEOUT|ERR_SOCKET_TIMEOUT)\b.*$/m;
   const reason = network.exec(all)?.[0];

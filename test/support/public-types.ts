@@ -34,6 +34,13 @@ export function entryPoints(): (readonly [name: string, path: string])[] {
   );
 }
 
+/** `hearsay` itself has one build for Node and another for pages. */
+const NOT_PORTABLE = ['hearsay', 'hearsay/mirror', 'hearsay/testing', 'hearsay/vite'];
+
+/** The entry points that run in any JavaScript runtime. A new one counts until it is listed above. */
+export const portableEntryPoints = (): ReturnType<typeof entryPoints> =>
+  entryPoints().filter(([name]) => !NOT_PORTABLE.includes(name));
+
 /** `values` has the names that some entry point exports at run time. */
 export function publicTypes(values: ReadonlySet<string>): string[] {
   const api = new API({ cwd: root });

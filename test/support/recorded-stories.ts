@@ -5,10 +5,19 @@
  * then survives. Run `testBoard` with that mutant and many `runs`, and record the `seed` and `replay` of its failure.
  */
 import { type AppMutant, TEAMS } from './app-mutants.ts';
+import type { Patch } from './bundled-mutants.ts';
 
 export interface RecordedStory extends Omit<AppMutant, 'fault'> {
   readonly name: string;
+  /** Patches that the story needs with and without its bug. */
+  readonly timing?: readonly Patch[];
 }
+
+/** Gives links the timing of 0.5.0: no offer, and one push in flight. A story that is hard to find again can keep its seed with this. */
+export const RELEASED_TIMING: readonly Patch[] = [
+  ['core/replica/links/hello-exchange', "role === 'leaf' && link.proven !== null", 'false'],
+  ['core/sync/flow/round-trip', 'this.#shortestMs >= DISTANT_MS', 'false'],
+];
 
 export const RECORDED_STORIES: readonly RecordedStory[] = [
   {
@@ -98,8 +107,8 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     patches: [
       [
         'app/collections/orphans/orphans',
-        'this.#finder.staysListed(id)',
-        'this.#finder.staysListed(id) && (this.#change([note.id], []), true)',
+        'this.#finder.staysListed(id, note)',
+        'this.#finder.staysListed(id, note) && (this.#change([this.#state.idOf(note)], []), true)',
       ],
     ],
   },
@@ -149,6 +158,7 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
   {
     name: 'a commit that the checks have caused ends with its tab',
     options: { tabs: 2, hasRedo: true, faults: ['storage'] },
+    timing: RELEASED_TIMING,
     seed: 640_069,
     replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22],
     law: 'Threw',

@@ -51,7 +51,7 @@ export class RetryingCluster extends RuledCluster {
 
   /** Advances all wall clocks. New links tell the members at once that their clocks still agree. */
   skip(ms: number) {
-    const linked = this.cluster.network.connections.map(({ ends }) => ends.map(({ node }) => this.members[node]!));
+    const linked = [...this.cluster.network.connections].map(({ ends }) => ends.map(({ node }) => this.members[node]!));
     this.split();
     for (const member of this.members) member.skews.push(member.skewMs + ms);
     for (const [a, b] of linked) this.connect(a!, b!);

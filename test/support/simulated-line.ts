@@ -3,6 +3,7 @@
  * browser, a message is seen only when its last byte has arrived.
  */
 import type { Connection, DialOnce } from '../../src/platform/transport/contract.ts';
+import type * as Ws from '../../src/platform/transport/ws.ts';
 
 type Direction = 'up' | 'down';
 
@@ -15,7 +16,7 @@ export class SimulatedLine {
   bytesPerS: number;
   readonly roundTripMs: number;
   /** The listening side. */
-  accept: (connection: Connection) => void = () => {};
+  accept: (connection: Connection, url?: string) => void = () => {};
   /** Connections that were opened. */
   connectionCount = 0;
   readonly bytes = { up: 0, down: 0 };
@@ -28,7 +29,7 @@ export class SimulatedLine {
     this.roundTripMs = roundTripMs;
   }
 
-  readonly dial: DialOnce = (_url, opened) => {
+  readonly dial: DialOnce = (url, opened) => {
     let near: End | undefined;
     let isOpen = false;
     const request = (): void => {
@@ -41,7 +42,7 @@ export class SimulatedLine {
         this.connectionCount++;
         opened(end);
       });
-      this.accept(far);
+      this.accept(far, url);
     };
     const timer = setTimeout(request, (DIAL_ROUND_TRIPS - 0.5) * this.roundTripMs);
     return {
@@ -91,6 +92,19 @@ class End implements Connection {
     this.#line.carry(this.#direction, 0, () => this.other.close(code, reason));
   }
 }
+
+/** The line that `overCurrentLine` uses. */
+export const current = { line: new SimulatedLine(0, 0) };
+
+/** Returns the mock of ws.ts with which all stores dial over `current.line`. The last store that listens gets the connections. */
+export const overCurrentLine = (ws: typeof Ws): typeof Ws => ({
+  ...ws,
+  dialWebSocket: (url, opened) => current.line.dial(url, opened, () => {}),
+  attachSyncServer(server, options) {
+    current.line.accept = options.accept;
+    return ws.attachSyncServer(server, options);
+  },
+});
 
 /** A page's `WebSocket` class over the line. */
 export const webSocketOver = (line: SimulatedLine): unknown =>

@@ -105,7 +105,7 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
     'Back',
     [
       'core/replica/links/comparing',
-      'engine.raiseWatermarks(watermarks?.entries ?? decodeClock(entries.floors))',
+      'this.#core.engine.raiseWatermarks(watermarks?.entries ?? decodeClock(entries.floors))',
       'null',
     ],
     ['core/sync/receiver', 'this.#trust.watermarksOf(readClock(this.#link, message.floors))', 'new Clock()'],

@@ -1,8 +1,9 @@
 /**
- * Reads the cells of a date column: ISO dates, and the numeric forms in which spreadsheets save them again.
+ * Reads the cells of a date column: ISO dates, the numeric forms of spreadsheets and banks, and English names of months.
  *
  * `01.02.2027` has the day first wherever it is used. `01/02/2027` needs `--date-order`, or another cell that allows only
- * one order. A time of day needs a zone. A day alone is its midnight in UTC, as for `new Date('2027-02-01')`.
+ * one order. A year of two digits always needs the flag, because `27-02-01` may also start with the year. A time of day
+ * needs a zone. A day alone is its midnight in UTC, as for `new Date('2027-02-01')`.
  *
  * A spreadsheet saves a date without a format as its *serial number*, the days since 1899-12-30, such as 46095. That could
  * be any number, so it needs `--date`.
@@ -16,11 +17,15 @@ export interface DateOptions {
 }
 
 const DAY = /^(\d{1,4})([-/.]) ?(\d\d?)\2 ?(\d{1,4})\.?(?:(?:T|,?\s)(.+))?$/;
-const TIME = /^(\d\d?):(\d\d)(?::(\d\d)(\.\d{1,9})?)?\s?([AP]M)?\s?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/i;
+const TIME =
+  /^(\d\d?):(\d\d)(?::(\d\d)(\.\d{1,9})?)?\s?([AP]M)?\s?(?:\(?(Z|UTC|GMT|(?:UTC|GMT)?[+-]\d\d(?::?\d\d)?|(?:UTC|GMT)[+-]\d(?::\d\d)?)\)?)?$/i;
 const DAY_MS = 86_400_000;
 
 const invalid = (): CellError =>
-  new CellError('is not a date', 'Write it as 2027-02-01 or 2027-02-01T09:30:00Z, with all four digits of the year.');
+  new CellError(
+    'is not a date',
+    'Write it as 2027-02-01 or 2027-02-01T09:30:00Z, or leave the column out with --ignore.',
+  );
 
 /** Five digits cover 1927 to 2173, and exclude a year, 20270201 and a Unix time. A fraction is the time of day. */
 export const isSerialDate = (cell: string): boolean => /^[1-9]\d{4}(?:[.,]\d+)?$/.test(cell);
@@ -31,6 +36,35 @@ export function serialDateText(cell: string): string {
   return new Date(Date.UTC(1899, 11, 30, 0, 0, seconds)).toJSON().slice(0, 19);
 }
 
+const MONTHS = 'january february march april may june july august september october november december'.split(' ');
+const NAMED_DAY = /^(?:(\d\d?)[-/ ]([a-z]{3,9})\.?[-/ ]|([a-z]{3,9})\.? (\d\d?),? )(\d{4}|\d\d)(?=$|,?\s)/i;
+
+/** As in POSIX, two digits mean 1969 to 2068. */
+function fullYear(year: string, { dateOrder }: DateOptions): string {
+  if (year.length === 4) return year;
+  const full = `${year < '69' ? 20 : 19}${year}`;
+  if (dateOrder !== undefined) return full;
+  throw new CellError(
+    'has a year of only two digits',
+    `If the year is ${full}, use --date-order dmy for the day first, or --date-order mdy for the month first.`,
+  );
+}
+
+/** Rewrites the day of `20270201`, `1.2.27`, `01/Feb/27` and `February 1, 2027` in a form that `DAY` reads. */
+function withPlainDay(cell: string, options: DateOptions): string {
+  return cell
+    .replace(/^((?:19|20)\d\d)(\d\d)(\d\d)$/, '$1-$2-$3')
+    .replace(
+      /^(\d\d?([-/.])\d\d?\2)(\d\d)(?=$|,?\s)/,
+      (_, start: string, __, year: string) => start + fullYear(year, options),
+    )
+    .replace(NAMED_DAY, (_, ...[day, name, nameFirst, daySecond, year]: string[]) => {
+      const month = MONTHS.findIndex((each) => each.startsWith((name ?? nameFirst!).toLowerCase())) + 1;
+      if (month === 0) throw invalid();
+      return `${fullYear(year!, options)}-${month}-${day ?? daySecond}`;
+    });
+}
+
 const padded = (number: string | number): string => String(number).padStart(2, '0');
 
 /** Returns the function that reads a cell, or throws `CellError`. `cells` returns the whole column. */
@@ -38,7 +72,7 @@ export function dateReader(cells: () => readonly string[], options: DateOptions)
   const offsetAt = options.timeZone === undefined ? undefined : offsetsIn(options.timeZone);
   let order = options.dateOrder;
   return (cell) => {
-    const [, first = '', separator, second = '', third = '', time] = DAY.exec(cell) ?? [];
+    const [, first = '', separator, second = '', third = '', time] = DAY.exec(withPlainDay(cell, options)) ?? [];
     if (first.length !== 4 && third.length !== 4) throw invalid();
     if (first.length !== 4 && separator !== '.' && first !== second) order ??= orderOf(cells());
     const isMonthFirst = (separator === '.' ? options.dateOrder : order) === 'mdy';
@@ -71,7 +105,7 @@ function timeOf(time: string): { clock: string; zone: string | undefined } {
 
 /** Returns the milliseconds of an offset at the end of `text`, such as `+05:30`, or 0. */
 function offsetOf(text: string): number {
-  const [, sign, hours = 0, minutes = 0, seconds = 0] = /([+−-])(\d\d):?(\d\d)?(?::(\d\d))?$/.exec(text) ?? [];
+  const [, sign, hours = 0, minutes = 0, seconds = 0] = /([+−-])(\d\d?):?(\d\d)?(?::(\d\d))?$/.exec(text) ?? [];
   return ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * (sign === '+' ? 1_000 : -1_000);
 }
 

@@ -8,6 +8,7 @@ import { shellQuote } from '../../formats/format.ts';
 import { jsonText } from '../../output/controls.ts';
 import { count, quoted } from '../table.ts';
 import { isSerialDate } from './dates.ts';
+import { splitDoubts } from './list-cell.ts';
 import { type Cells, isListed, type ValueOptions } from './values.ts';
 
 /** A formula that has failed, a column that was too narrow, and NULL as databases dump it. */
@@ -41,13 +42,15 @@ export class Doubts {
   readonly #source: Cells;
   /** A flag has named the kind, so the user has looked at the column. */
   readonly #isChosen: boolean;
+  readonly #splitDoubtOf: ((cell: string) => string | undefined) | undefined;
   readonly #lines = new Set<number>();
   #first: string | undefined;
 
-  constructor(column: FileColumn, source: Cells, { text, number, date }: ValueOptions) {
+  constructor(column: FileColumn, source: Cells, { text, number, date, setSeparator }: ValueOptions) {
     this.#column = column;
     this.#source = source;
     this.#isChosen = [text, number, date].some((names) => isListed(names, source.header));
+    this.#splitDoubtOf = setSeparator ? undefined : splitDoubts(source.cells);
   }
 
   /** `value` is what was read from `cell`. A line may be noted again. */
@@ -73,8 +76,8 @@ export class Doubts {
       return `looks like an error or a missing value, and is stored as text. If it is right, use --text ${header}`;
     if (type === 'set') {
       const isSplit = typeof cell === 'string' && /^-?[\d.]+,\d+$/.test(cell) && this.#source.mayGroup;
-      if (!isSplit || !kinds.includes('number')) return undefined;
-      return 'is read as two numbers. If it is one, write it like [1.5]';
+      if (isSplit && kinds.includes('number')) return 'is read as two numbers. If it is one, write it like [1.5]';
+      return typeof cell === 'string' ? this.#splitDoubtOf?.(cell.trim()) : undefined;
     }
     // A column without `storedName` has the result of a transform, whose kind is only a guess.
     const [expected] = isUntyped && storedName !== undefined ? kinds : [];

@@ -4,18 +4,16 @@ import { type FileColumn, markedText } from '../../../src/api/text/collection-fi
 import type { Value } from '../../../src/index.ts';
 import { jsonText } from '../../output/controls.ts';
 import { shellQuote } from '../../formats/format.ts';
+import { chosenAmong } from '../chosen-columns.ts';
 import { COMMA_STYLE, groupingIn } from '../column-types.ts';
-import { gridOf, keyCellsOf } from '../csv.ts';
-import { jsonTable } from '../json.ts';
-import { detectedKey, idOf, withoutSlashes } from '../keys.ts';
+import { gridOf, idReader } from '../csv.ts';
+import { type JsonOptions, jsonTable } from '../json.ts';
+import { detectedKey, isKeyName, withoutSlashes } from '../keys.ts';
 import { layoutOf } from '../layout.ts';
-import { type Cell, CellError, listOf, quoted, refusal, type Row, SLASH_HINT, type Table } from '../table.ts';
+import { type Cell, CellError, flagsFor, listOf, quoted, refusal, type Row, SLASH_HINT, type Table } from '../table.ts';
 import { Doubts } from './doubts.ts';
+import { withFieldsLifted } from './nested-fields.ts';
 import { type Cells, isListed, type ValueOptions, ValueReader } from './values.ts';
-
-export interface FileOptions extends ValueOptions {
-  readonly ignore?: readonly string[];
-}
 
 /** A file whose cells have no types yet. */
 interface RawTable extends Omit<Table, 'rows'> {
@@ -32,11 +30,11 @@ export function collectionTable(
   text: string,
   format: string,
   columns: readonly FileColumn[],
-  given: FileOptions,
+  given: ValueOptions,
 ): Table {
   // A collection may have a field called `key`.
-  const options = { key: 'id', ...given };
-  const raw = format === 'csv' ? rawCsv(text, options) : rawJson(text, options, format === 'jsonl');
+  const options = given.makeIds ? given : { key: 'id', ...given };
+  const raw = format === 'csv' ? rawCsv(text, columns, options) : rawJson(text, columns, options, format === 'jsonl');
   const matches = matchHeaders(raw, columns, options);
   const cellOf = ({ line, key }: Pick<Row, 'line' | 'key'>, header: string, cell: Value): Cell[] => {
     const { column, reader, doubts } = matches.get(header) ?? {};
@@ -56,6 +54,10 @@ export function collectionTable(
       );
     }
   };
+  const merged =
+    new Set(raw.sources.map(({ header }) => header)).size < raw.sources.length
+      ? withSetsMerged
+      : (cells: Cell[]) => cells;
   const types = Array.from(matches.values(), ({ column }) => ({ name: column.name, type: typeNameOf(column) }));
   return {
     detected: { ...raw.detected, columns: types },
@@ -70,10 +72,21 @@ export function collectionTable(
             `Line ${line}: the id ${quoted(key)} has a slash, which the id of a row cannot have.`,
             SLASH_HINT,
           );
-        yield { line, key, cells: row.cells.flatMap(([header, cell]) => cellOf(row, header, cell)) };
+        yield { line, key, cells: merged(row.cells.flatMap(([header, cell]) => cellOf(row, header, cell))) };
       }
     },
   };
+}
+
+/** Jira writes a column for each element of a list, all with the same name. */
+function withSetsMerged(cells: readonly Cell[]): Cell[] {
+  const byField = new Map<string | undefined, Cell>();
+  for (const cell of cells) {
+    const { value: earlier } = byField.get(cell.fields?.[0]) ?? {};
+    const value = Array.isArray(earlier) ? earlier.concat(cell.value ?? []) : cell.value;
+    byField.set(cell.fields?.[0], { ...cell, value });
+  }
+  return [...byField.values()];
 }
 
 /** MongoDB exports an id as `{ "$oid": "65a1…" }`. */
@@ -89,18 +102,23 @@ const unmarked = (cell: string): string => markedText(cell) ?? cell.trim();
 export const rawExport = (): Error =>
   refusal('The file is an export of stored keys, not of a collection.', 'Import it without --collection.');
 
-function rawCsv(text: string, options: FileOptions): RawTable {
+function rawCsv(text: string, columns: readonly FileColumn[], options: ValueOptions): RawTable {
   const layout = layoutOf(text, options);
   if (layout.header.cells.includes(KEY_HEADER)) throw rawExport();
-  const grid = gridOf(layout, options);
-  const { delimiter, names, records, keyColumns, warnings } = grid;
+  // A repeated column that is no field is reported with the other unknown ones.
+  const mayRepeat = (name: string): boolean =>
+    name !== '' && !isKeyName(name, options.key) && (columnsFor(name, columns)[0]?.type ?? 'set') === 'set';
+  const grid = gridOf(layout, options, mayRepeat);
+  const { delimiter, names, records, warnings } = grid;
   const flagged = [options.text, options.number, options.date].flatMap((each) => each ?? []);
-  const absent = flagged.find((name) => !isListed(names, name));
+  const absent = flagged.find((name) => !isListed(grid.allNames, name));
   if (absent !== undefined)
     throw refusal(
       `Line ${grid.header.line}: no column is called ${quoted(absent)}. The columns are ${listOf(names)}.`,
       'Check --text, --number and --date.',
     );
+  // The grid keeps a key column, even if it is ignored as a field.
+  const isChosen = chosenAmong(grid.allNames, { ignore: options.ignore ?? [] }, grid.header.line);
   const grouping = groupingIn(records, delimiter);
   const sources = names.map((header, at) => ({
     header,
@@ -108,21 +126,24 @@ function rawCsv(text: string, options: FileOptions): RawTable {
     mayGroup: grouping(at) !== 'no',
   }));
   return {
-    detected: { format: 'csv', delimiter, headerLine: grid.header.line, ...detectedKey(keyColumns) },
+    detected: { format: 'csv', delimiter, headerLine: grid.header.line, ...detectedKey(grid) },
     warnings,
-    sources: sources.filter(({ header }) => header !== ''),
+    sources: sources.filter(({ header }) => header !== '' && isChosen(header)),
     *rows() {
+      const idIn = idReader(grid, options, unmarked);
       for (const record of records) {
         const { line, cells } = record;
-        const key = idOf(keyCellsOf(grid, record, options).map(unmarked), keyColumns, line, options);
+        const key = idIn(record);
         yield { line, key, cells: names.map((header, at) => [header, cells[at] ?? ''] as const) };
       }
     },
   };
 }
 
-function rawJson(text: string, options: FileOptions, isLines: boolean): RawTable {
-  const table = jsonTable(text, options, isLines);
+function rawJson(text: string, columns: readonly FileColumn[], options: ValueOptions, isLines: boolean): RawTable {
+  const hasOwnFields = columnsFor('fields', columns).length > 0;
+  const reshaped: JsonOptions['reshaped'] = (rows) => (hasOwnFields ? rows : withFieldsLifted(rows, options));
+  const table = jsonTable(text, { ...options, ignore: [], reshaped }, isLines);
   const rows: RawTable['rows'] = function* () {
     for (const { line, key, cells } of table.rows()) {
       // A cell has no field if the objects have only `key` and `value`.
@@ -144,7 +165,8 @@ function rawJson(text: string, options: FileOptions, isLines: boolean): RawTable
     cells: () => cells,
     mayGroup: cells.some((cell) => COMMA_STYLE.test(cell)),
   }));
-  return { detected: table.detected, sources, rows };
+  const isChosen = chosenAmong([...texts.keys()], { ignore: options.ignore ?? [] }, 1);
+  return { ...table, sources: sources.filter(({ header }) => isChosen(header)), rows };
 }
 
 interface Match {
@@ -153,23 +175,18 @@ interface Match {
   readonly doubts: Doubts;
 }
 
-/** By header. Throws for a column that the collection lacks, unless it is ignored or is part of the key. */
+/** By header. Throws for a column that the collection lacks, unless it is part of the key. */
 function matchHeaders(
-  { sources, detected }: RawTable,
+  { sources, detected, warnings = [] }: RawTable,
   columns: readonly FileColumn[],
-  options: FileOptions,
+  options: ValueOptions,
 ): Map<string, Match> {
   const { keyColumn, keyColumns = [keyColumn], headerLine } = detected;
   const place = headerLine === undefined ? 'The file' : `Line ${headerLine}`;
   const matches = new Map<string, Match>();
   const unknown: string[] = [];
-  const headers = sources.map(({ header }) => header);
-  // Of `Title` and `title`, --ignore must be able to name one.
-  const loosely = options.ignore?.filter((name) => !headers.includes(name));
-  for (const source of sources) {
-    const { header } = source;
-    if (options.ignore?.includes(header) || isListed(loosely, header) || (header === 'id' && keyColumn === 'id'))
-      continue;
+  for (const [header, source] of new Map(sources.map((each) => [each.header, each]))) {
+    if (header === 'id' && keyColumn === 'id') continue;
     const [column, rival] = columnsFor(unmarked(header), columns);
     if (column === undefined) {
       if (!keyColumns.some((key) => key === header || key?.startsWith(`${header}.`))) unknown.push(header);
@@ -193,17 +210,15 @@ function matchHeaders(
     });
   }
   if (unknown.length === 0) return matches;
-  const flagsFor = (flag: string, names: readonly string[]): string =>
-    names
-      .slice(0, 50)
-      .map((header) => `${flag} ${shellQuote(header.slice(0, 200))}`)
-      .join(' ');
+  // Leaving out the arrays of a file that is one object would import a whole task board as one task.
+  const [ofArrays] = detected.format === 'csv' ? [] : warnings;
   const isOnlyShorter = matches.size > 0 && unknown.length > Math.max(matches.size, 3);
   throw refusal(
     `${place} has columns that the collection lacks: ${listOf(unknown)}. Its fields are ${listOf(columns.map(({ name }) => name))}.`,
-    isOnlyShorter
-      ? `Rename them, or choose the others with ${flagsFor('--only', [...matches.keys()])}`
-      : `Rename them, or leave them out with ${flagsFor('--ignore', unknown)}`,
+    ofArrays ??
+      (isOnlyShorter
+        ? `Rename them, or choose the others with ${flagsFor('--only', [...matches.keys()])}`
+        : `Rename them, or leave them out with ${flagsFor('--ignore', unknown)}`),
   );
 }
 

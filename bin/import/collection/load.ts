@@ -20,12 +20,13 @@ import { openInput, readAll } from '../input.ts';
 import { type CheckedTable, formatOf, type LoadOptions, preview } from '../load.ts';
 import { noteKeptStocks, StockImport } from '../stocks.ts';
 import { type Cell, checkRows, count, listOf, quoted, type Row } from '../table.ts';
-import { collectionTable, type FileOptions, rawExport } from './file.ts';
+import { collectionTable, rawExport } from './file.ts';
 import { type Lookup, type LookupOptions, readLookups, withIds } from './lookups.ts';
 import { Parents } from './parents.ts';
 import { batchesOf, postRows } from './requests.ts';
+import type { ValueOptions } from './values.ts';
 
-export interface CollectionOptions extends LoadOptions, FileOptions, LookupOptions {
+export interface CollectionOptions extends LoadOptions, ValueOptions, LookupOptions {
   readonly skip?: number;
   readonly empty?: 'keep' | 'clear';
 }
@@ -98,7 +99,7 @@ function readRows(
   name: string,
   columns: readonly FileColumn[],
   lookups: readonly Lookup[],
-  options: FileOptions,
+  options: ValueOptions,
 ): CheckedTable {
   const { text, encoding, warning } = decodeFile(bytes, options.encoding);
   if (/^\{"export":\d+,"createdMs"/.test(text)) throw rawExport();

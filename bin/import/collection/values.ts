@@ -12,9 +12,11 @@ import { checkNotRounded, THOUSANDS } from '../column-types.ts';
 import { numberReader } from '../numbers.ts';
 import { CellError, type TableOptions } from '../table.ts';
 import { type DateOptions, dateReader, isSerialDate, serialDateText } from './dates.ts';
+import { elementsOf } from './list-cell.ts';
 
 export interface ValueOptions extends TableOptions, DateOptions {
   readonly date?: readonly string[];
+  readonly setSeparator?: string;
 }
 
 /** A column of the file. */
@@ -29,14 +31,16 @@ export const isListed = (names: readonly string[] | undefined, header: string): 
   names?.some((name) => name.toLowerCase() === header.toLowerCase()) === true;
 
 /** Spreadsheets save booleans in their own language. */
-const TRUE = /^(?:true|t|yes|y|1|x|ja|oui|s[íi]|wahr|vrai|verdadero|verdadeiro|vero|waar|prawda|sant)$/i;
-const FALSE = /^(?:false|f|no|n|0|nein|nee|non|falsch|faux|falso|onwaar|fałsz|falskt)$/i;
+const TRUE =
+  /^(?:true|t|yes|y|1|x|checked|[✓✔☑✅]\ufe0f?|ja|oui|s[íi]|wahr|vrai|verdadero|verdadeiro|vero|waar|prawda|sant)$/i;
+const FALSE = /^(?:false|f|no|n|0|unchecked|☐|nein|nee|non|falsch|faux|falso|onwaar|fałsz|falskt)$/i;
 
 /** Its methods throw `CellError`. */
 export class ValueReader {
   readonly #source: Cells;
   readonly #kinds: ReadonlySet<string>;
   readonly #isSet: boolean;
+  readonly #separator: string | undefined;
   readonly #isUntyped: boolean;
   /** A flag has named the kind, so the user has looked at the column. */
   readonly #isChosen: boolean;
@@ -50,6 +54,7 @@ export class ValueReader {
     this.#source = source;
     this.#kinds = new Set(chosen === undefined ? kinds : [chosen]);
     this.#isSet = type === 'set';
+    this.#separator = options.setSeparator === 'newline' ? '\n' : options.setSeparator || undefined;
     this.#isChosen = chosen !== undefined;
     this.#isUntyped = isUntyped === true && !this.#isChosen;
     this.#mayGroup = source.mayGroup || options.decimal === 'comma';
@@ -60,19 +65,27 @@ export class ValueReader {
   /** Returns undefined for an empty cell. */
   fromCsv(cell: string): Value | undefined {
     if (cell.trim() === '') return undefined;
-    if (!this.#isSet) return this.#single(cell);
-    if (cell.startsWith('[')) return this.fromJson(parsed(cell));
-    const separator = ['\n', ';', '|'].find((each) => cell.includes(each)) ?? ',';
-    const elements = cell.split(separator).map((element) => element.trim());
-    return elements.filter((element) => element !== '').map((element) => this.#single(element));
+    return this.#isSet ? this.#elements(cell.trim()) : this.#single(cell);
   }
 
   /** JSON has no dates, and programs write ids as numbers and prices as text. */
   fromJson(json: unknown): Value | undefined {
     const value = decoded(json);
+    if (this.#isSet && typeof value === 'string') return this.fromCsv(value);
     if (this.#isUntyped) return value;
     if (this.#isSet) return Array.isArray(value) ? value.map((element) => this.#converted(element)) : value;
     return value === '' && !this.#kinds.has('string') ? undefined : this.#converted(value);
+  }
+
+  #elements(cell: string): Value | undefined {
+    if (/^[[{]/.test(cell) && cell !== '{}' && isJson(cell)) {
+      if (cell.startsWith('[')) return this.fromJson(parsed(cell));
+      if (cell.startsWith('{"$') || this.#takes('object')) return [this.#single(cell)];
+    }
+    return elementsOf(cell, this.#separator).map(({ text, isQuoted }) => {
+      if (!isQuoted) return this.#single(text);
+      return this.#isUntyped ? text : this.#converted(text);
+    });
   }
 
   #converted(value: Value): Value {
@@ -114,9 +127,9 @@ export class ValueReader {
     if (/^(?:true|false)$/i.test(cell) && this.#takes('boolean')) return TRUE.test(cell);
     const isExact = /^-?\d/.test(cell) && String(Number(cell)) === cell && !(this.#mayGroup && THOUSANDS.test(cell));
     if (isExact && this.#takes('number')) return Number(cell);
-    const isJson =
+    const isNested =
       cell.startsWith('{"$') || (cell[0] === '{' && this.#takes('object')) || (cell[0] === '[' && this.#takes('array'));
-    return isJson ? decoded(parsed(cell)) : undefined;
+    return isNested ? decoded(parsed(cell)) : undefined;
   }
 
   /** For a field that takes no text. What fits no kind stays text, and the member says what it expects. */
@@ -126,6 +139,11 @@ export class ValueReader {
     if (kinds.has('bigint') && /^-?\d{1,1000}$/.test(cell)) return BigInt(cell);
     if (kinds.has('date') && (!kinds.has('number') || /^\d{4}-/.test(cell))) return this.#date(cell);
     if (kinds.has('number')) return this.#readNumber(cell);
+    if (!this.#isUntyped && kinds.has('array'))
+      throw new CellError(
+        'is not a JSON array',
+        'Write it like ["red","blue"]. In Postgres, export to_json() of the column.',
+      );
     // No member refuses a value for `field(false)`, and the app would take any text for true.
     if (this.#isUntyped && kinds.has('boolean'))
       throw new CellError('is neither true nor false', `Correct it, or use --text ${shellQuote(this.#source.header)}`);
@@ -140,6 +158,15 @@ export class ValueReader {
       "is not a date, but may be a spreadsheet's serial number of one",
       `If it means ${text.slice(0, 10)}, use --date ${shellQuote(this.#source.header)}. Otherwise format the column as dates, and save it again.`,
     );
+  }
+}
+
+function isJson(cell: string): boolean {
+  try {
+    JSON.parse(cell);
+    return true;
+  } catch {
+    return false;
   }
 }
 

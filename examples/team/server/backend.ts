@@ -3,6 +3,7 @@ import { type Backend, type FunctionCall, HearsayError, type Store } from 'hears
 import { QUOTA_BYTES, USER_BYTES_MAX } from '../src/schema.ts';
 import { isGuest, functions as linkFunctions } from './links.ts';
 import { notifyAssignees } from './notify.ts';
+import { createSecret } from './roles.ts';
 import { rules } from './rules.ts';
 import { authorize, functions as teamFunctions } from './teams.ts';
 
@@ -31,5 +32,6 @@ export default {
   onOpen(store) {
     opened(store);
     void notifyAssignees(store);
+    return createSecret(store);
   },
 } satisfies Backend;

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError, type Store } from 'hearsay';
 import { collection } from 'hearsay/collections';
 import { notifications, type Task, tasks, teamSpace, userSpace } from '../src/schema.ts';
-import { memberOf, QUORUM } from './teams.ts';
+import { memberOf, QUORUM } from './roles.ts';
 
 const RETRY_MS = 3_000;
 

@@ -14,7 +14,7 @@ const isOperator = ({ user }: { user: string | null }) => user === null;
 const byOperator = { insert: isOperator, update: isOperator, delete: isOperator };
 
 const roleOf = (user: string | null, reader: SpaceReader) =>
-  user === null ? 'admin' : readRows(reader, members).get(memberId(user))?.role;
+  user === null ? 'admin' : (readRows(reader, members).get(memberId(user))?.role ?? undefined);
 
 const byAdmin = ({ user, reader }: { user: string | null; reader: SpaceReader }) =>
   canManage(roleOf(user, reader)) || 'Only an admin can change the projects.';
@@ -52,7 +52,8 @@ const teamRules = defineRules(teamSchema, {
   },
   note: ({ user, reader }) => canEdit(roleOf(user, reader)) || 'Only editors and admins can change the note.',
   name: isOperator,
-  members: byOperator,
+  // A deleted row takes its proofs along, and an old one could then return the user after a restore.
+  members: { ...byOperator, delete: () => 'Remove the user in the app, or set their role to null.' },
   invitations: byOperator,
 });
 

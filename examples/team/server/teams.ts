@@ -1,6 +1,5 @@
 /**
- * Who is in which team. Only this file writes a team's `members`, so nobody can give themselves a role. The
- * exception is a recovery window: see `authorize`.
+ * Who is in which team. Only the server writes a team's `members` (roles.ts), so nobody can give themselves a role.
  *
  * It reads from a quorum and writes to one. So every member of the cluster sees a finished change, also while one of
  * three is down. Without a quorum, calls fail and devices keep the rights that they had.
@@ -13,53 +12,29 @@ import {
   canManage,
   GrantedRole,
   invitations,
-  memberId,
-  members,
   Name,
   PRESENCE,
   TEAM_NAME,
-  teams,
-  teamSchema,
   teamSpace,
   teamWork,
   USER_BYTES_MAX,
   userSchema,
   userSpace,
 } from '../src/schema.ts';
+import { apply, grant, grantIn, isGenuine, list, memberOf, QUORUM, timesOf } from './roles.ts';
 
 export const INVITATION_MS = 7 * 24 * 3_600_000;
 const TEAMS_MAX = 100;
 const INVITATIONS_MAX = 100;
-export const QUORUM = { w: 'quorum' } as const;
 
 export async function authorize(store: Store, user: string, name: string): Promise<Authorization> {
-  // After a restore, a device returns only the keys that it may write. So the recovery window adds the server's keys.
-  // The rules refuse new writes to those, but do not judge what a device returns. See "Restore" in the README.
-  const { isOpen = false, users = null } = store.status().recovery ?? {};
-  const isReturning = isOpen && (users === null || users.includes(user));
-  if (name === userSpace(user))
-    return { read: [''], write: (isReturning ? userSchema : userSchema.without('teams')).prefixes };
+  // The user's list of teams gives no rights. The rules refuse their writes to it, but after a restore they return it.
+  if (name === userSpace(user)) return { read: [''], write: userSchema.prefixes };
   if (!name.startsWith('team:')) return null;
   await using space = await store.space(name);
   const member = await memberOf(space, user);
-  if (isReturning && (member || (await isLost(space))))
-    return { read: [''], write: [...teamSchema.prefixes, PRESENCE] };
-  // A refusal would erase the team from the device. After an error, the device keeps it and asks again.
-  if (isOpen && !member)
-    throw new Error('The user is not in this team, unless another device returns their membership.');
   // The rules decide what each role may do under these prefixes.
   return member && { read: [''], write: [...teamWork.prefixes, PRESENCE] };
-}
-
-/** Every team has its owner. So one without members was created after the backup, or never. */
-async function isLost(space: Space) {
-  await space.refresh('members/', { r: 'quorum', isPrefix: true });
-  return [...space.keys('members/')].length === 0;
-}
-
-export async function memberOf(space: Space, user: string) {
-  await space.refresh(`members/${memberId(user)}`, { r: 'quorum' });
-  return collection(space, members).get(memberId(user));
 }
 
 /** The page runs these with `client.call`. `user` comes from the caller's token, and `input` is not trusted. */
@@ -70,12 +45,7 @@ export const functions = {
     await home.refresh('teams/', { r: 'quorum', isPrefix: true });
     if ([...home.keys('teams/')].length >= TEAMS_MAX) throw refusal(`You are already in ${TEAMS_MAX} teams.`);
     const team = randomUUID();
-    await using space = await store.space(teamSpace(team));
-    await space.with(QUORUM).batch((batch) => {
-      void batch.register(TEAM_NAME).set(teamName);
-      void collection(batch, members).insert({ id: memberId(user), user, name, role: 'owner' });
-    });
-    await collection(home.with(QUORUM), teams).insert({ id: team, name: teamName });
+    await grant(store, { team, teamName, user, name, role: 'owner' });
     return team;
   },
 
@@ -83,7 +53,7 @@ export const functions = {
   async invite(store: Store, { user, input }: FunctionCall) {
     const { team, role } = parse({ team: z.uuid(), role: GrantedRole }, input);
     await using space = await store.space(teamSpace(team));
-    await requireAdmin(space, user);
+    await requireGranter(store, space, user);
     await space.refresh('invitations/', { r: 'quorum', isPrefix: true });
     const rows = collection(space.with(QUORUM), invitations);
     const all = rows.query().get();
@@ -110,53 +80,76 @@ export const functions = {
     const { team, secret, name } = parse({ team: Team, secret: z.string(), name: Name }, input);
     await using space = await store.space(teamSpace(team));
     const member = await memberOf(space, user);
-    if (member === undefined) {
-      const role = await claim(space, hashOf(secret), user);
-      if (role === undefined) throw refusal('This invitation has expired or was used. Ask for a new one.');
-      await collection(space.with(QUORUM), members).insert({ id: memberId(user), user, name, role });
+    const teamName = await nameOf(space);
+    if (member !== undefined) {
+      await store.spaces.reauthorize({ user, space: space.name });
+      await list(store, user, team, teamName);
+      return member.role;
     }
-    await store.spaces.reauthorize({ user, space: space.name });
-    await using home = await store.space(userSpace(user));
-    await space.refresh(TEAM_NAME, { r: 'quorum' });
-    await home.refresh(`teams/${team}`, { r: 'quorum' });
-    const list = collection(home.with(QUORUM), teams);
-    if (list.get(team) === undefined) await list.insert({ id: team, name: space.register<string>(TEAM_NAME).get()! });
-    return member?.role ?? null;
+    const role = await claim(store, space, hashOf(secret), user);
+    if (role === undefined) throw refusal('This invitation has expired or was used. Ask for a new one.');
+    await grant(store, { team, teamName, user, name, role });
+    return null;
   },
 
   async setRole(store: Store, { user, input }: FunctionCall) {
     const { team, member, role } = parse({ team: z.uuid(), member: UserId, role: GrantedRole }, input);
     await using space = await store.space(teamSpace(team));
-    await requireAdmin(space, user);
-    await requireChangeable(space, member);
-    await collection(space.with(QUORUM), members).update(memberId(member), { role });
+    await requireGranter(store, space, user);
+    const row = await changeable(space, member);
+    // An admin could otherwise repeat their role while they are being demoted.
+    if (member === user && role === 'admin') return;
+    const { sinceMs } = timesOf(row);
+    await grant(store, { team, teamName: await nameOf(space), user: member, name: row.name, role, sinceMs });
   },
 
   /** An admin removes somebody, or a user leaves. */
   async remove(store: Store, { user, input }: FunctionCall) {
     const { team, member } = parse({ team: z.uuid(), member: UserId }, input);
     await using space = await store.space(teamSpace(team));
-    if (member !== user) await requireAdmin(space, user);
-    await requireChangeable(space, member);
-    // The user's list goes first. If that fails, they are still among the members, and the admin can try again.
-    await using home = await store.space(userSpace(member));
-    await home.refresh(`teams/${team}`, { r: 'quorum' });
-    await collection(home.with(QUORUM), teams).delete(team);
-    try {
-      await collection(space.with(QUORUM), members).delete(memberId(member));
-    } finally {
-      // A write that has missed its quorum still replicates.
-      await store.spaces.reauthorize({ user: member, space: space.name });
-    }
+    if (member !== user) await requireGranter(store, space, user);
+    const { name } = await changeable(space, member);
+    await grant(store, { team, teamName: await nameOf(space), user: member, name, role: null });
+  },
+
+  /** Returns when the recovery window has opened, or null unless it is open for this user. */
+  async recoveryWindow(store: Store, { user }: FunctionCall) {
+    return windowFor(store, user);
+  },
+
+  /** After a restore, takes back the grants that a page has kept. Returns whether its user is in the team. */
+  async returnRoles(store: Store, { user, input }: FunctionCall) {
+    const { team, proofs } = parse({ team: z.uuid(), proofs: z.array(z.string()) }, input);
+    if (windowFor(store, user) === null) throw refusal('No recovery window is open for you.');
+    const genuine = [...new Set(proofs)].filter((proof) => isGenuine(store, proof) && grantIn(proof).team === team);
+    await using space = await store.space(teamSpace(team));
+    // The owner never changes, so anybody may return that grant. It brings back a team that is newer than the backup.
+    for (const proof of genuine) if (grantIn(proof).role === 'owner') await apply(store, proof);
+    if ((await memberOf(space, user)) === undefined) return false;
+    // A user could keep a proof of a role that they have lost since. So theirs must come from somebody else's page.
+    for (const proof of genuine) if (grantIn(proof).user !== user) await apply(store, proof);
+    return true;
   },
 };
 
+function windowFor(store: Store, user: string) {
+  const { recovery } = store.status();
+  return recovery?.isOpen && (recovery.users?.includes(user) ?? true) ? recovery.openedAtMs : null;
+}
+
+async function nameOf(space: Space) {
+  await space.refresh(TEAM_NAME, { r: 'quorum' });
+  return space.register<string>(TEAM_NAME).get()!;
+}
+
 /** Uses an invitation up, and returns its role. Returns undefined if it does not admit the user. */
-async function claim(space: Space, id: string, user: string) {
+async function claim(store: Store, space: Space, id: string, user: string) {
   const rows = collection(space.with(QUORUM), invitations);
   await space.refresh(`invitations/${id}`, { r: 'quorum' });
   const invitation = rows.get(id);
   if (invitation === undefined || invitation.usedBy.length > 0 || invitation.expiresMs < Date.now()) return undefined;
+  // After a restore, an older invitation may have been used or revoked since the backup.
+  if (invitation.expiresMs - INVITATION_MS < (store.status().recovery?.openedAtMs ?? 0)) return undefined;
   // A link ends with its author's role, or an admin could keep one for after their removal.
   if (!canManage((await memberOf(space, invitation.invitedBy))?.role)) return undefined;
   // Two users may get this far at once. Quorums overlap, so at most one of them finds only their own name.
@@ -169,11 +162,19 @@ async function requireAdmin(space: Space, user: string) {
   if (!canManage((await memberOf(space, user))?.role)) throw refusal('Only an admin of the team can do this.');
 }
 
+/** After a restore, an admin may be one whose removal has yet to return. What they did to others would outlast that. */
+async function requireGranter(store: Store, space: Space, user: string) {
+  await requireAdmin(space, user);
+  if (store.status().recovery?.isOpen && (await memberOf(space, user))?.role !== 'owner')
+    throw refusal('While the server recovers from a backup, only the owner of the team can do this.');
+}
+
 /** The owner always stays, so two admins who remove each other at once cannot leave the team without one. */
-async function requireChangeable(space: Space, user: string) {
+async function changeable(space: Space, user: string) {
   const member = await memberOf(space, user);
   if (member === undefined) throw refusal('This user is not in the team.');
   if (member.role === 'owner') throw refusal('The owner stays an admin of the team.');
+  return member;
 }
 
 function parse<Shape extends z.ZodRawShape>(shape: Shape, input: unknown) {

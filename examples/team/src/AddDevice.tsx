@@ -1,12 +1,14 @@
 /** Gives a user who has signed in by link a link for another device. */
 import { useState } from 'react';
 import { call } from './api.ts';
-import { CopyLink, useAction } from './ui.tsx';
+import { CopyLink, useAction, useSession } from './ui.tsx';
 
 export function AddDevice() {
+  const { name } = useSession();
   const [link, setLink] = useState('');
   const { run, isBusy, problem } = useAction();
-  const create = async () => setLink(`${location.origin}/#/sign-in/${await call('deviceToken', {})}`);
+  const create = async () =>
+    setLink(`${location.origin}/#/sign-in/${await call('deviceToken', {})}/${encodeURIComponent(name)}`);
   return (
     <>
       <h1>Add a device</h1>

@@ -1,7 +1,7 @@
 /** The frame of the app. Its hooks read the user's own space, and `Team` opens a team's. */
 import { HearsayError } from 'hearsay';
 import { SpaceProvider, useCollection, useQuery, useStatus, useStore } from 'hearsay/react';
-import { useState } from 'react';
+import { useEffect, useState } from 'react';
 import { AddDevice } from './AddDevice.tsx';
 import { call } from './api.ts';
 import { auth, isByLink } from './auth/index.ts';
@@ -19,7 +19,12 @@ export function App() {
   const myTeams = useQuery(teams, { orderBy: 'name' });
   const unread = useQuery(notifications, { where: { isRead: false } }).length;
   const isLoading = useStatus((status) => status.isLoading);
+  const isPaused = useStatus(({ peers }) => peers.isPaused === true);
   const { run, problem } = useAction();
+  // The teams that are not on the screen are closed. This fetches them in the background, so that they are there offline.
+  useEffect(() => {
+    if (!isLoading) store.device.keepUpToDate(myTeams.map(({ id }) => teamSpace(id))).catch(console.warn);
+  }, [store, myTeams, isLoading]);
 
   async function createTeam(teamName: string) {
     location.hash = `/teams/${await call('createTeam', { teamName, name })}`;
@@ -67,6 +72,14 @@ export function App() {
           {myTeams.length === 0 && <small>{isLoading ? 'Loading…' : 'Create a team, or open an invitation.'}</small>}
         </nav>
         <TextForm label="New team" button="Create team" maxLength={60} submit={createTeam} />
+        <label className="row">
+          <input
+            type="checkbox"
+            checked={isPaused}
+            onChange={() => run(() => (isPaused ? store.resumeSync() : store.pauseSync()))}
+          />
+          Pause sync
+        </label>
         <footer className="row">
           <Avatar id={user} name={name} /> <span className="grow">{name}</span>
           <button className="quiet" onClick={() => run(signOut)}>

@@ -80,7 +80,7 @@ function NotSavedInSpace() {
 
   return (
     <section className="card stack not-saved" aria-label="Not saved">
-      <h2>Some changes {team && `in ${team}`} were not saved</h2>
+      <h2>Not saved{team && ` in ${team}`}</h2>
       {items.map(({ reason, rows, documents, files, writes }, index) => (
         <div key={index} className="stack">
           {rows.length === 0 && <small>{reason}</small>}

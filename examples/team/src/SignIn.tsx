@@ -1,11 +1,12 @@
 import { auth, isByLink, isLocal } from './auth/index.ts';
-import { hasLink } from './auth/link.ts';
+import { hasLink, nameInLink } from './auth/link.ts';
 import { Problem, TextForm, useAction, useRoute } from './ui.tsx';
 
 export function SignIn({ problem: earlier }: { problem?: string }) {
   const { run, isBusy, problem } = useAction();
   // The user may paste a link into this tab.
   useRoute();
+  const name = isByLink ? nameInLink() : undefined;
   return (
     <main className="card welcome">
       <img src="/icon.svg" alt="" />
@@ -16,6 +17,10 @@ export function SignIn({ problem: earlier }: { problem?: string }) {
           <TextForm label="Your name" button="Sign in" maxLength={40} submit={(name) => auth.signIn(name)} />
           <small>In development, any name works. Open a private window to be a second user.</small>
         </>
+      ) : name !== undefined ? (
+        <button className="primary" disabled={isBusy} onClick={() => run(() => auth.signIn(name))}>
+          Sign in as {name}
+        </button>
       ) : isByLink && hasLink() ? (
         <TextForm label="Your name" button="Sign in" maxLength={40} submit={(name) => auth.signIn(name)} />
       ) : isByLink ? (

@@ -25,9 +25,12 @@ export function Status() {
 function describe(status: StoreStatus) {
   const { device } = status;
   const failure = status.failure ?? device?.failure;
+  if (failure?.code === 'HistoryLost') return ['bad', 'A team is waiting for the server'];
   if (failure) return ['bad', `Not saved: ${failure.message}`];
   if (device && device.refused + device.withheld > 0) return ['bad', 'Needs attention'];
   if (status.updateRequired?.reason === 'member') return ['waiting', 'Update needed to sync'];
+  if (status.peers.isPaused)
+    return ['waiting', device?.isSaved === false ? 'Paused, changes on this device' : 'Paused'];
   if (isConnected(status)) return device?.isSaved ? ['good', 'Saved'] : ['waiting', 'Saving…'];
   return ['waiting', device?.isSaved === false ? 'Offline, changes on this device' : 'Offline'];
 }

@@ -2,7 +2,7 @@
 import { childCount, has, parent } from 'hearsay/collections';
 import { type FileInfo, filesOf } from 'hearsay/files';
 import type { UndoHistory } from 'hearsay/live';
-import { useCollection, useField, useLive, useQuery, useSearchInput, useSpace } from 'hearsay/react';
+import { useCollection, useField, useIsUnsent, useLive, useQuery, useSearchInput, useSpace } from 'hearsay/react';
 import { memo, useState } from 'react';
 import { Attachments } from './Attachments.tsx';
 import { Comments } from './Comments.tsx';
@@ -120,6 +120,7 @@ const TaskItem = memo(function TaskItem({ task, me, people, filterBy }: ItemProp
           {commentCount > 0 && <small>{counted(commentCount, 'comment')}</small>}
           {files.length > 0 && <small>{counted(files.length, 'file')}</small>}
         </button>
+        <UnsentMark id={id} />
         <select
           aria-label={`Assignee: ${title}`}
           value={assignee}
@@ -156,6 +157,12 @@ const TaskItem = memo(function TaskItem({ task, me, people, filterBy }: ItemProp
     </li>
   );
 });
+
+/** Shows while the server lacks a change of the task, or one of its files. */
+function UnsentMark({ id }: { id: string }) {
+  const isUnsent = useIsUnsent(tasks, id);
+  return isUnsent && <span className="unsent" role="img" aria-label="Not uploaded yet" title="Not uploaded yet" />;
+}
 
 function Details({
   task: { id, author, project = '' },

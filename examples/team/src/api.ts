@@ -5,7 +5,7 @@ import { auth } from './auth/index.ts';
 
 const client = new Client(location.origin, { token: auth.getToken });
 
-export async function call<Name extends keyof Functions>(name: Name, input: Record<string, string>) {
+export async function call<Name extends keyof Functions>(name: Name, input: Record<string, string | string[]>) {
   try {
     return await client.call<Awaited<ReturnType<Functions[Name]>>>(name, input);
   } catch (error) {

@@ -6,6 +6,7 @@ import { App } from './App.tsx';
 import { auth } from './auth/index.ts';
 import type { Session } from './auth/types.ts';
 import { ErrorBoundary } from './ErrorBoundary.tsx';
+import { returnRolesAfterRestores } from './recovery.ts';
 import { userSpace } from './schema.ts';
 import { SignIn } from './SignIn.tsx';
 import { SessionContext } from './ui.tsx';
@@ -26,6 +27,7 @@ async function openStore({ user }: Session) {
     await (await open(STORE)).destroy({ isForced: true });
     return open(options);
   });
+  returnRolesAfterRestores(store);
   // Every tab gets this event when the user signs out in one.
   return store.on('destroyed', () => showSignIn());
 }

@@ -22,13 +22,22 @@ export const Name = z.string().trim().min(1, 'Enter a name.').max(60, 'A name ha
 export const GrantedRole = z.enum(['admin', 'editor', 'viewer']);
 const Role = z.enum(['owner', ...GrantedRole.options]);
 export type Role = z.infer<typeof Role>;
-export const canManage = (role?: Role) => role === 'owner' || role === 'admin';
+export const canManage = (role?: Role | null) => role === 'owner' || role === 'admin';
 export const canEdit = (role?: Role) => canManage(role) || role === 'editor';
 
 // ---------------------------------------------------------------- in a team's space
 
-export const members = defineCollection('members', { user: z.string(), name: Name, role: Role });
-export type Member = RowOf<typeof members>;
+/** A user who was removed keeps a row with the role null. After a restore, its proof repeats the removal (server/roles.ts). */
+export const members = defineCollection('members', {
+  user: z.string(),
+  name: Name,
+  role: Role.nullable(),
+  proofs: set(z.string()),
+});
+/** A user who is in the team now. */
+export interface Member extends RowOf<typeof members> {
+  role: Role;
+}
 /** A provider's user id may contain a slash, and a row's id may not. */
 export const memberId = (user: string) => user.replace(/[%/]/g, encodeURIComponent);
 
@@ -92,7 +101,7 @@ export const teamSchema = defineSchema(
   { projects, tasks, comments, note: { document: NOTE }, name: { key: TEAM_NAME }, members, invitations },
   { spaces: 'team:' },
 );
-/** What a page may write. The rest belongs to server/teams.ts. */
+/** What a page may write. The rest belongs to the server. */
 export const teamWork = teamSchema.without('name', 'members', 'invitations');
 
 // ---------------------------------------------------------------- in a user's space

@@ -2,9 +2,9 @@
 import type { StoreStatus } from 'hearsay';
 import { liveStatus } from 'hearsay/live';
 import { useLive, useQuery, useStore } from 'hearsay/react';
-import { createContext, type ReactNode, use, useState, useSyncExternalStore } from 'react';
+import { createContext, type ReactNode, use, useMemo, useState, useSyncExternalStore } from 'react';
 import type { Session } from './auth/types.ts';
-import { members } from './schema.ts';
+import { type Member, members } from './schema.ts';
 
 export const SessionContext = createContext<Session | null>(null);
 export const useSession = () => use(SessionContext)!;
@@ -12,9 +12,15 @@ export const useSession = () => use(SessionContext)!;
 export const isConnected = ({ peers }: StoreStatus) => peers.targets.some(({ state }) => state === 'linked');
 export const useIsConnected = () => useLive(liveStatus(useStore()), isConnected);
 
+/** The users who are in the team now, by name. */
+export function usePeople() {
+  const rows = useQuery(members, { orderBy: 'name' });
+  return useMemo(() => rows.filter((row): row is Member => row.role !== null), [rows]);
+}
+
 /** Returns a function that gives a user's name, or undefined if they are not in the team. */
 export function useNameOf() {
-  const people = useQuery(members);
+  const people = usePeople();
   return (user: unknown) => people.find((member) => member.user === user)?.name;
 }
 

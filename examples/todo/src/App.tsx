@@ -1,10 +1,8 @@
-import { useCollection, useField, useQueryIds, useRow, useStatus, useStore } from 'hearsay/react';
+import { useCollection, useField, useIsUnsent, useQueryIds, useRow, useStatus, useStore } from 'hearsay/react';
 import { memo, useState } from 'react';
+import { type Filter, FILTER_NAMES, FILTERS } from './filters.ts';
 import { todos } from './schema.ts';
 import { Status } from './Status.tsx';
-
-const FILTERS = { All: {}, Open: { done: false }, Done: { done: true } };
-type Filter = keyof typeof FILTERS;
 
 export function App() {
   const [filter, setFilter] = useState<Filter>('All');
@@ -16,7 +14,7 @@ export function App() {
       </header>
       <NewTodo />
       <nav aria-label="Filter">
-        {(Object.keys(FILTERS) as Filter[]).map((name) => (
+        {FILTER_NAMES.map((name) => (
           <button key={name} aria-pressed={name === filter} onClick={() => setFilter(name)}>
             {name}
           </button>
@@ -60,6 +58,7 @@ const Todo = memo(function Todo({ id }: { id: string }) {
   const list = useCollection(todos);
   const todo = useRow(todos, id);
   const title = useField(todos, id, 'title');
+  const isUnsent = useIsUnsent(todos, id);
   if (todo === undefined) return null;
   return (
     <li className={todo.done ? 'done' : undefined}>
@@ -72,6 +71,7 @@ const Todo = memo(function Todo({ id }: { id: string }) {
         />
       </label>
       <input aria-label="Title" {...title.props} />
+      {isUnsent && <span className="unsent" role="img" aria-label="Not uploaded yet" title="Not uploaded yet" />}
       <button aria-label={`Delete ${todo.title}`} onClick={() => void list.delete(id)}>
         ×
       </button>

@@ -1,11 +1,12 @@
 import { Component, type ReactNode } from 'react';
+import { messageOf } from './messages.ts';
 
 /** Shows an error instead of a blank page, for example if the browser denies storage. */
 export class ErrorBoundary extends Component<{ children: ReactNode }, { message?: string }> {
   override state: { message?: string } = {};
 
   static getDerivedStateFromError(error: unknown) {
-    return { message: error instanceof Error ? error.message : String(error) };
+    return { message: messageOf(error) };
   }
 
   override render() {

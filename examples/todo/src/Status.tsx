@@ -1,20 +1,11 @@
-import type { StoreStatus } from 'hearsay';
 import { useStatus } from 'hearsay/react';
+import { describeStatus } from './messages.ts';
 
 export function Status() {
-  const [tone, text] = useStatus(describe);
+  const { tone, text } = useStatus(describeStatus);
   return (
     <p className={`status ${tone}`} role="status">
       {text}
     </p>
   );
-}
-
-function describe({ failure, peers, sync, updateRequired }: StoreStatus) {
-  if (failure !== null) return ['bad', `Not saved: ${failure.message}`];
-  if (peers.targets.some(({ state }) => state === 'linked')) return ['good', sync === 'in sync' ? 'Synced' : 'Syncing'];
-  if (updateRequired?.reason === 'member') return ['waiting', 'Update needed, saved on this device'];
-  // The console says why the node refuses this page, and what to do.
-  if (peers.targets.some(({ refusal }) => refusal !== null)) return ['bad', 'No access, saved on this device'];
-  return ['waiting', 'Offline, saved on this device'];
 }

@@ -1,4 +1,5 @@
 /** `client.files`: the files of one space, over HTTP. docs/apps/FILES.md is the manual. */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import { descriptionIn, FILE_BYTES_MAX, type FileDescription, fileTooLarge } from '../../core/protocol/files.ts';
 import type { Level, Page } from '../types/responses.ts';
@@ -51,10 +52,11 @@ export interface FileDownload {
 /** The node is silent while it stores an upload. A slow member can hold it back to 250 kB/s. */
 const STORING_MS = FILE_BYTES_MAX / 250;
 
-export class RemoteFiles {
+export class RemoteFiles extends Opaque {
   readonly #sender: Sender;
 
   constructor(sender: Sender) {
+    super();
     this.#sender = sender;
   }
 

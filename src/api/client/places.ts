@@ -2,6 +2,7 @@
  * Handles for values on a remote node. They mirror the library's handles (crdts/handles/handles.ts), but each call is a
  * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { TakeOptions } from '../../../crdts/stocks/stock.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
@@ -70,12 +71,13 @@ interface Address {
 }
 
 /** The base class of handles: one place, accessed as one type. */
-class Handle {
+class Handle extends Opaque {
   protected readonly requests: Requests;
   protected readonly address: Address;
   protected readonly type: TypeName | 'stock';
 
   constructor(requests: Requests, address: Address, type: TypeName | 'stock') {
+    super();
     this.requests = requests;
     this.address = address;
     this.type = type;
@@ -413,11 +415,12 @@ export class RemoteMap extends Handle {
 }
 
 /** A key, or a field of a map. It can hold independent values of several types at once. */
-export class RemotePlace {
+export class RemotePlace extends Opaque {
   readonly #requests: Requests;
   readonly #address: Address;
 
   constructor(requests: Requests, key: string, fields: readonly string[] = []) {
+    super();
     this.#requests = requests;
     this.#address = { key, fields };
   }

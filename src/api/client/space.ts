@@ -1,4 +1,5 @@
 /** The data API of one space. `Client` has it for the default space, and `client.space(name)` for a named one. */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import { hasCode } from '../../../crdts/errors/error.ts';
 import type { Storable, Value } from '../../../crdts/encoding/value.ts';
@@ -52,10 +53,11 @@ import { ask } from './waits.ts';
 import { type SocketClass, watch, type WatchItem, type WatchOptions } from './watch.ts';
 
 /** The key accessors shared by a space, its sessions and a sharded key space. */
-export class Keys {
+export class Keys extends Opaque {
   readonly #requestsOf: (key: string) => Requests;
 
   constructor(requestsOf: (key: string) => Requests) {
+    super();
     this.#requestsOf = requestsOf;
   }
 

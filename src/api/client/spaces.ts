@@ -1,4 +1,5 @@
 /** `client.spaces`: the calls about named spaces, as in `store.spaces`. space.ts has the data inside one. */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import type { CopyCount } from '../../core/protocol/spaces.ts';
 import type { SlotReport } from '../../core/spaces/report.ts';
 import type * as operator from '../../runtime/spaces/operator.ts';
@@ -47,10 +48,11 @@ const MOVE_STEP_MS = 600_000;
 const SILENCE_MS = 45_000;
 
 /** All calls but `enable` throw `SpacesOff` until spaces are enabled. */
-export class RemoteSpaces {
+export class RemoteSpaces extends Opaque {
   readonly #client: RemoteSpace;
 
   constructor(client: RemoteSpace) {
+    super();
     this.#client = client;
   }
 

@@ -2,32 +2,28 @@
  * Finds a node's problems and suggests fixes. `GET /v1/doctor` and `hearsay doctor` both call `diagnose`, so they cannot
  * disagree. The command calls it itself, because it must also work with a stopped node and with one that lacks the route.
  *
- * What will stop the node later comes from warnings.ts, and is listed first under its check.
+ * Why data does not flow comes from network.ts. What will stop the node later comes from warnings.ts, and is listed first under its check.
  *
  * Everything here is computed from facts that the caller passes in. It uses no disk and no network, and it loads
  * only this folder, so the command can import it without loading the library.
  */
 import type { AgreementReport } from '../../runtime/coordination/operator.ts';
-import type { Status } from '../types/responses.ts';
+import type { Member, Status } from '../types/responses.ts';
 import { checkApp } from './app.ts';
 import { backupsText, spanText } from './backups.ts';
-import { isSwitchedOff, lackText, secondText } from './freshness.ts';
-import { admittedText, RECOVERY_RISK, returnsText } from './recovery.ts';
-import { counted } from './text.ts';
+import { contactOf, isCause, isConnected, othersOf } from './contact.ts';
+import { bad, type Finding, type Found, good, skipped, warning } from './finding.ts';
+import { isSwitchedOff, lackText, secondText, type Wording } from './freshness.ts';
+import { isCutOff, networkProblemsOf, unseenStopsOf } from './network.ts';
+import { admittedText, RECOVERY_RISK, returnsText, turnedAwayAdvice, turnedAwayText } from './recovery.ts';
+import { counted, isLoopback, listText, sentence } from './text.ts';
 import { spacesProblemsOf } from './spaces.ts';
 import { stockProblemsOf } from './stock.ts';
 import { type Disk, diskText, providersOf, WARNING_CHECKS, type WarningKind, warningsOf } from './warnings.ts';
 import { shownName } from './shown-name.ts';
+import { shownStatus } from './shown-status.ts';
 
-export interface Finding {
-  /** What was checked, such as `node` or `clocks`. */
-  readonly check: string;
-  /** `bad`: something does not or will not work. `warning`: it works but needs attention. */
-  readonly state: 'good' | 'warning' | 'bad' | 'skipped';
-  readonly text: string;
-  /** The suggested fix, or null if there is nothing to do. */
-  readonly todo: string | null;
-}
+export type { Finding };
 
 export interface NodeFacts {
   /** Null if no node is running. */
@@ -41,19 +37,18 @@ export interface NodeFacts {
 /** Prepares text from another node, such as its name, for display. A terminal must escape control characters. */
 type Quote = (text: string) => string;
 const asIs: Quote = (text) => text;
-
-type Found = Omit<Finding, 'check'>;
-
-const good = (text: string): Found => ({ state: 'good', text, todo: null });
-const bad = (text: string, todo: string): Found => ({ state: 'bad', text, todo });
-const warning = (text: string, todo: string): Found => ({ state: 'warning', text, todo });
-const skipped = (text: string): Found => ({ state: 'skipped', text, todo: null });
+const wordingOf = (quote: Quote): Wording => ({ quote, timeText: secondText });
 
 /** Returns the findings of all checks, in the order below. */
-export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote = asIs): Finding[] {
+export function diagnose(facts: NodeFacts, quote: Quote = asIs): Finding[] {
+  const { disk, openFilesMax } = facts;
+  const status = facts.status && shownStatus(facts.status);
   const warnings = warningsOf(status, disk);
   const isFine = (kind: WarningKind): boolean => !warnings.some((each) => each.kind === kind);
   const linked = status === null || hasClosedLinks(status) ? null : status;
+  const isAlone = status !== null && isCutOff(status);
+  const asEffects = (all: Found[]): Found[] =>
+    isAlone ? all.map((each) => (each.todo === null ? each : skipped(each.text))) : all;
   const checks = {
     'open files': [checkOpenFiles(openFilesMax)],
     directory: disk !== null && isFine('disk') ? [good(diskText(disk))] : [],
@@ -61,16 +56,19 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     TLS: [],
     tokens: [],
     node: status === null ? [] : checkNode(status, quote),
-    clocks: [...checkOwnClock(status), checkClocks(status)],
-    members: status === null ? [] : [...checkFreshness(status, quote), ...checkMemberVersions(status)],
-    agreement: linked === null ? [] : checkAgreement(linked, quote),
-    spaces: linked === null ? [] : checkSpaces(linked, quote),
+    clocks: checkClocks(status, quote),
+    members:
+      status === null
+        ? []
+        : [...checkFreshness(status, quote), ...checkReleases(status, quote), ...checkMembers(linked, quote)],
+    agreement: linked === null ? [] : asEffects(checkAgreement(linked, quote)),
+    spaces: linked === null ? [] : asEffects(checkSpaces(linked, quote)),
     backups: [
       ...(status?.backups && isFine('backups') ? [good(`Backups: ${backupsText(status.backups)}.`)] : []),
       // Only a node with a key counts refused proofs.
       ...(status?.backups && status.peers.refusedProofs !== null ? [KEY_COPY] : []),
     ],
-    recovery: status === null ? [] : checkRecovery(status, quote),
+    recovery: status === null ? [] : [...checkRecovery(status, quote), ...checkTurnedAway(status)],
     stock: status === null ? [] : stockProblemsOf(status, quote),
     'sign-in': providersOf(status).flatMap((each) => checkProvider(each, quote)),
     // The bad findings are among the warnings. With a certificate that ends, the pages outlive nothing.
@@ -133,6 +131,13 @@ function checkProvider({ provider, keyCount, fetchedMs, error }: NonNullable<Sta
 
 // ---------------------------------------------------------------- the node
 
+function checkTurnedAway({ turnedAway, recovery }: Status): Found[] {
+  if (turnedAway === undefined) return [];
+  return [
+    warning(turnedAwayText(turnedAway), `${turnedAwayAdvice(recovery)} To list them, run: hearsay recovery status`),
+  ];
+}
+
 function checkRecovery({ recovery }: Status, quote: Quote): Found[] {
   if (recovery?.isOpen !== true) return [];
   const left = spanText(Math.max(0, recovery.closesAtMs - Date.now()));
@@ -142,33 +147,17 @@ function checkRecovery({ recovery }: Status, quote: Quote): Found[] {
 
 function checkNode(status: Status, quote: Quote): Found[] {
   const { name, node, role, listening } = status;
-  const problems = problemsOf(status, quote).map((text) => {
-    const [what = '', ...todo] = text.split(/(?<=\.) (?=[A-Z])/);
-    return bad(what, todo.length === 0 ? 'See: hearsay status' : todo.join(' '));
-  });
   const where = listening === null ? 'does not listen' : `listens on ${listening.host}, port ${listening.port}`;
-  const found = [
-    good(`${quote(name)} (${node.slice(0, 8)}) runs as a ${role} and ${where}. Sync: ${syncText(status, quote)}.`),
-    ...problems,
-  ];
+  const problems = nodeProblemsOf(status, quote);
+  const sync = problems.length === 0 ? ` Sync: ${syncText(status, quote)}.` : '';
+  const found = [good(`${quote(name)} (${node.slice(0, 8)}) runs as a ${role} and ${where}.${sync}`), ...problems];
   const isOutside = (address: string): boolean => URL.canParse(address) && !isLoopback(new URL(address).hostname);
-  const isHidden = listening !== null && isLoopback(listening.host);
-  if (isHidden && othersOf(status).some(({ addresses }) => addresses.some(isOutside))) {
+  const isHidden = role === 'member' && listening !== null && isLoopback(listening.host);
+  if (isHidden && othersOf(status.members).some(({ addresses }) => addresses.some(isOutside))) {
     const text = 'The node listens only on loopback, so members on other machines cannot connect to it.';
     found.push(warning(text, 'Start it with --lan, or with --host 0.0.0.0.'));
   }
   return found;
-}
-
-const isLoopback = (host: string): boolean => /^(localhost$|::1$|\[::1\]$|127\.)/.test(host);
-
-/** Returns the other current members, least healthy first. */
-function othersOf({ members }: Status): Status['members'] {
-  const states = ['down', 'suspect', null, 'alive'];
-  const rankOf = ({ peer }: (typeof members)[number]): number => states.indexOf(peer?.state ?? null);
-  return members
-    .filter(({ isSelf, isCurrent }) => isCurrent && !isSelf)
-    .toSorted((a, b) => rankOf(a) - rankOf(b) || a.name.localeCompare(b.name));
 }
 
 /** The number of members that the sync text names. */
@@ -178,10 +167,15 @@ const REASONS_MAX = 3;
  * Describes the sync state. The JSON value is also 'catching up' when the node lacks nothing and only waits for another
  * member, such as one that has died and is not yet marked down. In that case the text names the member instead.
  */
-export function syncText(status: Status, quote: Quote = asIs): string {
-  const { sync, role, links, progress } = status;
-  if (sync === 'cut off' && status.freshness?.isRestSwitchedOff) return 'alone: the other members are switched off';
+export function syncText(reported: Status, quote: Quote = asIs): string {
+  const status = shownStatus(reported);
+  const { sync, links, progress, freshness } = status;
+  const others = othersOf(status.members).map((member) => ({ ...member, contact: contactOf(status, member) }));
+  if (sync === 'cut off' && freshness?.isRestSwitchedOff && networkProblemsOf(status, wordingOf(quote)).length === 0)
+    return `alone: the other members ${freshness.state === 'current' ? 'are' : 'seem to be'} switched off`;
   if (sync === 'cut off') return 'cut off: no member is connected';
+  if (sync === 'in sync' && status.role === 'member' && others.some(({ contact }) => isCause(contact)))
+    return 'in sync with the connected members only';
   if (sync !== 'catching up') return sync ?? 'unknown';
   if (progress !== undefined) {
     const total = progress.eventsTotal.toLocaleString('en-US');
@@ -190,15 +184,15 @@ export function syncText(status: Status, quote: Quote = asIs): string {
   // An older node reports no progress.
   const connected = links.filter((link) => link.role === 'member' && ['equal', 'syncing'].includes(link.state));
   if (connected.some(({ state, eventsToReceive }) => state !== 'equal' && eventsToReceive !== 0)) return sync;
-  const reasons = othersOf(status).flatMap(({ node, name, peer }) => {
+  const reasons = others.flatMap(({ node, name, peer, contact }) => {
     const link = connected.find((each) => each.node === node);
     if (link !== undefined) return (link.eventsToSend ?? 0) > 0 ? [`${quote(name)} is behind`] : [];
     // A leaf needs only one link, and no node waits for a member that is down.
-    return role === 'leaf' || peer?.state === 'down' || isSwitchedOff(status, node)
+    return status.role === 'leaf' || peer?.state === 'down' || contact === 'off'
       ? []
       : [`${quote(name)} is not connected`];
   });
-  if (reasons.length === 0) return status.freshness?.isRestSwitchedOff ? 'up to date with connected members' : sync;
+  if (reasons.length === 0) return freshness?.isRestSwitchedOff ? 'up to date with connected members' : sync;
   const more = reasons.length > REASONS_MAX ? `, and ${reasons.length - REASONS_MAX} more` : '';
   return `up to date with connected members; ${reasons.slice(0, REASONS_MAX).join(', ')}${more}`;
 }
@@ -206,56 +200,71 @@ export function syncText(status: Status, quote: Quote = asIs): string {
 /** A node whose disk is full closes its links. It then cannot tell which members run. */
 const hasClosedLinks = ({ failure, links }: Status): boolean => failure !== null && links.length === 0;
 
-/** Returns the problems that need action. The first sentence of each is the problem, and the rest is the fix. */
-export function problemsOf(status: Status, quote: Quote = asIs): string[] {
-  const { state, failure, wentBack, isRemoved, isReturning, members, peers, links } = status;
-  const found: string[] = [];
-  if (failure?.isRetrying) found.push(sentence(quote(failure.message)));
-  else if (failure !== null) found.push(`The node has failed [${failure.code}]: ${sentence(quote(failure.message))}`);
-  else if (state !== 'open' && state !== 'read-only') found.push(`The node is ${state}.`);
-  if (isRemoved) {
+/** Returns the problems of the node, its network and its wall clock, the likeliest cause of the others first. */
+export function problemsOf(reported: Status, quote: Quote = asIs): Found[] {
+  const status = shownStatus(reported);
+  const isProblem = ({ todo }: Found): boolean => todo !== null;
+  return [
+    ...nodeProblemsOf(status, quote),
+    ...checkClocks(status, quote),
+    ...checkDiscovery(status, quote),
+    ...checkTurnedAway(status),
+  ].filter(isProblem);
+}
+
+/** Returns the sentence that stands first if there is no problem. */
+export function calmText(status: Status | null, quote: Quote = asIs): string {
+  if (status === null) return 'No node is running, and this machine has no problem that would stop one.';
+  if (status.state === 'read-only')
+    return 'This is what the directory holds. Only a running node knows the state of its members.';
+  const shown = shownStatus(status);
+  const stopped = stoppedOf(shown).map(({ name }) => quote(name));
+  const sentences = [
+    unseenStopsOf(shown, wordingOf(quote))?.text ?? 'No problems found.',
+    stopped.length > 0 && `${listText(stopped)} ${stopped.length === 1 ? 'was' : 'were'} shut down.`,
+    shown.agreement?.state === 'unavailable' &&
+      'Locks, queues and agreed keys are unavailable until every voter is on.',
+  ];
+  return sentences.filter(Boolean).join(' ');
+}
+
+const stoppedOf = (status: Status): Member[] =>
+  othersOf(status.members).filter((member) => contactOf(status, member) === 'off' && member.peer?.seenAs === 'stopped');
+
+function nodeProblemsOf(status: Status, quote: Quote): Found[] {
+  const { state, failure, wentBack, isRemoved, isReturning } = status;
+  const found: Found[] = [];
+  if (failure?.isRetrying) found.push(withAdvice(quote(failure.message)));
+  else if (failure !== null) found.push(withAdvice(`The node has failed [${failure.code}]: ${quote(failure.message)}`));
+  else if (state !== 'open' && state !== 'read-only') found.push(withAdvice(`The node is ${state}`));
+  if (isRemoved)
     found.push(
-      'The node was removed from its cluster and does not sync. To rejoin under a new id: hearsay start --rejoin',
+      bad(
+        'The node was removed from its cluster and does not sync.',
+        'To rejoin under a new id, restart it with --rejoin.',
+      ),
     );
-  } else if (isReturning) {
-    found.push(
-      'The node was offline and sends nothing until it has caught up with a member. If no other member is left: hearsay start --alone',
-    );
+  found.push(...networkProblemsOf(status, wordingOf(quote)));
+  if (isReturning && !isRemoved) {
+    const text = 'The node was offline and sends nothing until it has caught up with a member.';
+    found.push(bad(text, 'If no other member is left, restart it with --alone.'));
   }
   if (wentBack) {
-    found.push(
-      "Peers had events under this node's id that it lacked: its data was rolled back, or a copy of its directory ran elsewhere.",
-    );
+    const text =
+      "Peers had events under this node's id that it lacked: its data was rolled back, or a copy of its directory ran elsewhere.";
+    found.push(bad(text, 'Stop any copy. The node fetches those events by itself.'));
   }
-  for (const { node, name, peer, isCurrent } of members) {
-    // A removed node receives no heartbeats, so it cannot tell which members are down.
-    if (isRemoved || hasClosedLinks(status) || !isCurrent || peer?.state !== 'down') continue;
-    // A member that was shut down weeks ago is among the warnings.
-    if (peer.seenAs === 'stopped' || isSwitchedOff(status, node)) continue;
-    const why = peer.reason === null ? '' : ` (${quote(peer.reason)})`;
-    found.push(`${quote(name)} is down${why}. If it is permanently gone: hearsay members remove ${node.slice(0, 8)}`);
-  }
-  for (const { clockSkewMs, ...link } of links) {
-    if (clockSkewMs === null || Math.abs(clockSkewMs) < SKEW_MS) continue;
-    const way = clockSkewMs > 0 ? 'ahead of' : 'behind';
-    found.push(
-      `The wall clock of ${quote(shownName(link) ?? 'a peer')} is ${offsetText(Math.abs(clockSkewMs))} ${way} this node's.`,
-    );
-  }
-  for (const { addresses, refusal } of isRemoved ? [] : peers.targets) {
-    if (typeof refusal !== 'string') continue;
-    const where = quote(addresses[0] ?? 'a node without an address');
-    found.push(
-      `The link with ${where} was refused: ${sentence(quote(refusal))} Fix the cause, or remove the address from --join.`,
-    );
-  }
-  if (peers.discovery !== null && peers.discovery.warning !== null) found.push(quote(peers.discovery.warning));
-  // An address from `join` may also be that of a known member.
-  return [...new Set(found)];
+  return found;
+}
+
+/** The first sentence of an error's message is the problem, and the rest is the fix. */
+function withAdvice(message: string): Found {
+  const [text = '', ...todo] = sentence(message).split(/(?<=\.) (?=[A-Z])/);
+  return bad(text, todo.join(' ') || "See the node's log.");
 }
 
 /** Returns one line if the node has noticed a problem with wall clocks, and none otherwise. */
-export function clockTroubleOf({ clockTrouble }: Status): string[] {
+function clockTroubleOf({ clockTrouble }: Status): string[] {
   const offset = offsetText(clockTrouble?.offsetMs ?? 0);
   switch (clockTrouble?.kind) {
     case 'unset':
@@ -278,22 +287,63 @@ export function clockTroubleOf({ clockTrouble }: Status): string[] {
 /** Members that are down have findings of their own, so this one is never an alarm. */
 function checkFreshness({ freshness }: Status, quote: Quote): Found[] {
   if (freshness === undefined || freshness.state === 'current') return [];
-  return [skipped(`This node ${lackText(freshness, { quote, timeText: secondText })}.`)];
+  return [skipped(`This node ${lackText(freshness, wordingOf(quote))}.`)];
 }
 
-function checkMemberVersions({ counts }: Status): Found[] {
-  const newer = counts['ignored: unknown type of message'] ?? 0;
-  if (newer === 0) return [];
-  const text = `A peer runs a newer version: it sent ${newer} messages of types that this node does not know.`;
-  return [warning(text, 'Upgrade this node. Upgrade a cluster one node at a time.')];
+/** Returns nothing for a member that has a problem, because the check `node` names it. */
+function checkMembers(status: Status | null, quote: Quote): Found[] {
+  if (status === null) return [];
+  const others = othersOf(status.members);
+  if (others.length === 0) return status.sync === 'cut off' ? [] : [skipped('The cluster has no other members.')];
+  return [
+    ...others
+      .filter(isConnected)
+      .map((member) => good(`${quote(member.name)} is connected${runsText(member, quote)}.`)),
+    ...stoppedOf(status).map(({ name, peer }) =>
+      skipped(`${quote(name)} was shut down at ${secondText(peer?.seenMs ?? 0)}.`),
+    ),
+    ...[unseenStopsOf(status, wordingOf(quote)) ?? []].flat(),
+  ];
 }
 
-function checkDiscovery({ peers: { discovery } }: Status, quote: Quote): Found[] {
+/** Releases up to this one do not state theirs. */
+export const SILENT_RELEASE = '0.5.0';
+
+/** An older node does not report the releases of its peers. */
+const runsText = ({ peer }: Member, quote: Quote): string =>
+  peer?.release === undefined ? '' : `, and runs hearsay ${quote(peer.release ?? `${SILENT_RELEASE} or earlier`)}`;
+
+function checkReleases({ release, links, counts }: Status, quote: Quote): Found[] {
+  const todo = 'Upgrade this node. Upgrade a cluster one node at a time.';
+  // An older node notices a newer peer only by its messages.
+  if (release === undefined)
+    return counts['ignored: unknown type of message']
+      ? [warning('A peer has sent messages of a newer release.', todo)]
+      : [];
+  const newer = links.filter(
+    (link) => link.role === 'member' && (link.release ?? '').localeCompare(release, 'en', { numeric: true }) > 0,
+  );
+  if (newer.length === 0) return [];
+  const names = listText(newer.map((link) => quote(shownName(link) ?? 'a peer')));
+  return [warning(`This node runs hearsay ${quote(release)}, which is older than that of ${names}.`, todo)];
+}
+
+function checkDiscovery({ peers: { discovery }, sync }: Status, quote: Quote): Found[] {
   if (discovery === null) return [];
-  if (discovery.warning !== null) return [warning(quote(discovery.warning), 'List the nodes with --join instead.')];
+  if (discovery.warning !== null) {
+    const text = `LAN discovery's last attempt has failed: ${sentence(quote(discovery.warning))}`;
+    // For a node that is cut off, the check `node` has the likelier cause.
+    return [sync === 'cut off' ? skipped(text) : warning(text, 'List the nodes with --join instead.')];
+  }
+  // Announcements are remembered for minutes, so they do not show that the network still works.
+  if (sync === 'cut off' || discovery.sightings.length === 0) return [skipped('LAN discovery is on.')];
   const ours = discovery.sightings.filter(({ isOurs }) => isOurs).length;
   const others = discovery.sightings.length - ours;
-  return [good(`LAN discovery found ${ours} nodes of this cluster and ${others} of other clusters.`)];
+  return [
+    good(
+      `In the last 5 minutes, LAN discovery has heard ${counted(ours, 'node')} of this cluster and ${others} of other clusters.`,
+    ),
+  ];
 }
 
 /** Returns nothing until spaces are enabled. */
@@ -349,7 +399,7 @@ export function votersOffText(status: Status, nameOf: (id: string) => string): s
     agreement.state === 'available'
       ? restartRiskOf(agreement)
       : 'Agreed keys, leases and queues are unavailable meanwhile.';
-  return `Voters are switched off: ${off.join(', ')}.${effect === null ? '' : ` ${effect}`}`;
+  return `Voters ${freshness.state === 'current' ? 'are' : 'seem to be'} switched off: ${off.join(', ')}.${effect === null ? '' : ` ${effect}`}`;
 }
 
 /** Null unless one more restart would leave no majority of named runs. */
@@ -406,27 +456,30 @@ const SKEW_MS = 1_000;
 
 const USE_NTP = 'Synchronise all machines with a time server, for example: timedatectl set-ntp true';
 
-/** A problem that may already be over is only a warning. */
-function checkOwnClock(status: Status | null): Found[] {
-  if (status === null) return [];
-  const finding = status.clockTrouble?.kind === 'unset' ? bad : warning;
-  return clockTroubleOf(status).map((text) => finding(text, USE_NTP));
-}
-
-function checkClocks(status: Status | null): Found {
-  if (status === null) return skipped('No node has sent its status, so wall clocks cannot be compared.');
-  const skews = status.links.flatMap(({ clockSkewMs }) => (clockSkewMs === null ? [] : [Math.abs(clockSkewMs)]));
-  if (skews.length === 0) return skipped('No peer is connected, so wall clocks cannot be compared.');
-  // The `node` check names each peer whose wall clock is far off.
-  const most = Math.max(...skews);
-  if (most >= SKEW_MS) {
-    return bad(`Wall clocks are up to ${offsetText(most)} apart, so the wrong concurrent write may win.`, USE_NTP);
-  }
+function checkClocks(status: Status | null, quote: Quote): Found[] {
+  if (status === null) return [skipped('No node has sent its status, so wall clocks cannot be compared.')];
+  // A problem that may already be over is only a warning.
+  const own = clockTroubleOf(status).map((text) =>
+    (status.clockTrouble?.kind === 'unset' ? bad : warning)(text, USE_NTP),
+  );
+  const skews = status.links.flatMap(({ clockSkewMs, ...link }) =>
+    clockSkewMs === null ? [] : [{ link, ms: clockSkewMs }],
+  );
+  if (skews.length === 0) return [...own, skipped('No peer is connected, so wall clocks cannot be compared.')];
+  const wrong = skews
+    .filter(({ ms }) => Math.abs(ms) >= SKEW_MS)
+    .map(({ link, ms }) => {
+      const offset = `${offsetText(Math.abs(ms))} ${ms > 0 ? 'ahead of' : 'behind'}`;
+      const text = `The wall clock of ${quote(shownName(link) ?? 'a peer')} is ${offset} this node's, so the wrong concurrent write may win.`;
+      return bad(text, USE_NTP);
+    });
+  if (wrong.length > 0) return [...own, ...wrong];
+  const most = skews.reduce((max, { ms }) => Math.max(max, Math.abs(ms)), 0);
   const subject =
     skews.length === 1
       ? 'The wall clock of 1 connected node is'
       : `The wall clocks of ${skews.length} connected nodes are`;
-  return good(`${subject} within ${Math.ceil(most)} ms of this node's.`);
+  return [...own, good(`${subject} within ${Math.ceil(most)} ms of this node's.`)];
 }
 
 // ---------------------------------------------------------------- text
@@ -443,6 +496,3 @@ function offsetText(ms: number): string {
   const [unit, unitMs] = OFFSET_UNITS.find(([, each]) => ms >= 2 * each) ?? ['s', 1_000];
   return `${(ms / unitMs).toFixed(1)} ${unit}`;
 }
-
-/** Ends text from another source with a full stop, so that a sentence can follow it. */
-const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : `${text}.`);

@@ -26,11 +26,15 @@ export function offsetText(ms: number): string {
 
 /** `writes of the member bob after 2030-01-30 18:00:00+01:00`. The list must not be empty. */
 export function unheardText(unheard: readonly UnheardMember[], { quote, timeText }: Wording): string {
-  const parts = unheard.slice(0, NAMES_MAX).map(({ name, reason, heardMs }) => {
-    const after =
-      heardMs === null ? '' : ` after ${reason === 'stopped' ? 'its shutdown at ' : ''}${timeText(heardMs)}`;
-    return `${quote(name)}${after}${reason === 'sending' ? ' (still sending)' : ''}`;
-  });
+  // A member that was shut down with all its data here is the least likely to have more.
+  const stoppedLast = unheard.toSorted((a, b) => Number(a.reason === 'stopped') - Number(b.reason === 'stopped'));
+  const parts = (unheard.length > NAMES_MAX ? stoppedLast : unheard)
+    .slice(0, NAMES_MAX)
+    .map(({ name, reason, heardMs }) => {
+      const after =
+        heardMs === null ? '' : ` after ${reason === 'stopped' ? 'its shutdown at ' : ''}${timeText(heardMs)}`;
+      return `${quote(name)}${after}${reason === 'sending' ? ' (still sending)' : ''}`;
+    });
   if (unheard.length > NAMES_MAX) parts.push(`${unheard.length - NAMES_MAX} more`);
   const last = parts.pop();
   return `writes of the member${parts.length === 0 ? '' : `s ${parts.join(', ')} and`} ${last}`;
@@ -47,10 +51,3 @@ export function lackText({ state, unheard }: Pick<Freshness, 'state' | 'unheard'
 
 export const isSwitchedOff = ({ freshness }: Pick<Status, 'freshness'>, node: string): boolean =>
   freshness?.switchedOff.includes(node) === true;
-
-/**
- * The failure detector's state, or `off` for a member that is only switched off. The detector begins with `alive`, also for
- * a member that was shut down weeks ago.
- */
-export const healthText = (status: Pick<Status, 'freshness'>, { node, peer }: Status['members'][number]): string =>
-  isSwitchedOff(status, node) || (peer?.seenAs === 'stopped' && peer.state !== 'down') ? 'off' : (peer?.state ?? '');

@@ -1,5 +1,5 @@
 /** Describes the recovery window, for `status`, `doctor`, `recovery` and the console. */
-import type { RecoveryStatus } from '../types/recovery.ts';
+import type { RecoveryStatus, TurnedAway } from '../types/recovery.ts';
 import { counted } from './text.ts';
 
 export const RECOVERY_RISK =
@@ -11,6 +11,16 @@ export function returnsText({ returnedCount, awaitedCount, users }: RecoveryStat
     return 'no device of its users is known, so check their names';
   const awaited = awaitedCount === 0 ? 'no known one is' : counted(awaitedCount, 'is', 'are');
   return `${counted(returnedCount, 'device has', 'devices have')} returned, ${awaited} awaited`;
+}
+
+export function turnedAwayAdvice(recovery: RecoveryStatus | null | undefined): string {
+  const first = recovery?.isOpen ? '' : 'First run "hearsay recovery open", or other saved work can stay lost. ';
+  return `${first}Check who had access before the data was lost, because a device can claim anything. Grant them the same access again in your app, and their devices return the data.`;
+}
+
+export function turnedAwayText(all: readonly TurnedAway[]): string {
+  const countOf = (field: 'user' | 'space'): number => new Set(all.map((entry) => entry[field])).size;
+  return `${counted(countOf('user'), 'user was', 'users were')} turned away from ${counted(countOf('space'), 'space')}, with data that the cluster lacks.`;
 }
 
 /** A longer list is cut. */

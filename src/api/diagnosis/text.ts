@@ -1,4 +1,4 @@
-/** Formats numbers for the diagnosis and for the command's output. */
+/** Formats numbers and lists for the diagnosis and for the command's output. */
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
@@ -12,3 +12,15 @@ export function bytesText(bytes: number): string {
 
 export const counted = (count: number, noun: string, plural = `${noun}s`): string =>
   `${count.toLocaleString('en-US')} ${count === 1 ? noun : plural}`;
+
+/** Lists up to three names, and counts the rest: `ann, bob and 4 others`. */
+export function listText(names: readonly string[]): string {
+  const parts = names.length > 3 ? [...names.slice(0, 2), `${names.length - 2} others`] : names;
+  return [parts.slice(0, -1).join(', '), parts.at(-1)].filter(Boolean).join(' and ');
+}
+
+/** Ends text from another source with a full stop, so that a sentence can follow it. */
+export const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : `${text}.`);
+
+/** `host` may have a port. */
+export const isLoopback = (host: string): boolean => /^(localhost(:|$)|::1$|\[::1\]|127\.)/.test(host);

@@ -13,6 +13,7 @@ import { checkApp } from './app.ts';
 import { backupsProblemOf, spanText } from './backups.ts';
 import { duplicateWarnings, SEARCH_LOGS } from './duplicates.ts';
 import { isSwitchedOff } from './freshness.ts';
+import { withDistinctNames } from './shown-status.ts';
 import { bytesText, counted } from './text.ts';
 
 /** Each kind of warning, and the check of `doctor` that lists it. */
@@ -77,7 +78,8 @@ const warning = (text: string, todo: string, subject = ''): Found => ({ subject,
 const bad = (text: string, todo: string, subject = ''): Found => ({ subject, state: 'bad', text, todo });
 
 /** Returns the warnings, worst first. */
-export function findWarnings(facts: WarningFacts): Warning[] {
+export function findWarnings(reported: WarningFacts): Warning[] {
+  const facts = { ...reported, status: reported.status && withDistinctNames(reported.status) };
   const found: Record<WarningKind, Found[]> = {
     certificate: [...ownCertificate(facts), ...reportedCertificates(facts)],
     renewal: failedRenewal(facts),

@@ -12,6 +12,7 @@ import type { SignIn } from '../../runtime/leaves/sign-in.ts';
 import type { Network, NetworkOptions } from '../../runtime/mesh/network.ts';
 import { checkPrefixes } from '../../runtime/options/options.ts';
 import type { DestroyOptions } from './destroying.ts';
+import { catchUp } from './features/catch-up.ts';
 import type { LeafSpace } from './features/in-space.ts';
 import type { Observable } from './observation.ts';
 import type { Served, StoreServices } from './platform.ts';
@@ -21,6 +22,9 @@ import { checkWait } from '../../platform/system/checks.ts';
 import { type Removal, Store, type StoreBackend, type StoreFeatures, type TokenOptions } from './store.ts';
 import { AppUpdate } from '../../runtime/leaves/app-update.ts';
 import { updateReporter } from './update-event.ts';
+
+/** Present while the app has paused sync. */
+const PAUSED_KEY = 'h\0\0z';
 
 export interface StoreParts extends Omit<SpaceParts, 'space' | 'grant' | 'readiness'> {
   /** Set for a leaf that is opened with the option `space`. */
@@ -103,6 +107,16 @@ class LocalStore implements StoreBackend {
     const createNetwork = ({ wrapDial = (dial) => dial, ...rest }: NetworkOptions): Network =>
       services.network({ ...rest, wrapDial: (dial) => wrapDial(this.#update?.dialling(dial) ?? dial) });
     this.#network = leafSpace?.network(options, createNetwork) ?? createNetwork(options);
+    if (config.role === 'leaf') {
+      if (storage.get(PAUSED_KEY) !== undefined) this.#network.mesh?.setPaused(true);
+      space.attach(
+        catchUp(
+          space,
+          () => this.#network.status(),
+          () => leafSpace?.isRightLost() === true,
+        ),
+      );
+    }
     const stall = storage.room?.stall;
     // The node has refused its links, so the pauses between dials have grown.
     stall?.follow(() => stall.error === undefined && space.node.state === 'open' && this.#network.redial());
@@ -199,6 +213,19 @@ class LocalStore implements StoreBackend {
   join(url: string): void {
     this.space.checkOpen();
     this.#network.join(url);
+  }
+
+  async setPaused(isPaused: boolean): Promise<void> {
+    const { config, node, storage } = this.space;
+    this.space.checkOpen();
+    if (config.role !== 'leaf')
+      throw new HearsayError('NotPermitted', 'Only a leaf can pause sync. Stop the member instead.');
+    if (isPaused !== (storage.get(PAUSED_KEY) !== undefined)) {
+      node.keepAll(() => (isPaused ? storage.put(PAUSED_KEY, Uint8Array.of(1)) : storage.delete(PAUSED_KEY)));
+      this.#network.mesh?.setPaused(isPaused);
+      this.space.emitStatus();
+    }
+    await node.flushUnlessStalled();
   }
 
   async hold(prefixes: readonly string[]): Promise<void> {

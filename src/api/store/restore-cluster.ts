@@ -23,7 +23,7 @@ import { open } from './open.ts';
 import { takeOver } from './take-over.ts';
 
 export interface ClusterRestoreOptions {
-  /** The directory for the new store. It must be empty or not exist, and may be the root of a disk. */
+  /** The directory for the new store. It must be empty or not exist. It may be a mount point or a link, and keeps its owner and mode. */
   readonly dir: string;
   /** The directories of the members' backups. Files can be listed too. */
   readonly from: readonly string[];

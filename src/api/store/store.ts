@@ -70,6 +70,7 @@ export interface StoreBackend {
   readonly served: Served | null;
   hold(prefixes: readonly string[]): Promise<void>;
   join(url: string): void;
+  setPaused(isPaused: boolean): Promise<void>;
   renewToken(): Promise<void>;
   leave(options: SyncedOptions): Promise<void>;
   remove(node: string, options: Removal): Promise<void>;
@@ -158,6 +159,21 @@ export class Store extends SpaceApi {
    */
   join(url: string): void {
     this.#backend.join(url);
+  }
+
+  /**
+   * Leaves only: closes all connections and opens none until `resumeSync`, as on a metered line. That holds for all tabs, spaces
+   * and files, and after a restart. The store then works as when it is offline, and `status().peers.isPaused` is set.
+   * Resolves when the setting is durable. Throws `NotPermitted` on a member, `StorageClosed`, and `VersionMismatch` while a tab
+   * of 0.5.0 or earlier leads.
+   */
+  pauseSync(): Promise<void> {
+    return this.#backend.setPaused(true);
+  }
+
+  /** Ends `pauseSync`, and dials at once. It does not wait for a connection. Throws like `pauseSync`. */
+  resumeSync(): Promise<void> {
+    return this.#backend.setPaused(false);
   }
 
   /**

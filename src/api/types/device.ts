@@ -28,15 +28,22 @@ export interface Tally extends UnsavedCounts {
    * except for the withheld and refused writes.
    */
   readonly state: 'held' | 'lost' | 'deleted';
+  /**
+   * Set while members refuse the user and lack data that they once had, as after a restore. The device keeps the space
+   * until the right is back. `unsent` is at least 1 meanwhile, and the space's failure is `HistoryLost`.
+   */
+  readonly isTurnedAway?: true;
 }
 
 export interface DeviceSpace extends Tally {
   readonly name: string;
   /** True while the app has a handle of it. */
   readonly isOpen: boolean;
+  /** Present if it is kept up to date. True once its data has arrived, so that it opens offline. */
+  readonly isFetched?: boolean;
   /** The room that it takes on the device. */
   readonly bytes: number;
-  /** Why it cannot be read or written, or null. If it cannot be counted, the counts are the last known, and `unsent` is at least 1. */
+  /** Why it cannot be read, written or synced, or null. If it cannot be counted, the counts are the last known, and `unsent` is at least 1. */
   readonly failure: StoreFailure | null;
 }
 
@@ -66,6 +73,12 @@ export interface DropOptions {
 export interface Device {
   /** Lists the named spaces on this device, by name. It needs no network. Throws `StorageClosed`. */
   list(): Promise<DeviceSpace[]>;
+  /**
+   * Names the spaces that this device fetches in the background, also while they are closed or were never opened. It replaces the
+   * earlier list, for all tabs and later runs. A space that leaves the list stays on the device. Resolves when the list is durable.
+   * Throws `InvalidSpace`, `TooManySpaces` beyond 256, `StorageClosed`, and `VersionMismatch` while a tab of 0.5.0 or earlier leads.
+   */
+  keepUpToDate(names: readonly string[]): Promise<void>;
   /**
    * Removes a space from this device, if it is there. Members keep their copies. Open handles then read as empty, and
    * their writes throw `StorageClosed`. Throws `WritesUnsent`, and changes nothing, while the space has unsent, withheld

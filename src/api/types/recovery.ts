@@ -1,7 +1,8 @@
 /** The recovery window, in which devices return what a restored cluster lacks. See docs/lan/RECOVERY.md. */
 import type { RecoveryDevice } from '../../core/cluster/recovery-window.ts';
+import type { TurnedAway } from '../../core/cluster/turned-away.ts';
 
-export type { RecoveryDevice };
+export type { RecoveryDevice, TurnedAway };
 
 export interface RecoveryOptions {
   /** How long the window stays open from now, up to 90 days. Default: 7 days. */

@@ -136,6 +136,8 @@ export type Topology = Pick<StoreTopology, 'items'>;
 export interface Sighting extends Pick<NodeSighting, 'node' | 'name' | 'urls'> {
   /** Whether it announces the same cluster as the responding node's. This is only its claim: a connection proves the key. */
   readonly isOurs: boolean;
+  /** Seconds since its last announcement. Older nodes omit it. */
+  readonly silenceS?: number;
 }
 
 export interface Target extends Omit<TargetStatus, 'sources' | 'refusal'> {
@@ -181,7 +183,7 @@ export interface Status extends CommonStatus {
   /** Present on a leaf. */
   readonly leaf?: Pick<LeafStatus, 'onlyHere' | 'savedOn' | 'offlineSinceMs' | 'waitingFor' | 'keepsLostUntilMs'>;
   readonly state: string;
-  readonly peers: Pick<PeersStatus, 'dialling' | 'refusedProofs' | 'swarmConnections'> & {
+  readonly peers: Pick<PeersStatus, 'dialling' | 'refusedProofs' | 'swarmConnections' | 'machineAddresses'> & {
     readonly targets: readonly Target[];
     readonly discovery: Discovery | null;
   };

@@ -7,7 +7,7 @@ import type { PeersStatus } from '../../runtime/mesh/network.ts';
 import type { NodeState } from '../../runtime/node/replica-view.ts';
 import type { SpaceStatus } from '../../runtime/spaces/leaves/space-leaf.ts';
 import type { DeviceStatus, StoreFailure, Tally, UnsavedCounts } from './device.ts';
-import type { RecoveryStatus } from './recovery.ts';
+import type { RecoveryStatus, TurnedAway } from './recovery.ts';
 import type { UpdateRequired } from '../../runtime/leaves/app-update.ts';
 
 export interface StoreStatus extends Omit<ReplicaStatus, 'sync' | 'stock'>, SpacesStatus {
@@ -66,9 +66,28 @@ export interface MemberStockStatus extends StockStatus {
   readonly spaces?: readonly string[];
 }
 
+/** Whether a leaf's copy of a space has what the members have. */
+export interface CatchUp {
+  /**
+   * - `caught up`: a member is connected, and has sent all that it had then. Later writes arrive as they are made.
+   * - `catching up`: that is under way, or the first attempt to connect is. The attempt counts for 5 s at most.
+   * - `offline`: no member is connected, as without a network, during a pause, or while members refuse the leaf.
+   */
+  readonly state: 'caught up' | 'catching up' | 'offline';
+  /** The wall-clock time at which the copy was last caught up, in any run. Null while it is, and if it never was. */
+  readonly asOfMs: number | null;
+}
+
 export interface SpacesStatus {
+  /** Leaves only. Live values can be behind it, so an app that shows them uses `liveCatchUp`. */
+  readonly catchUp?: CatchUp;
   /** Members only: the recovery window and its progress, until 30 days after it has closed. */
   readonly recovery?: RecoveryStatus;
+  /**
+   * Members only, and absent if empty: the users whose devices have data that the cluster lacks, in spaces to which they
+   * have lost a right. It is what the devices claim. An entry goes when its device is admitted, or after 30 days without it.
+   */
+  readonly turnedAway?: readonly TurnedAway[];
   /**
    * Members only. Present while a stock is overdrawn or short, or has a share that no take can reach. A store's counts include the
    * named spaces that it stores, each as of when it was last loaded.

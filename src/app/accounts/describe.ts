@@ -1,5 +1,6 @@
 /** Describes records that were not saved in the app's terms: as changes to rows, documents and files. */
 import { EDITED, ID, isTrashMark, ORDER, PURGED, TRASHED } from '../../../crdts/rows/row-layout.ts';
+import { MARKER_KEY_END } from '../../../crdts/rows/seed-marker.ts';
 import { isStockField } from '../../../crdts/stocks/stock-path.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
@@ -148,13 +149,15 @@ export function describe(
     else writes.push(record);
   }
   const isKept = ({ key, value }: UnsavedWrite): boolean => value !== undefined || rows.get(key)?.kind !== 'delete';
+  const isMarkerOfRow = ({ key }: UnsavedWrite): boolean =>
+    key.endsWith(MARKER_KEY_END) && rows.has(key.slice(0, -MARKER_KEY_END.length));
   const isSeparate = ({ kind, owner }: UnsavedDocument | UnsavedFile): boolean =>
     kind !== 'delete' || !owner || rows.get(`${owner.prefix}${owner.collection}/${owner.id}`)?.kind !== 'delete';
   return {
     rows: Array.from(rows.values(), finished),
     documents: [...documents.values()].filter(isSeparate),
     files: [...files.values()].filter(isSeparate),
-    writes: withStocks(writes.filter(isKept)),
+    writes: withStocks(writes.filter((write) => isKept(write) && !isMarkerOfRow(write))),
   };
 }
 

@@ -14,19 +14,11 @@ import { replaceChunks } from '../../../crdts/types/chunks.ts';
 import { addValue, encodeValue } from '../../../crdts/types/register.ts';
 import { toByteString } from '../../../crdts/encoding/bytes.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import {
-  asReturned,
-  type Copy,
-  erasedIn,
-  filesIn,
-  isReturned,
-  lacksRow,
-  storedCopy,
-} from '../../api/store/space/moved-copies.ts';
+import { copiesIn, type Copy, erasedIn, filesIn, isReturned, storedCopy } from '../../api/store/space/moved-copies.ts';
 import { type Refusals, refusalsOf } from '../../api/store/space/refusals.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
-import { type RefusedRecord, timeOf } from '../../core/cluster/notices.ts';
-import { ORPHAN_DOCUMENT_REASON } from '../../core/replica/outcomes/stored-refusals.ts';
+import { type BatchRefusal, type RefusedRecord, timeOf } from '../../core/cluster/notices.ts';
+import { lacksRow, ORPHAN_DOCUMENT_REASON } from '../../core/replica/outcomes/stored-refusals.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { localCollection } from '../collections/collection.ts';
 import { mayBePurged, partsOf } from '../collections/parts.ts';
@@ -62,14 +54,14 @@ const isReturn = (refusals: Refusals, row: UnsavedRow): boolean =>
 /** Adds the copies of the action's erased moves and refused returns. The insert of a return stands for the rest of its copy. */
 export function withErased(
   unsaved: Unsaved,
-  reason: string,
+  refusal: BatchRefusal,
   declared: Declared,
   refusals: Refusals,
 ): Unsaved & { readonly erased?: ErasedRows } {
   const definitionOf = (row: UnsavedRow): Definition =>
     declared.definitions.find(({ name }) => name === row.collection)!;
   const returns = unsaved.rows.filter((row) => isReturn(refusals, row));
-  const moves = lacksRow(reason) ? unsaved.rows.filter((row) => isMove(definitionOf(row), row)) : [];
+  const moves = lacksRow(refusal) ? unsaved.rows.filter((row) => isMove(definitionOf(row), row)) : [];
   if (moves.length + returns.length === 0) return unsaved;
   const erased = describeCopies([...moves, ...returns], declared, refusals);
   const copied = new Set(
@@ -165,7 +157,9 @@ export class Erased {
     const keys = ordered.map(({ definition, id }) => `${definition.name}/${id}`);
     const saved = savedByCopy(refusals.list, this.#copy, root.definition, keys);
     // The mark comes first, so that the return is never durable alone. The write reports a failure of either change.
-    refusals.change([], [asReturned(storedCopy(keys[0]!, this.#copy))]).catch(() => {});
+    copiesIn(refusals)
+      .change([], [storedCopy(keys[0]!, this.#copy, true)])
+      .catch(() => {});
     const write = writeAll();
     // An enclosing batch may yet fail.
     Promise.resolve(write)

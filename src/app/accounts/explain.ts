@@ -3,8 +3,8 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { hasLiveEntry } from '../../../crdts/records/record.ts';
 import { ID, ID_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { lacksRow } from '../../api/store/space/moved-copies.ts';
-import { refusalsOf } from '../../api/store/space/refusals.ts';
+import { refusalsOf, type StoredRefusal } from '../../api/store/space/refusals.ts';
+import { lacksRow } from '../../core/replica/outcomes/stored-refusals.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import { localCollection } from '../collections/collection.ts';
 import { partsOf } from '../collections/parts.ts';
@@ -132,6 +132,15 @@ function definitionOf(collections: Schema | readonly (Schema | Definition)[], ch
 
 const refusalsIn = (hub: Hub): ReturnType<typeof refusalsOf> => refusalsOf(hostOf(hub.source.store).context);
 
+const byReason = new WeakMap<readonly StoredRefusal[], ReadonlyMap<string, StoredRefusal>>();
+
+/** `explainRow` gets only the reason of an action. Returns undefined once no item has that reason. */
+function listedWith(hub: Hub, reason: string): StoredRefusal | undefined {
+  const { list } = refusalsIn(hub);
+  if (!byReason.has(list)) byReason.set(list, new Map(list.map((each) => [each.reason, each])));
+  return byReason.get(list)!.get(reason);
+}
+
 function explanationOf(hub: Hub, definition: Definition, change: UnsavedRow, reason: string): RowExplanation {
   const { id, kind, values } = change;
   const stored = nameOf(hub, definition, id);
@@ -152,7 +161,7 @@ function explanationOf(hub: Hub, definition: Definition, change: UnsavedRow, rea
   const isGone = row.state === 'deleted' || row.state === 'unsaved';
   const canReturn = row.state === 'deleted' && Erased.of(hub, definition, change)?.isReserved === false;
   const missing = parents.length === 1 ? parents[0] : parents.find(({ state }) => state !== 'shown');
-  const isOwnCause = lacksRow(reason) || (reason === PURGED_REASON && isGone);
+  const isOwnCause = lacksRow(listedWith(hub, reason) ?? { reason }) || (reason === PURGED_REASON && isGone);
   return {
     row,
     references,

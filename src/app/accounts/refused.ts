@@ -56,8 +56,9 @@ export interface RefusedWrite extends Omit<Notice, 'type' | 'value'> {
 
 interface Dismissable<Item> extends Live<readonly Item[]> {
   /**
-   * Deletes an item from the device. If it is the insert of an orphan, that hidden row is then deleted everywhere. So
-   * is a file whose row is gone. Resolves when the item's removal is durable, also if the id is unknown.
+   * Deletes an item from the device. If it is the insert of an orphan, that hidden row is then deleted everywhere, unless it
+   * was saved under a parent with a trash. A file whose row is gone is deleted too.
+   * Resolves when the item's removal is durable, also if the id is unknown.
    * Throws `InvalidOption` or `StorageClosed`.
    */
   readonly dismiss: (id: string) => Promise<void>;
@@ -174,7 +175,7 @@ function actionOf(records: readonly StoredRefusal[], declared: Declared, refusal
     id: batchOf((records.at(-1) as StoredRefusal).id),
     reason,
     atMs,
-    ...withErased(unsaved, reason, declared, refusals),
+    ...withErased(unsaved, records[0]!, declared, refusals),
     batchCount: batches.reduce((sum, { batchCount }) => sum + batchCount, 0),
     missingCount: batches.reduce((sum, { missingCount }) => sum + missingCount, lost.length),
   };

@@ -1,4 +1,5 @@
 /** A collection in a store: the typed reads and writes that an app uses. definition.ts describes how rows are stored. */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { removalsUnder } from '../../../crdts/handles/host.ts';
 import { endOfName, type Path } from '../../../crdts/encoding/path.ts';
@@ -109,11 +110,13 @@ export function localCollection<F extends Fields>(store: AppStore, definition: D
 
 function checked(definition: Definition): Definition {
   if (definition?.columns instanceof Map) return definition;
-  throw new HearsayError('InvalidOption', 'collection() takes a store and the result of defineCollection().');
+  // On a server, React replaces each export of a client module with a function.
+  const advice = typeof definition === 'function' ? " A server cannot import that from a 'use client' module." : '';
+  throw new HearsayError('InvalidOption', `collection() takes a store and the result of defineCollection().${advice}`);
 }
 
 /** The methods are bound, so they can be destructured. Inside `store.batch`, writes become part of the batch. */
-export class Collection<F extends Fields> {
+export class Collection<F extends Fields> extends Opaque {
   readonly definition: Definition<F>;
   readonly #host: WritingHost;
   readonly #parts: Parts;
@@ -124,6 +127,7 @@ export class Collection<F extends Fields> {
 
   /** Internal: use `collection`. */
   constructor(host: WritingHost, definition: Definition<F>, parts: Parts) {
+    super();
     const { table, indexes, order, values } = parts;
     this.#parts = parts;
     this.definition = definition;

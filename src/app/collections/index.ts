@@ -4,6 +4,7 @@ export type { MissingSpace } from '../live/space-state.ts';
 export { queryAcross, type RowInSpace, type RowsAcross } from './queries/across.ts';
 export { backfill, type BackfillOptions, type BackfillProgress, type Fills } from './writing/backfill.ts';
 export type { RowChange } from './reading/changes.ts';
+export { seed } from './seeds/seed.ts';
 export { type Collection, collection } from './collection.ts';
 export type { TrashOptions } from './schema/column.ts';
 export type { Range } from './queries/conditions.ts';
@@ -57,6 +58,7 @@ export {
   type RowUpdate,
 } from './rules/row-rules.ts';
 export type { Problem, TrashedRow } from './reading/rows.ts';
+export { unsentRows } from './reading/unsent-rows.ts';
 export { schemaRule, type SchemaRuleOptions } from './rules/rule.ts';
 export {
   defineSchema,

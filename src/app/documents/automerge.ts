@@ -8,6 +8,7 @@
  * `note.value` is an ordinary Automerge document. Use Automerge's own functions for its history, cursors, marks and
  * conflicts.
  */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import * as Automerge from '@automerge/automerge';
 import { DocumentLog } from '../../../crdts/documents/document-log.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
@@ -61,7 +62,7 @@ export function refusedDocument<T = Record<string, unknown>>(
 export const refusedPassages = (store: DocumentStore, key: string): string[] =>
   passagesOf(insertionsIn(refusedChanges(store, key, KIND) ?? []));
 
-export class AutomergeDocument<T> {
+export class AutomergeDocument<T> extends Opaque {
   readonly key: string;
   readonly #emitter = new Emitter<DocumentEvents<T>>();
   readonly #library: AutomergeLibrary<T>;
@@ -70,6 +71,7 @@ export class AutomergeDocument<T> {
   #isEmitting = false;
 
   constructor(store: DocumentStore, key: string) {
+    super();
     this.key = key;
     this.#library = new AutomergeLibrary<T>({
       applied: () => this.#emitChange(),

@@ -22,6 +22,7 @@ const OVERLOADED_MS = 100;
 
 interface WriterParts {
   readonly store: DocumentStore;
+  readonly key: string;
   readonly log: DocumentLog<Write>;
   readonly library: Library;
   readonly refusals: KeeperRefusals;
@@ -91,7 +92,8 @@ export class KeeperWriter {
 
   setUnwritten(isUnwritten: boolean): void {
     const context = contextOf(this.#parts.store);
-    if (isUnwritten && !this.#parts.isClosed()) this.#release ??= context?.unwritten.hold(() => this.flush());
+    if (isUnwritten && !this.#parts.isClosed())
+      this.#release ??= context?.unwritten.hold(() => this.flush(), this.#parts.key);
     else {
       this.#release?.();
       this.#release = undefined;

@@ -97,6 +97,7 @@ export class Keeper {
     this.#writer = new KeeperWriter({
       ...shared,
       store,
+      key,
       reader: this.#reader,
       deletes: this.#deletes,
       isClosed: () => this.#isClosed,

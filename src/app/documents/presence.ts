@@ -15,6 +15,7 @@
  * message as a *probe*. A participant that receives any message when its own repeat is overdue sends its state. It is
  * removed only if it leaves the probes unanswered.
  */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { fromByteString, toByteString } from '../../../crdts/encoding/bytes.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { keyPrefix } from '../../../crdts/encoding/path.ts';
@@ -62,7 +63,7 @@ interface Other<T> {
   probes: number;
 }
 
-export class Presence<T extends Storable<T> = Value> {
+export class Presence<T extends Storable<T> = Value> extends Opaque {
   /** This participant's key in the `others` of other participants. */
   readonly id: string;
   readonly #store: PresenceStore;
@@ -82,6 +83,7 @@ export class Presence<T extends Storable<T> = Value> {
    * invalid key.
    */
   constructor(store: PresenceStore, key: string, topic = '') {
+    super();
     checkStore(store);
     this.#store = store;
     this.#path = fromByteString(keyPrefix(key) + topic);

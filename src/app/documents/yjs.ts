@@ -8,6 +8,7 @@
  *
  * The stored content is in the document once the constructor returns, also offline.
  */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import type { Awareness } from 'y-protocols/awareness';
 import * as Y from 'yjs';
 import { Emitter } from '../../api/store/emitter.ts';
@@ -73,7 +74,7 @@ export const refusedPassages = (store: DocumentStore, key: string): string[] =>
 /** The last moments at which a page can write. */
 const LEAVING = ['pagehide', 'visibilitychange'] as const;
 
-export class HearsayProvider {
+export class HearsayProvider extends Opaque {
   readonly doc: Y.Doc;
   readonly key: string;
   readonly #emitter = new Emitter<ProviderEvents>();
@@ -93,6 +94,7 @@ export class HearsayProvider {
     doc: Y.Doc,
     { connect = true }: ProviderOptions = {},
   ) {
+    super();
     this.doc = doc;
     this.key = key;
     this.#store = store;

@@ -5,6 +5,7 @@
  *     a leaf in Node    transfers contents during each call, and keeps nothing (as does a page with a memory store)
  *     a page            stores into its outbox and uploads later; reads through its cache
  */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { HearsayError, overLimit } from '../../../crdts/errors/error.ts';
 import { abortWith } from '../../platform/system/abort.ts';
 import { soon } from '../../platform/system/timers.ts';
@@ -33,7 +34,8 @@ import type { Space, SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
 import { blockOf, type Contents, Hasher, sizeOf } from './blocks.ts';
 import { blocksOf } from './download.ts';
-import { type FileInfo, infoOf, listOf, liveConflicts, liveList, versionsOf } from './listing.ts';
+import type { FileInfo } from './file-info.ts';
+import { infoOf, listOf, liveConflicts, liveList, versionsOf } from './listing.ts';
 import type { Members, Wait } from './members.ts';
 import { PageFiles } from './page-files.ts';
 import { type Restorer, restorerOf } from './restorer.ts';
@@ -99,7 +101,7 @@ export function filesOf(store: Store | Space, options: FilesOptions = {}): Files
   return files;
 }
 
-export class Files {
+export class Files extends Opaque {
   readonly #store: SpaceApi;
   readonly #members: Members;
   readonly #hasher: Hasher;
@@ -114,6 +116,7 @@ export class Files {
 
   /** Internal: use `filesOf`. */
   constructor(store: SpaceApi, access: FilesFeature) {
+    super();
     const { name } = access;
     const restorer = restorerOf(store, access);
     const { members, closed } = restorer;
@@ -164,7 +167,7 @@ export class Files {
     const draft = { file, name, type, size, hash: '', storedMs };
     const seen = this.#seen(key);
     this.#putting.set(draft.file, key);
-    const ended = hostOf(this.#store).context?.unwritten.hold();
+    const ended = hostOf(this.#store).context?.unwritten.hold(undefined, key);
     return this.#call(transfer, async (wait, report) => {
       await this.#checkWritable(key, draft.file);
       const progressed = (bytes: number): void => report({ bytes, size });
@@ -192,7 +195,7 @@ export class Files {
   async resolve(key: string, file: string, options: Omit<TransferOptions, 'onProgress'> = {}): Promise<void> {
     check('file', file, typeof file === 'string', 'the id of a file');
     const seen = this.#seen(key);
-    const ended = hostOf(this.#store).context?.unwritten.hold();
+    const ended = hostOf(this.#store).context?.unwritten.hold(undefined, key);
     await this.#call(options, async (wait) => {
       await this.#checkWritable(key, randomId());
       await this.#reload();

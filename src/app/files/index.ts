@@ -9,4 +9,4 @@ export {
   type ReadOptions,
   type TransferOptions,
 } from './files.ts';
-export type { FileInfo } from './listing.ts';
+export type { FileInfo } from './file-info.ts';

@@ -5,21 +5,11 @@ import { Cursor, hubOf } from '../live/hub.ts';
 import { type Follow, type Live, LiveValue } from '../live/live.ts';
 import { isSameArray, share } from '../live/sharing.ts';
 import { type LiveKey, live } from '../live/values.ts';
-import { descriptionIn, descriptionsAmong, type FileDescription } from '../../core/protocol/files.ts';
+import { descriptionIn, descriptionsAmong } from '../../core/protocol/files.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
+import type { FileInfo } from './file-info.ts';
 import type { Upload } from './outbox.ts';
 import type { Uploader } from './uploader.ts';
-
-export interface FileInfo extends FileDescription {
-  readonly key: string;
-  /** Null if a member has the file. Otherwise only this browser has it. */
-  readonly upload: {
-    /** How much a member has received. */
-    readonly bytes: number;
-    /** Why the last attempt failed. The page keeps trying. */
-    readonly error: { readonly code: string; readonly message: string } | null;
-  } | null;
-}
 
 /** `value` is that of the key's register. The later version wins, as it will on the member. */
 export function infoOf(key: string, value: unknown, waiting: Upload | undefined): FileInfo | undefined {

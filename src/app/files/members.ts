@@ -7,6 +7,7 @@ import { unhex } from '../../core/protocol/terms.ts';
 import type { FileAnswer } from '../../core/protocol/files.ts';
 import type { AskMember, FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
+import type { StoreStatus } from '../../api/types/status.ts';
 import { backoffMs } from '../../core/cluster/backoff.ts';
 import { pause, unlessAborted } from '../../platform/system/abort.ts';
 import { type MemberRoute, routesTo } from '../../platform/transport/member-dial.ts';
@@ -56,6 +57,11 @@ export class Members {
     return this.#routes().length > 0;
   }
 
+  /** The requests in flight that fill the line to the member in use. It is 0 without a connection, as on a member. */
+  get windowSize(): number {
+    return this.#connections.get(this.#preferred ?? '')?.windowSize ?? 0;
+  }
+
   /**
    * Runs `work` against one member after another until it succeeds. Throws `FileUnavailable` or `FileCorrupt` after
    * the timeout, an error that no retry can help, or the signal's reason.
@@ -65,11 +71,11 @@ export class Members {
     const progressed = (): void => void this.#progressMs.set(wait, performance.now());
     let stalledMs = Number.NEGATIVE_INFINITY;
     for (let retries = 0; ; retries++) {
-      let failure = new HearsayError('FileUnavailable', 'No member is connected.');
+      let failure = new HearsayError('FileUnavailable', 'No member is connected, or sync is paused.');
       signal.throwIfAborted();
       for (const route of this.#routes()) {
         try {
-          const ask = this.#access.ask ?? this.#connectionTo(route).ask;
+          const ask = this.#access.ask ?? this.#askerOf(route, signal);
           const result = await work(async (request, bytes) => {
             signal.throwIfAborted();
             const answer = await unlessAborted(ask(request, bytes), signal);
@@ -123,6 +129,11 @@ export class Members {
       .sort((a, b) => Number(b.node === this.#preferred) - Number(a.node === this.#preferred));
   }
 
+  #askerOf(route: MemberRoute, signal: AbortSignal): AskMember {
+    const { ask } = this.#connectionTo(route);
+    return (request, bytes) => ask(request, bytes, signal);
+  }
+
   #connectionTo({ node, url }: MemberRoute): FileConnection {
     const self = this.#store.status();
     // A connection keeps the rights and the expiry of the token that opened it.
@@ -138,11 +149,19 @@ export class Members {
       dial: dial(() => ({ node: unhex(self.node), cluster: unhex(self.cluster ?? '') })),
       isMember: (other) => this.#store.status().peers.targets.some((target) => target.node === other),
       isLinked: () => this.#routes().some((route) => route.node === node),
-      closed: () => this.#connections.delete(node),
+      closed: () => {
+        if (this.#connections.delete(node) && this.#connections.size === 0) this.#store.off('status', this.#onStatus);
+      },
     });
+    if (this.#connections.size === 0) this.#store.on('status', this.#onStatus);
     this.#connections.set(node, connection);
     return connection;
   }
+
+  /** A transfer that is under way would otherwise go on. */
+  readonly #onStatus = ({ peers }: StoreStatus): void => {
+    if (peers.isPaused) this.close('Sync is paused.');
+  };
 
   close(reason = 'The store is closed.'): void {
     for (const connection of this.#connections.values()) connection.close(reason);

@@ -309,7 +309,7 @@ export class Restorer implements FileKeeper {
     const files = idsOf([version, ...losers.before], earlier?.files).slice(0, CANCELLED_IDS_MAX);
     const replaces = idsOf([replaced, ...losers.after], earlier?.replaces).slice(0, REPLACES_MAX);
     const isDirect = this.page === undefined || earlier?.isDirect === true;
-    const release = hostOf(this.store).context?.unwritten.hold();
+    const release = hostOf(this.store).context?.unwritten.hold(undefined, key);
     const run = async (): Promise<void> => {
       try {
         // This also lets an enclosing batch end, whose history must keep the contents first.
@@ -363,7 +363,7 @@ export class Restorer implements FileKeeper {
   /** A page's outbox has one file per key, so a loser returns only from the members, after its winner. */
   async #restoreLoser(key: string, loser: FileDescription, wait: Wait): Promise<void> {
     const { store, members, page, closed } = this;
-    const release = hostOf(store).context?.unwritten.hold();
+    const release = hostOf(store).context?.unwritten.hold(undefined, key);
     try {
       await page?.uploader.emptied(key, wait.signal, () => {});
       wait.signal.throwIfAborted();

@@ -79,7 +79,7 @@ async function returnFile(
     return await members.attempt(key, wait, async (ask) => {
       const { count, isStored = false } = await ask(request, hashes);
       if (count === undefined) return isStored;
-      await sendChunks(ask, { key, description, blockAt }, count, () => {});
+      await sendChunks(members, ask, { key, description, blockAt }, count, () => {});
       return (await ask(request, hashes)).isStored === true;
     });
   } catch (error) {

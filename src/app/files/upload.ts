@@ -79,13 +79,14 @@ function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: nu
   const id = idOf(key, description);
   return members.attempt(key, wait, async (ask) => {
     const { count = 0 } = await ask({ ...id, type: 'begin', description, replaces }, hashes);
-    await sendChunks(ask, outgoing, count, sent);
+    await sendChunks(members, ask, outgoing, count, sent);
     await ask({ ...id, type: 'commit', description, replaces, isLoser });
   });
 }
 
 /** Sends the chunks from number `count` on. */
 export async function sendChunks(
+  members: Members,
   ask: AskMember,
   { key, description, blockAt }: Pick<Outgoing, 'key' | 'description' | 'blockAt'>,
   count: number,
@@ -102,7 +103,9 @@ export async function sendChunks(
     const write = ask({ ...id, type: 'write', index }, chunks[index % BLOCK_CHUNKS]).then(() => bytes);
     // Only the first failure is awaited.
     write.catch(() => {});
-    if (writes.push(write) === REQUESTS_MAX) await awaitOldest();
+    writes.push(write);
+    // Some chunks wait behind the window, so that the line stays full while the next block is read.
+    while (writes.length >= members.windowSize + REQUESTS_MAX) await awaitOldest();
   }
   while (writes.length > 0) await awaitOldest();
 }

@@ -1,4 +1,5 @@
 /** The interface of every live value, and the subscription logic that they share. */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { callListener } from '../../platform/system/listeners.ts';
 
 /**
@@ -21,7 +22,7 @@ interface Subscription<T> {
 }
 
 /** Follows the store only while it has subscribers, so an unused value costs nothing and can be collected. */
-export class LiveValue<T> implements Live<T> {
+export class LiveValue<T> extends Opaque implements Live<T> {
   readonly get: () => T;
   readonly #follow: Follow;
   readonly #subscriptions = new Set<Subscription<T>>();
@@ -29,6 +30,7 @@ export class LiveValue<T> implements Live<T> {
 
   /** `get` must be correct whether or not `follow` is active. */
   constructor(get: () => T, follow: Follow) {
+    super();
     this.get = get;
     this.#follow = follow;
   }

@@ -21,7 +21,10 @@ const UNWRITTEN_CHECK_MS = 50;
  */
 export async function reloadApp(store: Store): Promise<void> {
   if (globalThis.location?.reload === undefined)
-    throw new HearsayError('InvalidRequest', 'reloadApp() works only in a web page.');
+    throw new HearsayError(
+      'InvalidRequest',
+      'reloadApp() works only in a web page, not on a server. Call it in an event handler.',
+    );
   const tooLate = new Promise((resolve) => setTimeout(resolve, UPDATE_MS));
   // The update fails offline, but another tab may have fetched it already.
   await Promise.race([updateWorker().catch(() => {}), tooLate]);

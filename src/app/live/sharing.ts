@@ -2,7 +2,7 @@
 
 type Parts = Record<string, unknown>;
 
-const isPlain = (value: unknown): value is Parts =>
+export const isPlain = (value: unknown): value is Parts =>
   typeof value === 'object' && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value));
 
 /**

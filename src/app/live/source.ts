@@ -20,6 +20,7 @@ import type { Write } from '../../runtime/node/write.ts';
 import { UNSYNCED_KEY } from '../../core/cluster/identity.ts';
 import { isEvictionPending } from '../../core/replica/leaves/holding.ts';
 import { provideLive } from '../../api/store/features/imported.ts';
+import { notAStore } from '../../platform/system/checks.ts';
 import type { Observed, Observer, SpaceContext } from '../../api/store/space/context.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { WritingHost } from '../../api/store/space/store-host.ts';
@@ -54,8 +55,7 @@ export function sourceOf(owner: object): Source {
   type Found = (WritingHost & { plainHost?: WritingHost }) | undefined;
   const host = hostOf((owner ?? {}) as HostOwner<Found>);
   const context: SpaceContext | undefined = (host?.plainHost ?? host)?.context;
-  if (context?.space === undefined)
-    throw new HearsayError('InvalidOption', 'Expected a store from open(), or one of its views or handles.');
+  if (context?.space === undefined) throw notAStore(owner, 'one of its views or handles');
   return (context.observer ??= new Source(context.space as SpaceApi)) as Source;
 }
 
@@ -76,6 +76,7 @@ export class Source implements Observer {
   readonly #expiredKeys: ExpiredKeys;
   readonly #stepListeners = new Set<StepListener>();
   readonly #writeListeners = new Set<WriteListener>();
+  readonly #moveListeners = new Set<() => void>();
   /** The records that the running write has touched, if a listener needs them. Null outside a write. */
   #before: Map<Path, readonly Entry[]> | null = null;
   /** The keys that the view is hooked to. They are replaced when the store moves or a mirror is reloaded. */
@@ -146,6 +147,11 @@ export class Source implements Observer {
     // The caller waits for a step, even if the store is settled again before anything has changed.
     if (!isSettled) this.#wasSettled = false;
     return isSettled;
+  }
+
+  /** True if the store has changes that live values do not show yet. A step follows. */
+  get isBehindStore(): boolean {
+    return this.#view.hasUnreported || this.#isMirrorBusy;
   }
 
   get isClosed(): boolean {
@@ -224,6 +230,11 @@ export class Source implements Observer {
       if (this.#before?.has(path) === false) this.#before.set(path, this.#engine.read(path).entries);
     this.#writeListeners.add(listener);
     return () => void this.#writeListeners.delete(listener);
+  }
+
+  /** Calls `listener` whenever the unsent work may have changed without a step. It must not write, and is never removed. */
+  onMove(listener: () => void): void {
+    this.#moveListeners.add(listener);
   }
 
   /** Runs the app's code while the store is in the middle of its own work. Writes throw meanwhile. */
@@ -305,6 +316,12 @@ export class Source implements Observer {
       this.#view.reset();
     }
     this.#schedule();
+    // A follower tab learns of an upload from a frame that changes no record.
+    this.moved();
+  }
+
+  moved(): void {
+    this.#notify(this.#moveListeners);
   }
 
   withdrawn(edits: readonly Edit[]): void {

@@ -8,6 +8,8 @@ import type {
   RegisterHandle,
   SetHandle,
 } from '../../../crdts/handles/handles.ts';
+import type { CatchUp } from '../../api/types/status.ts';
+import { liveCatchUp } from '../live/catch-up.ts';
 import type { StockHandle } from '../../../crdts/stocks/stock.ts';
 import type { Storable, Value } from '../../../crdts/encoding/value.ts';
 import {
@@ -25,7 +27,10 @@ import { type LiveStatus, liveStatus } from '../live/status.ts';
 import { live, type LiveItem, type LiveKey } from '../live/values.ts';
 import type { Write } from '../../runtime/node/write.ts';
 import type { AppStore } from '../../api/store/app-store.ts';
-import { useData, useStore } from './provider.ts';
+import { liveIsHandedOver, withoutServerRows, type WithServerRows } from '../binding/hand-over.ts';
+import { isSaved, startCounting } from '../binding/saved.ts';
+import type { Live } from '../live/live.ts';
+import { opened, useData, useDataIfOpen, useStore } from './provider.ts';
 import { useLive } from './use-live.ts';
 import type { UpdateRequired } from '../../runtime/leaves/app-update.ts';
 
@@ -57,10 +62,20 @@ export function useRow<F extends Fields>(definition: Definition<F>, id: string):
  */
 export function useQuery<F extends Fields, I extends Include = Nothing>(
   definition: Definition<F>,
-  options?: QueryOptions<F> & Including<I>,
+  options?: QueryOptions<F> & Including<I> & WithServerRows<NoInfer<RowWith<F, I>>>,
 ): readonly RowWith<F, I>[] {
-  return useLive(useCollection(definition).query(options));
+  const data = useDataIfOpen();
+  const [serverRows, query] = withoutServerRows<RowWith<F, I>, QueryOptions<F> & Including<I>>(options);
+  const isHandedOver = useLive<boolean | undefined>(data && serverRows ? liveIsHandedOver(data, definition) : UNUSED);
+  const showsServerRows = serverRows !== undefined && isHandedOver !== true;
+  const rows = useLive<readonly RowWith<F, I>[] | undefined>(
+    showsServerRows ? UNUSED : localCollection(opened(data), definition).query(query),
+  );
+  return rows ?? (serverRows as readonly RowWith<F, I>[]);
 }
+
+/** Hooks must be called in every render, so this takes the place of a live value that is not needed. */
+const UNUSED: Live<undefined> = { get: () => undefined, subscribe: () => () => {} };
 
 /** Like `useQuery`, but returns only the ids. The component renders again only when rows enter, leave or move. */
 export function useQueryIds<F extends Fields>(definition: Definition<F>, options?: QueryOptions<F>): readonly string[] {
@@ -88,16 +103,17 @@ export function useStatus(select?: (status: LiveStatus) => unknown): unknown {
   return useLive(liveStatus(useData()), select as (status: LiveStatus) => unknown);
 }
 
+/**
+ * Returns whether the hooks below this provider show all that the members have. A row that is missing does not exist only while
+ * the state is `caught up`.
+ */
+export function useCatchUp(): CatchUp {
+  return useLive(liveCatchUp(useData()));
+}
+
 /** Returns why the app must be updated, or undefined. It is the same below a `SpaceProvider`. Offer `reloadApp` then. */
 export function useUpdateRequired(): UpdateRequired | undefined {
   return useLive(liveStatus(useStore()), ({ updateRequired }) => updateRequired);
-}
-
-/** A member has no `device`, nor has a store that was opened with `space`. A page has none until it has begun to count. */
-function isSaved({ device, leaf, local, unsaved = local, failure }: LiveStatus): boolean {
-  if (failure !== null) return false;
-  if (unsaved !== undefined) return unsaved.unsent + unsaved.withheld + unsaved.refused === 0;
-  return device?.isSaved ?? leaf === undefined;
 }
 
 /**
@@ -106,10 +122,7 @@ function isSaved({ device, leaf, local, unsaved = local, failure }: LiveStatus):
  */
 export function useIsSaved(): boolean {
   const store = useStore();
-  useEffect(() => {
-    // A page starts to count with the first use of `device`. A store that has none refuses the call.
-    if (store.status().device === undefined) store.device.list().catch(() => {});
-  }, [store]);
+  useEffect(() => startCounting(store), [store]);
   return useLive(liveStatus(store), isSaved);
 }
 

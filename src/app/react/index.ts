@@ -12,6 +12,7 @@ export {
   useCollection,
   useCount,
   useSum,
+  useCatchUp,
   useIsSaved,
   useQuery,
   useQueryIds,
@@ -27,11 +28,13 @@ export {
   type SpaceProviderProps,
   StoreProvider,
   type StoreProviderProps,
+  useIsOpen,
   useSpace,
   useStore,
 } from './provider.ts';
 export { useConflicts } from './use-conflicts.ts';
 export { type FieldState, useField } from './use-field.ts';
+export { useIsUnsent } from './use-is-unsent.ts';
 export { useLive } from './use-live.ts';
 export { type PagedQuery, usePagedQuery } from './use-paged-query.ts';
 export { useQueryAcross } from './use-query-across.ts';

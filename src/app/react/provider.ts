@@ -1,8 +1,8 @@
 /**
  * The providers, which give a store or one of its spaces to the components below them, and open it if asked to.
  *
- * Invariant: the children render only with an open store, so every hook has its data in the first render. A store that
- * must be waited for is awaited in an effect. The server and hydration therefore both render the fallback, and agree.
+ * Invariant: without `rendersEarly`, the children render only with an open store, so every hook has its data in the first
+ * render. A store that must be waited for is awaited in an effect. The server and hydration therefore render the same.
  */
 import * as React from 'react';
 import {
@@ -18,7 +18,7 @@ import {
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Space } from '../../api/store/space/space-api.ts';
 import type { Store } from '../../api/store/store.ts';
-import { type Closable, Opener } from './opener.ts';
+import { type Closable, Opener, type Outcome } from '../binding/opener.ts';
 
 export interface StoreProviderProps {
   /**
@@ -30,6 +30,11 @@ export interface StoreProviderProps {
   readonly store: Store | PromiseLike<Store> | (() => PromiseLike<Store>);
   /** Rendered until the store is open. Default: nothing. */
   readonly fallback?: ReactNode;
+  /**
+   * Renders the children instead of `fallback`, also on a server. Until the store is open, they may call only `useIsOpen`, and
+   * `useQuery` with `serverRows`. Default: false.
+   */
+  readonly rendersEarly?: boolean | undefined;
   readonly children?: ReactNode;
 }
 
@@ -38,10 +43,10 @@ export interface SpaceProviderProps {
   readonly name: string;
   /** Rendered until the space is open, which does not wait for the network. Default: nothing. */
   readonly fallback?: ReactNode;
+  /** As for `StoreProvider`. */
+  readonly rendersEarly?: boolean | undefined;
   readonly children?: ReactNode;
 }
-
-type Outcome<Opened> = { readonly opened: Opened } | { readonly error: unknown };
 
 /**
  * Insertion effects are the only ones that last while <Activity> hides a component. React added it in 19.2. Earlier
@@ -49,38 +54,48 @@ type Outcome<Opened> = { readonly opened: Opened } | { readonly error: unknown }
  */
 export const CAN_HIDE = 'Activity' in React;
 
-const StoreContext = createContext<Store | null>(null);
+/** In a context, for the children that render early. */
+const OPENING = 'opening';
+
+const StoreContext = createContext<Store | typeof OPENING | null>(null);
 /** Null directly below a `StoreProvider`, even one that is inside a `SpaceProvider` of another store. */
-const SpaceContext = createContext<Space | null>(null);
+const SpaceContext = createContext<Space | typeof OPENING | null>(null);
 
 /** A failure to open is thrown during render, so it reaches the nearest error boundary above the provider. */
-export function StoreProvider({ store, fallback = null, children }: StoreProviderProps): ReactNode {
+export function StoreProvider({ store, fallback = null, rendersEarly, children }: StoreProviderProps): ReactNode {
   // An inline function is new in every render, so all functions in a row share one opener.
   const external = typeof store === 'function' ? undefined : store;
   const opener = useMemo(() => new Opener<Store>('store'), [external]);
   const awaited = useOutcome(opener, isOpen(store) ? undefined : store);
   const outcome = isOpen(store) ? { opened: store } : awaited;
-  if (outcome === undefined) return fallback;
-  if ('error' in outcome) throw outcome.error;
+  if (outcome === undefined && !rendersEarly) return fallback;
   const inDefaultSpace = createElement(SpaceContext.Provider, { value: null }, children);
-  return createElement(StoreContext.Provider, { value: outcome.opened }, inDefaultSpace);
+  return createElement(StoreContext.Provider, { value: contextOf(outcome) }, inDefaultSpace);
 }
 
 /**
  * Opens a space of the nearest `StoreProvider`'s store, and makes the hooks below it use that space. It closes the space
  * when it unmounts. A failure to open reaches the nearest error boundary above it.
  */
-export function SpaceProvider({ name, fallback = null, children }: SpaceProviderProps): ReactNode {
-  const store = useStore();
+export function SpaceProvider({ name, fallback = null, rendersEarly, children }: SpaceProviderProps): ReactNode {
+  const store = useStoreContext();
   const opener = useMemo(() => new Opener<Space>('space'), [store, name]);
-  const outcome = useOutcome(opener, () => store.space(name));
-  if (outcome === undefined) return fallback;
-  if ('error' in outcome) throw outcome.error;
-  return createElement(SpaceContext.Provider, { value: outcome.opened }, children);
+  const outcome = useOutcome(opener, store === OPENING ? undefined : () => store.space(name));
+  if (outcome === undefined && !rendersEarly) return fallback;
+  return createElement(SpaceContext.Provider, { key: name, value: contextOf(outcome) }, children);
+}
+
+function contextOf<Opened>(outcome: Outcome<Opened> | undefined): Opened | typeof OPENING {
+  if (outcome !== undefined && 'error' in outcome) throw outcome.error;
+  return outcome?.opened ?? OPENING;
 }
 
 /** Returns the store of the nearest `StoreProvider`, also below a `SpaceProvider`. Throws `InvalidOption` if there is none. */
 export function useStore(): Store {
+  return opened(useStoreContext());
+}
+
+function useStoreContext(): Store | typeof OPENING {
   const store = useContext(StoreContext);
   if (store !== null) return store;
   throw new HearsayError('InvalidOption', 'The hooks of hearsay/react need a <StoreProvider> above their component.');
@@ -89,14 +104,33 @@ export function useStore(): Store {
 /** Returns the space of the nearest `SpaceProvider`. Throws `InvalidOption` if there is none. */
 export function useSpace(): Space {
   const space = useContext(SpaceContext);
-  if (space !== null) return space;
+  if (space !== null) return opened(space);
   throw new HearsayError('InvalidOption', 'useSpace() needs a <SpaceProvider> above its component.');
 }
 
 /** Returns what the hooks read and write: the nearest space, or else the store. */
 export function useData(): Space | Store {
-  const store = useStore();
-  return useContext(SpaceContext) ?? store;
+  return opened(useDataIfOpen());
+}
+
+export function useDataIfOpen(): Space | Store | undefined {
+  const store = useStoreContext();
+  const data = useContext(SpaceContext) ?? store;
+  return data === OPENING ? undefined : data;
+}
+
+/** Returns whether the nearest provider has opened its store or space. It can be false only with `rendersEarly`. */
+export function useIsOpen(): boolean {
+  return useDataIfOpen() !== undefined;
+}
+
+export function opened<Opened extends object>(value: Opened | typeof OPENING | undefined): Opened {
+  if (typeof value === 'object') return value;
+  throw new HearsayError(
+    'InvalidOption',
+    'The store or space is not open yet, and a server never opens it. With rendersEarly, give useQuery its serverRows, and ' +
+      'render the components with other hooks only once useIsOpen() is true.',
+  );
 }
 
 const isOpen = (source: StoreProviderProps['store']): source is Store => {

@@ -1,11 +1,9 @@
-/** Binds an input to one field of a row. draft.ts decides what the input shows. */
+/** Binds an input to one field of a row. ../binding/draft.ts decides what the input shows. */
 import { useMemo } from 'react';
-import { inForm } from '../collections/schema/conversion.ts';
-import type { Column } from '../collections/schema/definition.ts';
 import { localCollection } from '../collections/collection.ts';
 import { type Collection, type Definition, type Editable, type Fields } from '../collections/index.ts';
-import { isValid, readingOf } from '../collections/schema/validation.ts';
-import { Draft } from './draft.ts';
+import { Draft } from '../binding/draft.ts';
+import { type Control, enter, textOf } from '../binding/input.ts';
 import { useData } from './provider.ts';
 import { useLive } from './use-live.ts';
 
@@ -31,24 +29,6 @@ export interface FieldState<T> {
   };
 }
 
-interface Control {
-  readonly value: string;
-  readonly type?: string;
-  readonly checked?: boolean;
-  readonly validity?: { readonly badInput: boolean };
-}
-
-const hasDefault = (column: Column): boolean => readingOf(column, undefined)?.output !== undefined;
-
-/** A validator does not tell its type, so a field without a value is tried with a few numbers. */
-function wantsNumber(column: Column, text: string): boolean {
-  if (isValid(column, text)) return false;
-  return [Number(text), 0, 1, 100, Number.MAX_SAFE_INTEGER].some((number) => {
-    const reading = readingOf(column, number);
-    return reading !== undefined && typeof reading.output !== 'string';
-  });
-}
-
 /**
  * Returns the state of an input for one field. Each valid change is written at once. The input keeps what was typed
  * while that is invalid or while the schema normalises it. Another `id` starts without a draft. Throws `InvalidOption`.
@@ -66,31 +46,17 @@ export function useField<F extends Fields, Name extends keyof F & string>(
   const draft = useMemo(() => new Draft(store, rows, id, name), [store, rows, id, name]);
   const shown = useLive(draft.shown);
   return useMemo(() => {
-    const { value, text, issue } = shown;
-    const onChange = ({ target }: { readonly target: Control }): void => {
-      if (target.type === 'checkbox') return draft.set(target.checked);
-      const column = rows.definition.columns.get(name) as Column;
-      const isNumber =
-        target.type === 'number' ||
-        typeof rows.editable(id, name).get() === 'number' ||
-        wantsNumber(inForm('shown', column), target.value);
-      if (!isNumber) return draft.set(target.value, target.value);
-      const number = target.value.trim() === '' ? undefined : Number(target.value);
-      // Writing undefined would store the default, which an empty input does not show.
-      const isBad =
-        target.validity?.badInput === true || (number === undefined ? hasDefault(column) : !Number.isFinite(number));
-      draft.set(number, target.value, isBad ? 'expected a number' : undefined);
-    };
+    const { value, issue } = shown;
     return {
       value: value as Editable<F, Name> | undefined,
       issue,
       set: (next) => draft.set(next),
       reset: draft.reset,
       props: {
-        value: text ?? (typeof value === 'string' || typeof value === 'number' ? String(value) : ''),
+        value: textOf(shown),
         checked: value === true,
         'aria-invalid': issue !== undefined,
-        onChange,
+        onChange: ({ target }) => enter(draft, target),
         // A draft does not need it, but apps may call it.
         onFocus: () => {},
         onBlur: draft.blur,
@@ -98,5 +64,5 @@ export function useField<F extends Fields, Name extends keyof F & string>(
         onCompositionEnd: () => draft.setComposing(false),
       },
     };
-  }, [draft, shown, rows, id, name]);
+  }, [draft, shown]);
 }

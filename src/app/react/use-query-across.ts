@@ -6,7 +6,7 @@ import { type Definition, type Fields, queryAcross, type QueryOptions, type Rows
 import type { Include, Including, Nothing, RowWith } from '../collections/queries/include.ts';
 import { compareRaw, invalidOption } from '../collections/queries/sorting.ts';
 import { failedSpace, type MissingSpace } from '../live/space-state.ts';
-import { LISTED_SPACES_MAX, OpenSpaces } from './open-spaces.ts';
+import { LISTED_SPACES_MAX, OpenSpaces } from '../binding/open-spaces.ts';
 import { CAN_HIDE, useStore } from './provider.ts';
 import { useLive } from './use-live.ts';
 

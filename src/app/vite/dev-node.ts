@@ -10,7 +10,9 @@
  * Known limits: with `vite --host`, every device that reaches the server can sync, unless the node has a key. In
  * middleware mode Vite has no port, so no node is started.
  */
+import { existsSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
+import { createRequire } from 'node:module';
 import { type AddressInfo, connect } from 'node:net';
 import { resolve } from 'node:path';
 import type { Duplex } from 'node:stream';
@@ -37,6 +39,7 @@ import { type DevSignIn, tokenRoute } from './dev-sign-in.ts';
 import { forwardRequest, isForNode } from './forward-request.ts';
 import { reloadScript, serveRunId } from './interrupted-loads.ts';
 import { nodeLogger } from './node-logger.ts';
+import { omitHtmlHookUnderSvelteKit } from './offline-sveltekit.ts';
 import { Preloads } from './preloads.ts';
 import { NodeRunner, ServerFiles } from './restarts.ts';
 import { loadAuthorize, loadBackend, loadRules } from './rules-file.ts';
@@ -65,7 +68,13 @@ export interface DevNodeOptions extends Omit<OpenOptions, 'listen' | 'authorize'
 const DIR_DEFAULT = '.hearsay-dev';
 
 /** These break if a page has two copies. A linked checkout of hearsay would import its own. */
-const SINGLE_COPY = ['react', 'react-dom', 'yjs', 'y-protocols'];
+const SINGLE_COPY = ['react', 'react-dom', 'svelte', 'vue', 'yjs', 'y-protocols'];
+
+/** Vite takes a deduplicated package for required, so a server bundle would fail on an optional one that the app lacks. */
+function isInstalled(name: string, root = '.'): boolean {
+  const dirs = createRequire(resolve(root, 'package.json')).resolve.paths(name) ?? [];
+  return dirs.some((dir) => existsSync(resolve(dir, name)));
+}
 
 /** Starts a node with `vite` and `vite preview`, and stops it with them. A build starts none. Throws `InvalidOption`. */
 export function hearsay(options: DevNodeOptions = {}): Plugin {
@@ -77,15 +86,21 @@ export function hearsay(options: DevNodeOptions = {}): Plugin {
   const files = new ServerFiles();
   const preloads = new Preloads();
   let resolved: ResolvedConfig;
-  return {
+  const plugin: Plugin = {
     name: 'hearsay',
     config: async (provided, { command }) => ({
-      resolve: { dedupe: SINGLE_COPY },
+      resolve: { dedupe: SINGLE_COPY.filter((name) => isInstalled(name, provided.root)) },
       // In development, packages are bundled in a step of their own.
       optimizeDeps: { rolldownOptions: { plugins: [sourceMaps] } },
       ...(command === 'serve' && { server: await hideData(provided, options) }),
     }),
-    configResolved: (config) => void (resolved = config),
+    configResolved: {
+      order: 'pre',
+      handler(config) {
+        resolved = config;
+        omitHtmlHookUnderSvelteKit(plugin, config);
+      },
+    },
     load: sourceMaps.load,
     transform: (code, id) => preloads.note(id, code),
     configureServer: (server) => attach(server, options, files),
@@ -96,6 +111,7 @@ export function hearsay(options: DevNodeOptions = {}): Plugin {
       return this.environment.name === 'client' && files.has(file) ? [] : undefined;
     },
   };
+  return plugin;
 }
 
 /** Vite serves every file of the project. That must not include a node's data or its cluster key. */

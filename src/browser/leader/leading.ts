@@ -48,10 +48,19 @@ export function memoryIn({ marks }: IndexedDbStorage, name: string): LeafMemory 
 }
 
 /** Methods after which the caller expects its reads to show the result. */
-const SEEN_AFTER: ReadonlySet<string> = new Set(['synced', 'ready', 'refresh', 'catchUp', 'fetchShares', 'reserve']);
+const SEEN_AFTER: ReadonlySet<string> = new Set([
+  'synced',
+  'ready',
+  'refresh',
+  'catchUp',
+  'fetchShares',
+  'reserve',
+  'setPaused',
+]);
 
 /** What a leader has open: a store, or a named space of the store that it leads. */
-export type LedStore = SpaceApi & Pick<Store, 'hold' | 'join' | 'remove' | 'revokeToken' | 'tokens' | 'renewToken'>;
+export type LedStore = SpaceApi &
+  Pick<Store, 'hold' | 'join' | 'pauseSync' | 'resumeSync' | 'remove' | 'revokeToken' | 'tokens' | 'renewToken'>;
 
 export interface LeadingParts {
   readonly name: string;
@@ -151,6 +160,8 @@ export class Leading {
   readonly #statusChanged = (status: StoreStatus): void => {
     this.#noteSync(status);
     this.#broadcastStatus();
+    // The other tabs read from the commits which writes are unsent.
+    this.#parts.node.delivery.commitProgress();
   };
 
   #noteSync({ sync }: StoreStatus): void {
@@ -382,6 +393,10 @@ export class Leading {
 
 type DistributiveOmit<Whole, Name extends PropertyKey> = Whole extends unknown ? Omit<Whole, Name> : never;
 
+/** Resolves with true. A leader of 0.5.0 or earlier answers undefined. */
+export const setPaused = (store: LedStore, isPaused: boolean): Promise<true> =>
+  (isPaused ? store.pauseSync() : store.resumeSync()).then(() => true);
+
 /** The methods that other tabs may call, by name. */
 function answersOf(
   { store, host }: LeadingParts,
@@ -402,8 +417,10 @@ function answersOf(
     sharesUsed: host.stocks.done.bind(host.stocks),
     reserve: host.stocks.reserve.bind(host.stocks),
     release: host.stocks.release.bind(host.stocks),
+    // For followers of earlier releases.
     copies: store.copies.bind(store),
     join: store.join.bind(store),
+    setPaused: (isPaused: boolean) => setPaused(store, isPaused),
     remove: store.remove.bind(store),
     revokeToken: store.revokeToken.bind(store),
     sessionToken: async () => (await store.session()).token(),

@@ -88,6 +88,14 @@ export class LedCopy implements Loaded {
     return { api: this.#copy.api, files: this.#copy.tabs.host.context.features.files };
   }
 
+  get isCaughtUp(): boolean {
+    return this.#copy.isUsable && this.#copy.api.status().catchUp?.state === 'caught up';
+  }
+
+  storeChanged(): void {
+    this.#copy.connected?.storeChanged();
+  }
+
   get isReady(): boolean {
     return this.#copy.space.isReady;
   }

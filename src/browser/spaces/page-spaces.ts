@@ -7,7 +7,7 @@
  * A tab asks the store's leader to load a space, and then follows it like a store. When the leader changes, the tab asks
  * the next one. Its reads and writes go on meanwhile.
  */
-import type { HearsayError } from '../../../crdts/errors/error.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import { shareDial } from '../../api/store/device/shared-dial.ts';
 import type { LeafDial } from '../../api/store/features/feature.ts';
 import { SpaceHandle } from '../../api/store/features/space-handle.ts';
@@ -32,7 +32,7 @@ import { flushUnlessStalled } from '../storage/stalled-flush.ts';
 import type { SpaceWork, TabWork } from '../status/tab-work.ts';
 import { StallLimit } from '../storage/stall-limit.ts';
 
-type Method = 'open' | 'keep' | 'list' | 'drop' | 'saved';
+type Method = 'open' | 'keep' | 'list' | 'keepUpToDate' | 'drop' | 'saved';
 
 /** A space's `StorageClosed` must reach the caller. Thrown, it would mean that the store has moved to another tab. */
 type Answer = { readonly value: unknown } | { readonly error: SerializedError };
@@ -132,6 +132,14 @@ export class PageSpaces implements SpacesOfTab {
     list: async () => {
       await this.#flushAll();
       return this.#parts.tabs.limit(this.#call('list', []));
+    },
+    keepUpToDate: async (names) => {
+      this.#checkOpen();
+      // The status of a leader that lacks this call has no `catchUp` either.
+      if (this.#parts.tabs.status().catchUp === undefined)
+        throw new HearsayError('VersionMismatch', 'A tab of an older release syncs this store. Close or reload it.');
+      // An array that the app has wrapped in a proxy cannot be sent to another tab.
+      await this.#parts.tabs.limit(this.#call('keepUpToDate', [Array.isArray(names) ? [...names] : names]));
     },
     drop: async (name, { isForced } = {}) => {
       checkSpaceName(name);

@@ -218,6 +218,10 @@ export class SpacesLeader {
     return this.device.list();
   }
 
+  keepUpToDate(names: readonly string[]): Promise<void> {
+    return this.device.keepUpToDate(names);
+  }
+
   async drop(space: string, options: DropOptions): Promise<void> {
     if (options.isForced !== true) await this.#parts.work.gather(true);
     await this.#recount();

@@ -66,6 +66,7 @@ export function spacesOnDemand(load: () => Promise<LoadedSpaces>): SpacesFeature
     open: async (name) => (await load()).open(name),
     device: {
       list: async () => (await load()).device.list(),
+      keepUpToDate: async (names) => (await load()).device.keepUpToDate(names),
       drop: async (name, options) => (await load()).device.drop(name, options),
       saved: async (options) => (await load()).device.saved(options),
     },

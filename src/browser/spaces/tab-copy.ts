@@ -141,6 +141,8 @@ function refuse(): never {
 class SpaceAsStore extends SpaceApi implements LedStore {
   readonly #connected: ConnectedSpace;
   readonly join = refuse;
+  readonly pauseSync = refuse;
+  readonly resumeSync = refuse;
   readonly remove = refuse;
   readonly revokeToken = refuse;
   readonly renewToken = async (): Promise<void> => {};

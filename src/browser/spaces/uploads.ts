@@ -6,7 +6,8 @@ import type { FilesFeature } from '../../api/store/features/feature.ts';
 import type { SpaceApi } from '../../api/store/space/space-api.ts';
 import type { Tally } from '../../api/types/device.ts';
 import { countUploads, type UploadState } from '../../app/files/withheld.ts';
-import { filesOf, uploadsOf } from '../storage/stored.ts';
+import { filesOf } from '../storage/file-entries.ts';
+import { uploadsOf } from '../storage/stored.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 
 /** An outbox that has not been read counts as one unsent file. */

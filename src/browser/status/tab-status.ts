@@ -3,7 +3,7 @@
  * its own state and failure, and with those of its writes that the leader had not applied then.
  *
  * A report can overtake its data, which must first become durable and reach the mirror. Until then, a follower shows
- * neither `in sync` nor `hasSynced`. The rest of a report, such as a failure, shows at once.
+ * neither `in sync`, `caught up` nor `hasSynced`. The rest of a report, such as a failure, shows at once.
  */
 import { withoutLinks } from '../../api/store/space/local-space.ts';
 import type { Store } from '../../api/store/store.ts';
@@ -32,6 +32,8 @@ export class TabStatus {
   #applied = 0;
   /** The first frame for which the reported `sync` holds. Later ones do not count, or steady writes would hide it forever. */
   #syncFrame = 0;
+  /** The first frame for which the reported `catchUp` holds. */
+  #catchUpFrame = 0;
   /** Identifies the period in which the leader's `sync` has stayed as reported. */
   #syncPeriod = '';
   /** What reads show. Undefined unless they come from a mirror. */
@@ -55,6 +57,8 @@ export class TabStatus {
     const isSame = looksSame && syncPeriod === this.#syncPeriod;
     const isStandalone = status.sync === 'in sync' && status.links.length === 0;
     this.#syncFrame = isStandalone ? 0 : Math.min(frame, isSame ? this.#syncFrame : Infinity);
+    const isSameCatchUp = status.catchUp?.state === this.#reported?.catchUp?.state;
+    this.#catchUpFrame = Math.min(frame, isSameCatchUp ? this.#catchUpFrame : Infinity);
     this.#syncPeriod = syncPeriod;
     this.#reported = status;
     this.#applied = applied;
@@ -65,12 +69,17 @@ export class TabStatus {
     return this.#mirrored !== undefined && this.#mirrored.last < this.#syncFrame;
   }
 
+  get #lacksCatchUp(): boolean {
+    return this.#mirrored !== undefined && this.#mirrored.last < this.#catchUpFrame;
+  }
+
   /** Call when reads show a new state of the mirror, or no mirror. Returns whether the status may have changed. */
   mirrorChanged(mirror: Mirror | undefined): boolean {
-    const [wasBehind, hadSynced] = [this.isBehind, this.#mirrored?.hasSynced];
+    const limits = (): string => [this.isBehind, this.#lacksCatchUp, this.#mirrored?.hasSynced].join();
+    const before = limits();
     const has = (key: string): boolean => mirror?.has(key) === true;
     this.#mirrored = mirror && { last: mirror.last, hasSynced: has(LEAF_SPACE_KEY) && !has(UNSYNCED_KEY) };
-    return this.#reported !== undefined && (wasBehind !== this.isBehind || hadSynced !== this.#mirrored?.hasSynced);
+    return this.#reported !== undefined && limits() !== before;
   }
 
   /** The next leader cannot open the storage yet. Returns whether the status has changed. */
@@ -96,6 +105,8 @@ export class TabStatus {
     return {
       ...status,
       ...(status.sync === 'in sync' && this.isBehind && { sync: 'catching up' }),
+      ...(status.catchUp?.state === 'caught up' &&
+        this.#lacksCatchUp && { catchUp: { state: 'catching up', asOfMs: null } }),
       ...(status.hasSynced && this.#mirrored?.hasSynced === false && { hasSynced: false }),
     };
   }

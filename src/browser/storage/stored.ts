@@ -7,10 +7,11 @@ import { withheldIn } from '../../api/store/space/withheld-items.ts';
 import { countUploads, type UploadState } from '../../app/files/withheld.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
 import { PendingRemovals } from '../../core/replica/data/pending-removals.ts';
-import { answered, Database, denied, isCleared } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
+import { Database, denied, isCleared } from '../../platform/storage/indexeddb/indexeddb-frames.ts';
 import { userOf } from '../../runtime/leaves/sign-in.ts';
 import { UnsentWrites } from '../../runtime/leaves/unsent-writes.ts';
 import { Mirror } from '../follower/mirror.ts';
+import { fileEntries } from './file-entries.ts';
 import { rescued } from './rescue.ts';
 import { spacesAmong } from '../spaces/space-names.ts';
 import { ownerOf } from '../spaces/space-owner.ts';
@@ -21,7 +22,6 @@ const LEADER_MS = 1_000;
 /** In the place of a tab's name, for what is not a tab. */
 export const NO_TAB = '-';
 
-export const filesOf = (name: string): string => `hearsay files: ${name}`;
 export const viewsOf = (name: string): string => `hearsay agreed: ${name}`;
 
 /** Returns the spaces of the store `name` that have a database, whichever user and release made it. */
@@ -121,23 +121,4 @@ export const uploadsOf = (name: string): Promise<UploadState[]> => fileEntries(n
 export async function uploadCountOf(name: string, isLost = false): Promise<number> {
   const { unsent, withheld } = countUploads(await uploadsOf(name), isLost);
   return unsent + withheld;
-}
-
-async function fileEntries<Entry>(name: string, table: 'uploads' | 'cached'): Promise<Entry[]> {
-  const request = indexedDB.open(filesOf(name));
-  let isMissing = false;
-  request.onupgradeneeded = () => {
-    isMissing = true;
-    request.transaction?.abort();
-  };
-  let database: IDBDatabase | undefined;
-  try {
-    database = await answered(request);
-    return await answered<Entry[]>(database.transaction(table).objectStore(table).getAll());
-  } catch (error) {
-    if (isMissing) return [];
-    throw denied(name, 'IndexedDB', error);
-  } finally {
-    database?.close();
-  }
 }

@@ -70,6 +70,7 @@ export class LeaderCalls {
       changeRefusals: (...values) =>
         limit(this.onLeader(() => here().changeRefusals(...values), 'changeRefusals', {}, ...values)),
       noteUndos: (notes) => this.onLeader(() => here().noteUndos(notes), 'noteUndos', {}, notes),
+      unsentDots: () => this.#parts.location().here?.host.context.notes.unsentDots?.(),
       pendingWriteOf: (dot) => this.#parts.following().pendingWriteOf(dot),
       sendUndoNote: (note, stored) => this.#parts.following().attachUndoNote(note, stored),
     };

@@ -3,12 +3,13 @@
  * The exception is a *listing*, in which a watch reports all existing keys. An interrupted listing starts again from
  * the beginning, because the app treats any key that a listing omits as deleted.
  */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
 import { eitherOf, type Prefixes } from '../../core/cluster/prefixes.ts';
 import type { WatchItem, WatchOptions } from '../../api/types/data.ts';
 
-export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
+export class PageWatch extends Opaque implements AsyncIterableIterator<WatchItem, undefined> {
   readonly #begin: (options: WatchOptions) => Watch;
   readonly #options: WatchOptions;
   readonly #ended: () => void;
@@ -25,6 +26,7 @@ export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
 
   /** `begin` starts a watch at the store's current location. Its errors propagate. */
   constructor(begin: (options: WatchOptions) => Watch, options: WatchOptions, ended: () => void) {
+    super();
     this.#ended = ended;
     this.#begin = begin;
     this.#options = options;

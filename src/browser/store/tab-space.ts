@@ -5,12 +5,15 @@
  * Invariant: handles, watches and sessions keep working across a move. All other calls are forwarded to the tab that
  * has the space.
  */
+import { Clock } from '../../../crdts/causality/clock.ts';
 import { endOfPrefix, keyPrefix } from '../../../crdts/encoding/path.ts';
 import type { Emitter } from '../../api/store/emitter.ts';
 import type { BackendEvents, CatchUpOptions, SpaceBackend } from '../../api/store/space/backend.ts';
 import type { Copies } from '../../api/types/data.ts';
 import type { ExportOptions, RefreshOptions, SyncedOptions } from '../../api/store/space/calls.ts';
 import { Closing } from '../../api/store/space/closing.ts';
+import { dotsUnder, storedCopies } from '../../api/store/space/copies.ts';
+import { unsentIn } from '../../api/store/space/withheld-items.ts';
 import type { Inspector } from '../../api/store/space/inspector.ts';
 import type { Watch } from '../../api/store/space/watch.ts';
 import type { WatchOptions } from '../../api/types/data.ts';
@@ -41,7 +44,6 @@ export class TabSpace implements SpaceBackend {
     () => this.emitter.emitSafely('closing'),
     () => this.#close(),
   );
-  #copies: { readonly key: string; readonly copies: Copies } | undefined;
 
   constructor(config: Config, tabs: TabCoordinator) {
     this.host = tabs.host;
@@ -88,20 +90,17 @@ export class TabSpace implements SpaceBackend {
     return this.#tabs.limit(this.#tabs.onLeader(async (store) => (await store.session()).token(), 'sessionToken'));
   }
 
-  /**
-   * In a follower tab, returns the leader's previous answer and requests a new one. The first call reports no holders.
-   */
+  /** A follower tab answers from what the leader has stored. No member has a write that is still on its way to the leader. */
   copies(key: string): Copies {
     if (this.#tabs.store !== null) return this.#tabs.store.copies(key);
-    this.#tabs.ask<Copies>('copies', key).then(
-      (copies) => (this.#copies = { key, copies }),
-      () => {},
-    );
-    if (this.#copies?.key === key) return this.#copies.copies;
     const start = keyPrefix(key);
     let events = 0;
     for (const [, entries] of this.host.scan(start, endOfPrefix(start))) events += entries.length;
-    return { events, holders: [], missing: [] };
+    const engine = this.host.context.observed?.engine;
+    if (engine === undefined) return { events, holders: [], missing: [] };
+    const stored = storedCopies(engine, key, dotsUnder(engine, key), unsentIn(engine.store) ?? new Clock());
+    if (!this.host.unapplied?.some(({ path }) => path.startsWith(start))) return stored;
+    return { events, holders: [], missing: [...stored.holders, ...stored.missing].sort() };
   }
 
   watch(prefix: string, options: WatchOptions): Watch {

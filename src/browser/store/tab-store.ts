@@ -1,10 +1,12 @@
 /** The backend of a store that all tabs share. It forwards calls to the tab that has the store (tab-coordinator.ts). */
+import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { DestroyOptions } from '../../api/store/destroying.ts';
 import type { StoreBackend, StoreFeatures } from '../../api/store/store.ts';
 import type { ListedToken } from '../../core/cluster/tokens.ts';
 import { syncUrl } from '../../platform/transport/sync-url.ts';
 import type { Config } from '../../runtime/options/options.ts';
 import { notInBrowser } from '../config.ts';
+import { setPaused } from '../leader/leading.ts';
 import type * as Seal from '../sign-in/seal.ts';
 import type { TabCoordinator } from '../tabs/tab-coordinator.ts';
 import { TabSpace } from './tab-space.ts';
@@ -50,6 +52,11 @@ export class TabStore implements StoreBackend {
     if (this.#tabs.store !== null) return this.#tabs.store.join(url);
     syncUrl(url);
     void this.#tabs.ask('join', url).catch(() => {});
+  }
+
+  async setPaused(isPaused: boolean): Promise<void> {
+    if (await this.#tabs.onLeader((store) => setPaused(store, isPaused), 'setPaused', {}, isPaused)) return;
+    throw new HearsayError('VersionMismatch', 'A tab of an older release syncs this store. Close or reload it.');
   }
 
   async hold(prefixes: readonly string[]): Promise<void> {

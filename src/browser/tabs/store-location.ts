@@ -118,7 +118,8 @@ export class StoreLocation {
     this.#here = term;
     this.#own = own;
     this.#elsewhere = null;
-    host.context.observer = { aroundWrite: (_, run) => run(), pathsChanged: this.#pathsChanged };
+    const moved = (): void => this.#parts.host.context.observer?.moved?.();
+    host.context.observer = { aroundWrite: (_, run) => run(), pathsChanged: this.#pathsChanged, moved };
     this.#parts.status.mirrorChanged(undefined);
     this.#readFrom(own, host.context.observed);
     before?.watches.end(null);

@@ -5,7 +5,8 @@
  * about the rest: from one side of a cut, a member that is down looks the same as one that runs on the other side.
  */
 import type { Member, Status, Topology } from '../../api/client/index.ts';
-import { isSwitchedOff } from '../../api/diagnosis/freshness.ts';
+import { contactOf, isConnected } from '../../api/diagnosis/contact.ts';
+import { listText } from '../../api/diagnosis/text.ts';
 
 /**
  * How this node reaches a member. `indirect`: only through another member. `unreachable`: neither it nor any member
@@ -31,10 +32,6 @@ export interface Graph {
   linkOf(one: Vertex, other: Vertex): LinkKnowledge;
 }
 
-/** A link stays open for a while after the network fails, so a suspected member does not count as connected. */
-const isConnected = ({ peer }: Pick<Member, 'peer'>): boolean =>
-  peer !== null && peer.link !== null && peer.link !== 'hello' && (peer.state ?? 'alive') === 'alive';
-
 export function graphOf(status: Status, topology: Topology): Graph {
   const others = status.members
     .filter(({ isCurrent, isSelf }) => isCurrent && !isSelf)
@@ -48,12 +45,13 @@ export function graphOf(status: Status, topology: Topology): Graph {
   );
   const reachOf = (member: Member): Reach => {
     if (isConnected(member)) return 'direct';
-    if (isSwitchedOff(status, member.node)) return 'off';
+    if (contactOf(status, member) === 'off') return 'off';
     if ([...reports.values()].some((unreachable) => !unreachable.has(member.node))) return 'indirect';
     return reports.size < connected.length ? 'unknown' : 'unreachable';
   };
+  const self = status.members.find(({ isSelf }) => isSelf);
   const vertices: Vertex[] = [
-    { node: status.node, name: status.name, reach: 'self', peer: null },
+    { node: status.node, name: self?.name ?? status.name, reach: 'self', peer: null },
     ...others.map((member) => ({ node: member.node, name: member.name, reach: reachOf(member), peer: member.peer })),
   ];
   return {
@@ -72,8 +70,5 @@ export function graphOf(status: Status, topology: Topology): Graph {
 const isFar = ({ reach }: Vertex): boolean => reach === 'unreachable' || reach === 'off' || reach === 'unknown';
 
 /** Lists up to three names, and counts the rest. */
-export function namesOf(vertices: readonly Pick<Vertex, 'name'>[]): string {
-  const names = vertices.map(({ name }) => name);
-  const parts = names.length > 3 ? [...names.slice(0, 2), `${names.length - 2} others`] : names;
-  return [parts.slice(0, -1).join(', '), parts.at(-1)].filter(Boolean).join(' and ');
-}
+export const namesOf = (vertices: readonly Pick<Vertex, 'name'>[]): string =>
+  listText(vertices.map(({ name }) => name));

@@ -22,7 +22,7 @@ export function Members({ graph, history }: { readonly graph: Graph; readonly hi
           const [tone, state] = stateOf(vertex);
           const readings = history.get(node) ?? [];
           return html`<tr key=${node}>
-            <th scope="row">${name}<small class="mono" title=${node}>${node.slice(0, 8)}</small></th>
+            <th scope="row">${name}<small class="mono" title=${node}>${node.slice(0, 8)}${vertex.reach === 'direct' && peer?.release ? ` · ${peer.release}` : ''}</small></th>
             <td><span class="badge ${tone}">${state}</span><small>${linksOf(graph, vertex)}</small></td>
             <td title=${peer?.reason}>${peer && (vertex.reach === 'off' ? offText(peer) : phiOf(peer, readings))}</td>
             <td>${peer && lagOf(peer, vertex.reach === 'direct')}</td>

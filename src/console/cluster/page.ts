@@ -2,11 +2,13 @@
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
 import { ClientError, type Topology } from '../../api/client/index.ts';
+import { shownStatus } from '../../api/diagnosis/shown-status.ts';
 import { plural } from '../format.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
 import { useSession } from '../session.ts';
 import { ErrorNotice, Loading, PageHeader } from '../states.ts';
+import { isDemo, ProblemNotice, shownProblemsOf } from '../warnings.ts';
 import { Agreement } from './agreement.ts';
 import { Feeds } from './feeds.ts';
 import { graphOf } from './graph.ts';
@@ -16,9 +18,7 @@ import { Members } from './members.ts';
 import { Placement } from './placement.ts';
 import { safetyOf } from './safety.ts';
 
-// Only the server of `hearsay demo` adds this tag.
-if (document.querySelector('meta[name="hearsay-demo"]') !== null)
-  void import('../demo/panel.ts').then(({ showDemoPanel }) => showDemoPanel());
+if (isDemo()) void import('../demo/panel.ts').then(({ showDemoPanel }) => showDemoPanel());
 
 const TONES = { ok: 'good', busy: 'info', warn: 'warn', bad: 'bad' } as const;
 
@@ -32,10 +32,11 @@ export function ClusterPage(): VNode {
   const { client } = useSession();
   const history = useRef<History>(new Map());
   const { data, error } = usePoll(async (signal) => {
-    const [status, topology] = await Promise.all([
+    const [reported, topology] = await Promise.all([
       client.status({ signal }),
       client.topology({ signal }).catch(noReports),
     ]);
+    const status = shownStatus(reported);
     history.current = recorded(history.current, status, performance.now());
     return { status, graph: graphOf(status, topology) };
   }, 1_000);
@@ -46,10 +47,12 @@ export function ClusterPage(): VNode {
 
   const { status, graph } = data;
   const { level, sentence, advice } = safetyOf(status, graph);
+  const problems = shownProblemsOf(status);
   const members = plural(status.members.filter(({ isCurrent }) => isCurrent).length, 'member');
   const leafCount = status.leafCount ?? status.links.filter(({ role }) => role === 'leaf').length;
   const leaves = leafCount > 0 ? ` and ${plural(leafCount, 'connected leaf', 'connected leaves')}` : '';
   return html`<${PageHeader} title="Cluster" lead=${`${members}${leaves}, as seen from ${status.name}`} />
+    ${problems.length > 0 && html`<section class="warnings" aria-label="Network">${problems.map(ProblemNotice)}</section>`}
     <div class="notice safety ${TONES[level]}">
       <strong role="status">${sentence}</strong>
       ${advice && html`<p>${advice}</p>`}

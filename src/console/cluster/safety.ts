@@ -2,7 +2,7 @@
  * Says in one sentence whether the data is safe, and what to do if it is not.
  *
  * It counts the members that are known to have every write that this node has. It cannot count writes that were made
- * on the other side of a cut, and says so.
+ * on the other side of a cut, and says so. Why a member is unreachable comes from the diagnosis (api/diagnosis/network.ts).
  */
 import type { Status } from '../../api/client/index.ts';
 import { type Graph, namesOf, type Vertex } from './graph.ts';
@@ -43,13 +43,17 @@ export function safetyOf(status: Status, graph: Graph): Safety {
     };
   }
   if (status.leaf !== undefined) return safetyOfLeaf(status.leaf, status.sync === 'cut off');
-  if (graph.vertices.length > 1) return safetyOfMember(graph);
+  if (graph.vertices.length > 1)
+    return safetyOfMember(
+      graph,
+      status.links.some(({ isQuiet }) => isQuiet),
+    );
   return {
     level: 'warn',
     sentence: 'All writes are on this node only: if its disk fails, they are lost.',
-    advice: status.peers.targets.some(({ state }) => state !== 'linked')
-      ? 'No node answers at the addresses that it was told to join. Check them, and that those nodes are running.'
-      : 'Start another node with "--join" and the address of this one, or download a backup on the Health page.',
+    ...(status.sync !== 'cut off' && {
+      advice: 'Start another node with "--join" and the address of this one, or download a backup on the Health page.',
+    }),
   };
 }
 
@@ -59,7 +63,7 @@ function safetyOfLeaf({ onlyHere, savedOn, offlineSinceMs }: NonNullable<Status[
     return {
       level: onlyHere > 0 ? 'bad' : 'warn',
       sentence: `${onlyHere > 0 ? unsent : 'All writes of this leaf have reached a member'}, and it is offline.`,
-      advice: 'Check the network, and that a member is running. The leaf syncs as soon as it reaches one.',
+      advice: 'The leaf syncs as soon as it reaches a member.',
     };
   }
   if (onlyHere > 0) return { level: 'busy', sentence: `${unsent} yet.` };
@@ -69,15 +73,17 @@ function safetyOfLeaf({ onlyHere, savedOn, offlineSinceMs }: NonNullable<Status[
 const isKeepingUp = ({ reach, peer }: Vertex): boolean =>
   reach === 'direct' && (peer?.secondsSinceEqual ?? Infinity) < IN_TRANSIT_S;
 
-function safetyOfMember({ vertices, far }: Graph): Safety {
+/** A member at a quiet link is taken to have the writes of others until they are overdue, which takes up to a minute. */
+function safetyOfMember({ vertices, far }: Graph, hasQuietLinks: boolean): Safety {
   const peers = vertices.slice(1);
   const holders = peers.filter((vertex) => vertex.peer?.eventsToSend === 0 || isKeepingUp(vertex));
   const isInTransit = holders.some(({ peer }) => peer?.eventsToSend !== 0);
+  const except = hasQuietLinks ? ' older than a minute' : isInTransit ? ', except those in transit,' : '';
   const share = holders.length === peers.length ? 'all' : `${holders.length + 1} of`;
   const copies = (writes: string): string =>
     holders.length === 0
       ? 'No other member is known to have all writes of this node'
-      : `${writes}${isInTransit ? ', except those in transit,' : ''} are on ${share} ${vertices.length} members`;
+      : `${writes}${except} are on ${share} ${vertices.length} members`;
   const are = (some: readonly Vertex[]): string => `${namesOf(some)} ${some.length === 1 ? 'is' : 'are'}`;
 
   const vanished = far.filter(({ reach }) => reach !== 'off');
@@ -89,11 +95,10 @@ function safetyOfMember({ vertices, far }: Graph): Safety {
     };
   }
   if (vanished.length > 0) {
-    const [it, them] = vanished.length === 1 ? ['It', 'it'] : ['They', 'them'];
     return {
       level: holders.length === 0 ? 'bad' : 'warn',
       sentence: `${copies('All writes known here')}${holders.length === 0 ? ':' : ', but'} ${are(vanished)} unreachable.`,
-      advice: `${it} may be down, or cut off and taking other writes. Start ${them} or repair the network, and the writes merge. Remove a member that is gone for good with "hearsay members remove".`,
+      advice: `${vanished.length === 1 ? 'It' : 'They'} may be taking other writes, which merge when the members meet again.`,
     };
   }
   const direct = peers.filter(({ reach }) => reach === 'direct');
@@ -107,12 +112,11 @@ function safetyOfMember({ vertices, far }: Graph): Safety {
       advice: 'Keep the members running until the lag is zero.',
     };
   }
-  // In a large cluster, a node neither dials nor watches every member.
+  // Above 50 members, a node of 0.5.0 or earlier neither dials nor watches every member.
   const indirect = peers.filter(({ reach, peer }) => reach === 'indirect' && (peer?.state ?? null) !== null);
   if (indirect.length === 0) return { level: 'ok', sentence: `${copies('All writes')}.` };
   return {
     level: 'warn',
     sentence: `${copies('All writes')}, but ${are(indirect)} reachable only through other members.`,
-    advice: 'Writes still get there, but this node cannot confirm it. Check the network and firewalls between them.',
   };
 }

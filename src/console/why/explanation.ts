@@ -2,11 +2,13 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ExplainedRecord, Member } from '../../api/client/index.ts';
+import { isConnected } from '../../api/diagnosis/contact.ts';
+import { namesOf } from '../../api/diagnosis/shown-status.ts';
 import { Path } from '../data/parts.ts';
 import { paramsOf, type Place } from '../data/place.ts';
 import { Accounts } from '../data/stock.ts';
 import { previewOf } from '../data/text.ts';
-import { formatDuration, formatTime } from '../format.ts';
+import { formatTime } from '../format.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
 import { hrefOf } from '../router.ts';
@@ -20,6 +22,10 @@ const POLL_MS = 1_500;
 /** `copies` reads every record under the key. */
 const COPIES_MS = 5_000;
 
+/** A member that is not connected may have received or replaced a version since. */
+const asOfText = ({ peer }: Member): string =>
+  peer?.seenMs ? `, as of ${formatTime(peer.seenMs)}` : ', when last heard';
+
 export function Explanation({ place, members }: { readonly place: Place; readonly members: readonly Member[] }): VNode {
   const { space } = useSession();
   const { key, fields } = place;
@@ -31,13 +37,14 @@ export function Explanation({ place, members }: { readonly place: Place; readonl
   const isSmall = after === undefined && data?.next === null && fields.length === 0;
   const copies = usePoll((signal) => space.copies(key, { signal }), isSmall ? POLL_MS : COPIES_MS);
 
+  const names = namesOf(members);
   const badges = (label: string, tone: string, ids: readonly string[] | null | undefined) =>
     !!ids?.length &&
     html`<span class="muted">${label}</span>${ids.map((node) => {
-      const { name = null, peer } = members.find((each) => each.node === node) ?? {};
-      const silenceS =
-        peer && (peer.link === null || peer.state === 'down' || peer.state === 'suspect') && peer.silenceS;
-      return html`<span class="badge ${tone}"><bdi>${nameOf({ name, node })}</bdi>${!!silenceS && `, silent for ${formatDuration(silenceS * 1_000)}`}</span>`;
+      const member = members.find((each) => each.node === node);
+      const isAbsent = member !== undefined && !member.isSelf && !isConnected(member);
+      const name = nameOf({ name: names.get(node) ?? null, node });
+      return html`<span class="badge ${isAbsent ? '' : tone}"><bdi>${name}</bdi>${isAbsent && asOfText(member)}</span>`;
     })}`;
   const footer = ({ holders, missing, unknown }: Version): VNode =>
     html`<div class="row small why-holders">

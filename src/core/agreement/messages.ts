@@ -1,4 +1,9 @@
-/** The messages between members, and their encoding. docs/internals/AGREEMENT.md says when each is sent. */
+/**
+ * The messages between members, and their encoding. docs/internals/AGREEMENT.md says when each is sent.
+ *
+ * The order of the keys in each `struct` and `union` below is the wire format (wire.ts). Never reorder them, and add a new
+ * message at the end of its union.
+ */
 import { refuseUnless } from '../../../crdts/encoding/bytes.ts';
 import * as rows from '../protocol/agreement-codec.ts';
 import { CHANGES_MAX, VOTERS_MAX } from '../protocol/agreement.ts';

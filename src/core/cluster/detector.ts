@@ -19,6 +19,9 @@
  *   address to dial counts as a failed dial. If a link fails in one direction, or between just two nodes, others still
  *   hear the peer, so this condition is not met and the peer stays *suspect*.
  *
+ * In a large cluster, most peers announce that they will be silent for a while (`rest`). That time does not count, unless this
+ * node asks the peer for an answer (src/core/replica/members/suspicion.ts).
+ *
  * This node's own stalls must not count against its peers. The detector therefore measures *awake* time, which is
  * monotonic time minus this node's pauses:
  * - Lag. A call to `tick` is due every half heartbeat interval. If it is late, the time from when it was due until the
@@ -155,7 +158,7 @@ export interface PeerStatus {
   readonly sinceS: number;
   /** The φ value of `silenceS`. */
   readonly phi: number;
-  /** Seconds without a sign of life, excluding this node's own pauses. 0 during the grace period after sleep. */
+  /** Seconds without a sign of life, excluding this node's own pauses and the peer's announced rest. 0 during the grace period after sleep. */
   readonly silenceS: number;
   /** The length of silence at which the peer becomes suspect. */
   readonly suspectAtS: number;
@@ -225,6 +228,9 @@ interface Peer {
   signMs: number;
   /** The time of the last heartbeat. Null if the next heartbeat should not be measured as an interval. */
   heartbeatMs: number | null;
+  /** The silence that the peer has announced, and the part of the current silence that does not count. */
+  restMs: number;
+  excusedMs: number;
   dialFailures: number;
   gracesInRow: number;
   /** The peer's last reported suspects, limited to watched peers and this node, and the time of the report. */
@@ -287,6 +293,8 @@ export class FailureDetector {
       isHeard: false,
       signMs: this.#awakeMs,
       heartbeatMs: null,
+      restMs: 0,
+      excusedMs: 0,
       dialFailures: 0,
       gracesInRow: 0,
       report: null,
@@ -311,6 +319,39 @@ export class FailureDetector {
     this.#sign(peer);
   }
 
+  /** Sets how long the peer may be silent after each message before that counts. With 0, its silence counts from now on. */
+  rest(id: string, restMs: number, nowMs: number): void {
+    const peer = this.#peers.get(id);
+    if (peer === undefined || (peer.restMs === 0 && restMs === 0)) return;
+    this.#advance(nowMs);
+    // No intervals are measured during rests, so those of a bad minute would count for ever.
+    if (peer.restMs === 0) peer.window.reset();
+    peer.restMs = restMs;
+    peer.heartbeatMs = null;
+    if (restMs > 0) peer.excusedMs = restMs;
+    else this.#countFrom(peer, this.#awakeMs);
+  }
+
+  /**
+   * Another member has watched a resting peer and suspects it, and this node asks it for an answer. The peer becomes suspect
+   * unless that arrives within `pauseS`. Returns true unless the peer is suspect already or has been asked before.
+   */
+  probe(id: string, nowMs: number): boolean {
+    const peer = this.#peers.get(id);
+    if (peer === undefined || peer.state !== 'alive') return false;
+    const wasResting = peer.restMs > 0;
+    this.rest(id, 0, nowMs);
+    this.#advance(nowMs);
+    // With a pause of 0, no answer could be in time.
+    const answerMs = Math.max(1_000 * this.#options.pauseS, this.#intervalMs);
+    this.#countFrom(peer, this.#awakeMs + answerMs - peer.window.silenceAt(this.#suspectZ));
+    return wasResting;
+  }
+
+  #countFrom(peer: Peer, awakeMs: number): void {
+    peer.excusedMs = Math.max(0, Math.min(peer.excusedMs, awakeMs - peer.signMs));
+  }
+
   /** Records any other message received directly from the peer. */
   recordActivity(id: string, nowMs: number): void {
     this.#advance(nowMs);
@@ -327,6 +368,7 @@ export class FailureDetector {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
     peer.heartbeatMs = null;
+    peer.restMs = 0;
     if (isNewRun) {
       peer.window.reset();
       peer.report = null;
@@ -341,16 +383,23 @@ export class FailureDetector {
     if (peer !== undefined) peer.dialFailures = Math.min(peer.dialFailures + 1, DIAL_FAILURES_MAX);
   }
 
-  /** Records the peers that `reporter` considers suspect or down, from its heartbeat. It hears all others. */
-  suspectedBy(reporter: string, suspects: ReadonlySet<string>, nowMs: number): void {
+  /**
+   * Records the peers that `reporter` considers suspect or down, from its heartbeat. It hears all others. Returns those that are
+   * news. There are none if it suspects this node too: the two then have a network problem, and the rest may be a part of that.
+   */
+  suspectedBy(reporter: string, suspects: ReadonlySet<string>, nowMs: number): string[] {
     this.#advance(nowMs);
     const peer = this.#peers.get(reporter);
-    if (peer === undefined) return;
+    if (peer === undefined) return [];
     // Keep only ids that this detector knows, so that the report's size is bounded.
     const known = new Set<string>();
     if (suspects.has(this.#self)) known.add(this.#self);
     if (suspects.size > 0) for (const id of this.#peers.keys()) if (suspects.has(id)) known.add(id);
+    // After a rest, the reporter may have heard a peer again and lost it anew.
+    const isRecent = peer.report !== null && this.#awakeMs - peer.report.atMs < 2 * this.#intervalMs;
+    const before = isRecent && !peer.report?.suspects.has(this.#self) ? peer.report?.suspects : undefined;
     peer.report = { suspects: known, atMs: this.#awakeMs };
+    return known.has(this.#self) ? [] : [...known].filter((id) => before?.has(id) !== true);
   }
 
   /**
@@ -381,6 +430,8 @@ export class FailureDetector {
     let nextMs = this.#dueMs;
     for (const peer of this.#peers.values()) {
       if (peer.state !== peer.reportedState) return this.#nowMs;
+      // The regular tick is soon enough for the end of a rest.
+      if (peer.restMs > 0 && peer.state === 'alive') continue;
       if (peer.state === 'alive') nextMs = Math.min(nextMs, this.#pausedMs + this.#suspectMs(peer));
       // A suspect past its deadline is waiting for evidence, which the regular tick checks.
       const downMs = this.#pausedMs + this.#downMs(peer);
@@ -399,11 +450,22 @@ export class FailureDetector {
     return this.#statusOf(id, peer, countedMs - this.#pausedMs);
   }
 
+  /** Like `statusOf(id).state`, but cheap. */
+  stateOf(id: string): PeerState | null {
+    return this.#peers.get(id)?.state ?? null;
+  }
+
+  /** Like `statusOf(id).hearing`. */
+  hearersOf(id: string): string[] {
+    const peer = this.#peers.get(id);
+    return peer === undefined ? [] : this.#evidenceOn(id, peer, this.#awakeMs).hearing;
+  }
+
   /** Returns the peers that are suspect or down, for inclusion in heartbeats. */
   suspects(): string[] {
-    return Array.from(this.#peers)
-      .filter(([, { state }]) => state !== 'alive')
-      .map(([id]) => id);
+    const suspects: string[] = [];
+    this.#peers.forEach(({ state }, id) => state !== 'alive' && suspects.push(id));
+    return suspects;
   }
 
   get #awakeMs(): number {
@@ -443,6 +505,7 @@ export class FailureDetector {
 
   #sign(peer: Peer): void {
     peer.signMs = this.#awakeMs;
+    peer.excusedMs = peer.restMs;
     peer.isHeard = true;
     peer.dialFailures = 0;
     peer.gracesInRow = 0;
@@ -471,7 +534,7 @@ export class FailureDetector {
   }
 
   #suspectMs(peer: Peer): number {
-    return peer.signMs + peer.window.silenceAt(this.#suspectZ);
+    return peer.signMs + peer.excusedMs + peer.window.silenceAt(this.#suspectZ);
   }
 
   #downMs(peer: Peer): number {
@@ -495,18 +558,20 @@ export class FailureDetector {
     const confirming: string[] = [];
     const hearing: string[] = [];
     if (peer.state === 'alive') return { confirming, hearing };
-    for (const [witness, { report, window }] of this.#peers) {
+    for (const [witness, { report, window, restMs }] of this.#peers) {
       if (witness === id || report === null || report.atMs < peer.suspectedMs) continue;
       if (awakeMs - report.atMs > window.silenceAt(this.#suspectZ)) continue;
-      if (!report.suspects.has(id)) hearing.push(witness);
-      else if (!report.suspects.has(this.#self)) confirming.push(witness);
+      // A resting witness may be about to notice too, and would not correct its report in time.
+      const isPremature = restMs > 0 && report.atMs - peer.suspectedMs < window.silenceAt(this.#suspectZ);
+      if (!report.suspects.has(id) && !isPremature) hearing.push(witness);
+      else if (report.suspects.has(id) && !report.suspects.has(this.#self)) confirming.push(witness);
     }
     return { confirming, hearing };
   }
 
   #statusOf(id: string, peer: Peer, awakeMs: number): PeerStatus {
     const { confirming, hearing } = this.#evidenceOn(id, peer, awakeMs);
-    const silenceMs = Math.max(0, awakeMs - peer.signMs);
+    const silenceMs = Math.max(0, awakeMs - peer.signMs - peer.excusedMs);
     const status = {
       peer: id,
       state: peer.state,
@@ -522,18 +587,19 @@ export class FailureDetector {
       dialFailures: peer.dialFailures,
       grounds: peer.grounds,
     };
-    return { ...status, reason: reasonOf(status, Math.max(0, peer.signMs - awakeMs) / 1_000) };
+    return { ...status, reason: reasonOf(status, (awakeMs - peer.signMs) / 1_000, peer.restMs > 0) };
   }
 }
 
-/** `graceS` is the remaining grace period after sleep. */
-function reasonOf(status: Omit<PeerStatus, 'reason'>, graceS: number): string {
-  const { state, sinceS, phi, silenceS, isHeard, isDeaf, hearing, grounds } = status;
-  const seconds = `${silenceS.toFixed(1)} s`;
+/** `signS` is the time since the last sign of life. During the grace period after sleep, it is negative. */
+function reasonOf(status: Omit<PeerStatus, 'reason'>, signS: number, isResting: boolean): string {
+  const { state, sinceS, phi, isHeard, isDeaf, hearing, grounds } = status;
+  const seconds = `${Math.max(0, signS).toFixed(1)} s`;
   if (state === 'alive') {
-    if (graceS > 0) return `this node was asleep: silence counts in ${graceS.toFixed(1)} s`;
+    if (signS < 0) return `this node was asleep: silence counts in ${(-signS).toFixed(1)} s`;
     const sign = isHeard ? `heard ${seconds} ago` : `not heard yet, watched for ${seconds}`;
-    return `${sign} (φ ${phi.toFixed(1)})${isDeaf ? '; it does not hear this node' : ''}`;
+    const rating = isResting ? 'on a quiet link' : `(φ ${phi.toFixed(1)})`;
+    return `${sign} ${rating}${isDeaf ? '; it does not hear this node' : ''}`;
   }
   const { others, confirming, dialFailures } = grounds ?? status;
   const facts = [`no sign of life for ${seconds} (φ ${phi.toFixed(1)})`];

@@ -103,7 +103,16 @@ export interface IdentityOptions {
   readonly granted?: Prefixes;
 }
 
+/** What `Identity` derives from one state of the membership table. */
+interface MemberSets {
+  readonly table: object;
+  readonly node: string;
+  readonly established: ReadonlySet<string>;
+  readonly current: ReadonlySet<string>;
+}
+
 export class Identity {
+  #sets: MemberSets | undefined;
   /** Disowned actors that count as this leaf's own while it completes their last events (replica/outcomes/withholding.ts). */
   reclaimed: Clock | undefined;
   /** Set by the platform once spaces are enabled. Their holder lists belong to this cluster. */
@@ -341,7 +350,8 @@ export class Identity {
 
   /** Returns to the cluster after removal, under a new id and with the existing data. Throws `NotRemoved`. */
   rejoin(): void {
-    if (!this.isRemoved) throw new HearsayError('NotRemoved', 'This node was not removed, so it needs no rejoin.', {});
+    if (!this.isRemoved)
+      throw new HearsayError('NotRemoved', 'This node does not know of any removal, so it cannot rejoin.', {});
     this.#isRejoining = true;
     this.#isReportedRemoved = false;
     this.#node = hex(this.#options.randomBytes(16));
@@ -379,10 +389,19 @@ export class Identity {
 
   /** Ids of the other members that have completed their initial sync. */
   get established(): ReadonlySet<string> {
-    const others = new Set<string>();
-    for (const { entry } of this.#nodes.members()) if (isEstablished(entry)) others.add(entry.node);
-    others.delete(this.#node);
-    return others;
+    return this.#memberSets().established;
+  }
+
+  /** These are needed after most messages, so they are kept until the table or this node's id changes. */
+  #memberSets(): MemberSets {
+    const [table, node] = [this.#nodes.members(), this.#node];
+    if (this.#sets?.table === table && this.#sets.node === node) return this.#sets;
+    const [established, current] = [new Set<string>(), new Set<string>()];
+    for (const { entry } of table) {
+      if (isEstablished(entry) && entry.node !== node) established.add(entry.node);
+      if (isCurrent(entry)) current.add(entry.node);
+    }
+    return (this.#sets = { table, node, established, current });
   }
 
   /** Call when the node has caught up with a current member or is standalone. */
@@ -546,11 +565,9 @@ export class Identity {
   }
 
   /** Ids of the current members, including this node if it is one. */
-  members(): Set<string> {
-    const members = new Set<string>();
-    for (const { entry } of this.#nodes.members()) if (isCurrent(entry)) members.add(entry.node);
-    if (this.#options.role === 'member' && !this.isKnown) members.add(this.#node);
-    return members;
+  members(): ReadonlySet<string> {
+    const { current } = this.#memberSets();
+    return this.#options.role === 'member' && !this.isKnown ? new Set(current).add(this.#node) : current;
   }
 }
 

@@ -22,6 +22,12 @@ import type { Role } from '../protocol/terms.ts';
  * Source for incarnations and refutation: Das, Gupta, Motivala, *SWIM* (2002), §4.2.
  */
 
+/**
+ * The largest cluster that is supported. A message lists at most this many ids. A longer table is not refused, but a faulty member
+ * may have filled it with nodes that never existed, so those are dialled a few at a time and not monitored.
+ */
+export const MEMBERS_MAX = 256;
+
 /** In ascending order of rank. */
 export const MEMBER_STATUSES = ['joining', 'up', 'leaving', 'left', 'removed'] as const;
 

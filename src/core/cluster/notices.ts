@@ -90,6 +90,8 @@ export interface BatchRefusal extends Pick<Notice, 'reason' | 'atMs' | 'batchSiz
   readonly batchCount: number;
   /** Records that were dropped at a limit. */
   readonly missingCount: number;
+  /** Whether the cause is that the row is gone. Undefined if the source does not say, as none of 0.5.0 or earlier does. */
+  readonly lacksRow?: boolean | undefined;
 }
 
 export interface RefusedRecord extends Pick<Notice, 'key' | 'fields' | 'type'> {
@@ -111,15 +113,18 @@ export interface RefusedBatch extends BatchRefusal {
 
 export function writeBatchRefusal(
   writer: Writer,
-  { reason, atMs, batchSize, batchCount, missingCount }: BatchRefusal,
+  { reason, atMs, batchSize, batchCount, missingCount, lacksRow }: BatchRefusal,
 ): void {
-  writer.blob(encodeValue([reason, atMs, batchSize, batchCount, missingCount]));
+  // Earlier releases ignore a sixth item.
+  writer.blob(
+    encodeValue([reason, atMs, batchSize, batchCount, missingCount, ...(lacksRow === undefined ? [] : [lacksRow])]),
+  );
 }
 
 export function readBatchRefusal(reader: Reader): BatchRefusal {
-  const items = decodeValue(reader.blob()) as [string, number, number, number, number];
-  const [reason, atMs, batchSize, batchCount, missingCount] = items;
-  return { reason, atMs, batchSize, batchCount, missingCount };
+  const items = decodeValue(reader.blob()) as [string, number, number, number, number, boolean?];
+  const [reason, atMs, batchSize, batchCount, missingCount, lacksRow] = items;
+  return { reason, atMs, batchSize, batchCount, missingCount, lacksRow };
 }
 
 export function writeRecord(writer: Writer, record: RefusedRecord): void {

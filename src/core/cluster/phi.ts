@@ -1,6 +1,6 @@
 /**
- * φ measures how suspicious a peer's silence is. It is −log10 of the probability that a healthy peer would stay silent
- * for even longer.
+ * The phi-accrual failure detector. φ measures how suspicious a peer's silence is. It is −log10 of the probability that
+ * a healthy peer would stay silent for even longer.
  *
  * A fixed timeout gives a yes-or-no answer and must suit the worst link. φ instead adapts to each peer, using the mean
  * and deviation of a *window* of that peer's recent heartbeat intervals. If the intervals are normally distributed,

@@ -8,7 +8,7 @@
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { SpaceAccess } from '../protocol/space-preamble.ts';
 import { type Grant, writableOf } from './grants.ts';
-import { eitherOf } from './prefixes.ts';
+import { eitherOf, holdsAll } from './prefixes.ts';
 
 export type { SpaceAccess };
 
@@ -46,6 +46,17 @@ export const accessOf = (grant: Grant): SpaceAccess => ({
 
 /** Sorts the prefixes, and drops those that another one contains. */
 export const outermost = (prefixes: readonly string[]): readonly string[] => eitherOf(prefixes, []) ?? [''];
+
+/** Whether `outer` allows all that `inner` does. */
+export const containsAccess = (outer: Omit<SpaceAccess, 'isFromApp'>, inner: Omit<SpaceAccess, 'isFromApp'>): boolean =>
+  holdsAll(outer.read, inner.read) && holdsAll(outer.write, inner.write);
+
+/** Why a device does not sync a space, although it keeps it. */
+export const HISTORY_LOST = {
+  code: 'HistoryLost',
+  message:
+    'The server lacks saved work of a space, and refuses the access to it that you had. Your copy stays on this device. Ask for access again.',
+} as const;
 
 export const spaceNotCovered = (space: string, isFromApp = false): HearsayError =>
   new HearsayError(

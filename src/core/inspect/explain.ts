@@ -119,7 +119,8 @@ export function explainRecord(subject: Subject, path: Path, row: StoredRecord, b
   const value = isExpired(entries, nowMs) ? undefined : valueOf(type, entries, nowMs);
   const causalContext = engine.causalContextOf(row, path);
   budget.read(row);
-  const all = outcomesOf(type, entries, nowMs, (actor) => writerOf(subject, actor));
+  const lostDeletes = subject.lostDeletes?.of(path, entries) ?? [];
+  const all = outcomesOf(type, [...entries, ...lostDeletes], nowMs, (actor) => writerOf(subject, actor));
   const listed = budget.first(all, DOT_BYTES + MEMBER_BYTES * subject.members.length);
   // The reset tombstones of a record share one limit on the chains that they list.
   const chainsMax = Math.ceil(DOTS_MAX / listed.filter(({ entry }) => isMark(entry)).length);

@@ -10,7 +10,7 @@
  *
  * test/full/core/inspect/inspect.test.ts checks every outcome against the value read.
  *
- * All dots of a record are concurrent, because an event replaces the events it has seen.
+ * All live dots of a record are concurrent, because an event replaces the events it has seen.
  */
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import type { ParsedPath } from '../../../crdts/encoding/path.ts';
@@ -41,7 +41,7 @@ export interface DotOutcome {
 
 /** A description of each type's conflict rule. */
 export const RULES: Readonly<Record<ParsedPath['type'], string>> = {
-  register: 'among concurrent writes, the latest timestamp wins, then the greater dot',
+  register: 'among concurrent writes, the latest timestamp wins',
   counter: "the sum of each actor's additions, minus those that a reset had seen",
   flag: 'on if there is an enable that no disable has seen',
   'flag-disable-wins': 'on if there is an enable and no concurrent disable',
@@ -59,7 +59,10 @@ export function outcomesOf(
   nowMs: number,
   nameOf: (actor: Actor) => string,
 ): DotOutcome[] {
-  const isSurvived = entries.some(({ kind }) => kind === 'live');
+  const latestSurvivor = ofKind(entries, 'live').reduce<Entry | undefined>(
+    (latest, entry) => (latest === undefined || entry.time > latest.time ? entry : latest),
+    undefined,
+  );
   const restores = new Set(entries.filter(({ time }) => rankOf(time) <= RESTORED).map(({ actor, n }) => actor + n));
   const isUndo = (entry: Entry): boolean =>
     type === 'counter' ? isUndoTombstone(entry) : restores.has(entry.actor + (entry.n + 1));
@@ -67,7 +70,7 @@ export function outcomesOf(
     (entry): DotOutcome =>
       isUndo(entry)
         ? { entry, outcome: 'remembered', why: `an undo: the next write of ${nameOf(entry.actor)} reverts a change` }
-        : tombstoneOutcome(entry, isSurvived, nameOf),
+        : tombstoneOutcome(entry, latestSurvivor, nameOf),
   );
   const live = isExpired(entries, nowMs) ? expiredOutcomes(entries, nowMs) : liveOutcomes(type, entries, nowMs);
   return [...live, ...tombstones];
@@ -84,13 +87,24 @@ function expiredOutcomes(entries: readonly Entry[], nowMs: number): DotOutcome[]
   return ofKind(entries, 'live').map((entry) => ({ entry, outcome: 'expired', why }));
 }
 
-function tombstoneOutcome(entry: Entry, isSurvived: boolean, nameOf: (actor: Actor) => string): DotOutcome {
+function tombstoneOutcome(
+  entry: Entry,
+  latestSurvivor: Entry | undefined,
+  nameOf: (actor: Actor) => string,
+): DotOutcome {
   const writer = nameOf(entry.actor);
   const why =
     entry.body.length > 0
       ? `a reset: it cancels the additions that ${writer} had seen; concurrent ones still count`
-      : `a delete: it removed what ${writer} had seen${isSurvived ? '; the remaining values were written concurrently' : ''}`;
+      : `a delete: it removed what ${writer} had seen${survivalText(entry, latestSurvivor)}`;
   return { entry, outcome: 'remembered', why };
+}
+
+/** A write that has seen a delete has a later timestamp. So only an earlier timestamp proves that the two were concurrent. */
+function survivalText(tombstone: Entry, latestSurvivor: Entry | undefined): string {
+  if (latestSurvivor === undefined) return '';
+  const isConcurrent = latestSurvivor.time <= tombstone.time;
+  return `; the remaining values were written concurrently${isConcurrent ? '' : ' or later'}`;
 }
 
 // ---------------------------------------------------------------- register
@@ -103,7 +117,7 @@ function registerOutcomes(entries: readonly Entry[], nowMs: number): DotOutcome[
   );
   const why =
     others[0] === undefined
-      ? 'the only value: its writer had seen and replaced any earlier ones'
+      ? 'the only value'
       : `concurrent with ${count(others.length, 'other write')}, ${ahead(winner, others[0])}`;
   return [{ entry: winner, outcome: 'wins', why }, ...losers];
 }

@@ -17,6 +17,7 @@ import type { PeerClock } from '../sync/clocks/peer-clock.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { NamedDot } from './reports.ts';
 import type { Journal } from './journal.ts';
+import type { LostDeletes } from './lost-deletes.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import { deviceNameIn } from '../cluster/device-names.ts';
 
@@ -30,6 +31,8 @@ export interface Subject {
   /** Ids of the current members, sorted. */
   readonly members: readonly string[];
   readonly journal: Journal | null;
+  /** Absent on a leaf. */
+  readonly lostDeletes?: LostDeletes | undefined;
   /** What peers have advertised. Null for a read-only store. */
   readonly advertised: Advertised | null;
   /** See `ReplicaOptions.hash`. */
@@ -86,11 +89,14 @@ export const namesOfNode = (
   ...deviceNameIn(engine, node),
 });
 
-/** Returns the display name of an actor's node, falling back to a node or actor id. */
+/** Returns the display name of an actor's node, falling back to a node or actor id. A name that members share gets the id too. */
 export function writerOf(subject: Subject, actor: Actor): string {
   const node = subject.identity.nodeOf(actor);
   const { deviceName, name } = namesOfNode(subject, node);
-  return deviceName ?? name ?? (node === null ? `an unknown node (actor ${formatActor(actor)})` : shortId(node));
+  if (node === null) return `an unknown node (actor ${formatActor(actor)})`;
+  if (deviceName !== undefined || name === null) return deviceName ?? shortId(node);
+  const isShared = subject.members.some((other) => other !== node && nameOf(subject.identity, other) === name);
+  return isShared ? `${name} ${shortId(node)}` : name;
 }
 
 /** Shortens a node id for display. */

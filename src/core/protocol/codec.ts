@@ -12,9 +12,11 @@
 import { Packr, Unpackr } from 'msgpackr/index-no-eval';
 import { malformed } from '../../../crdts/encoding/bytes.ts';
 import { PATH_BYTES_MAX } from '../../../crdts/encoding/path.ts';
-import { decompress } from './compression.ts';
+import { decompress, decompressUpload } from './compression.ts';
 import { unreachable } from './unreachable.ts';
 import {
+  type Ask,
+  type Entries,
   type Hello,
   LINKED_MAX,
   GENERATION_MAX,
@@ -23,6 +25,7 @@ import {
   NAME_CHARS_MAX,
   NODE_ID_BYTES,
   PRESENCE_BYTES_MAX,
+  RELEASE_CHARS_MAX,
   SUSPECTS_MAX,
   TRACE_CONTEXT_BYTES_MAX,
   TRACE_DOTS_BYTES_MAX,
@@ -43,8 +46,11 @@ const AGREES = 128;
 const READS_SPACES = 256;
 const HAS_SPACES = 512;
 const READS_UPLOADS = 4096;
+const RESTS_WITH_MEMBERS = 2 ** 15;
 const AGREES_IN_SPACES = 2 ** 18;
 const HAS_RESTORED_SPACES = 2 ** 19;
+const READS_COMPRESSED_UPLOADS = 2 ** 20;
+const OFFERS = 2 ** 21;
 const KEEPS_STOCKS = 2 ** 22;
 const RETURNS = 2 ** 23;
 const READS_HORIZON = 2 ** 24;
@@ -100,6 +106,7 @@ const CODES = {
   recovery: 46,
   returned: 47,
   horizon: 50,
+  offer: 51,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -129,6 +136,7 @@ function itemsOf(m: Message): unknown[] {
           ((m.generation ?? 0) << GENERATION_SHIFT) +
           (m.readsGone ? READS_GONE : 0) +
           (m.rests ? RESTS : 0) +
+          (m.restsWithMembers ? RESTS_WITH_MEMBERS : 0) +
           (m.agrees ? AGREES : 0) +
           (m.agreesInSpaces ? AGREES_IN_SPACES : 0) +
           (m.readsSpaces ? READS_SPACES : 0) +
@@ -138,6 +146,8 @@ function itemsOf(m: Message): unknown[] {
           (m.keepsStocks ? KEEPS_STOCKS : 0) +
           (m.returns ? RETURNS : 0) +
           (m.readsHorizon ? READS_HORIZON : 0) +
+          (m.offers ? OFFERS : 0) +
+          (m.readsCompressedUploads ? READS_COMPRESSED_UPLOADS : 0) +
           (m.judges ? JUDGES : 0) +
           (m.relays ? RELAYS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
@@ -154,15 +164,18 @@ function itemsOf(m: Message): unknown[] {
         m.floorsHash,
       ];
     case 'ask':
-      return [m.shard, m.clock, m.floors, m.retries];
+      return [m.shard, m.clock, m.floors, m.release === undefined ? m.retries : (m.retries ?? 0), m.release];
     case 'entries':
       return [m.shard, m.clockBuckets, m.clock, m.floorsBuckets, m.floors, m.sketches];
+    case 'offer':
+      return [...itemsOf({ ...m.entries, sketches: m.entries.sketches ?? 0 }), ...itemsOf(m.ask)];
     case 'told':
       return [m.shard, m.told];
     case 'records':
       return [m.shard, m.told, m.compressed ? NO_BYTES : m.records, m.compressed];
     case 'upload':
-      return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records, m.awaitsAuthors];
+      if (m.compressed === undefined) return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records, m.awaitsAuthors];
+      return [m.shard, m.told, m.acked, m.unsent, m.heads, NO_BYTES, m.awaitsAuthors === true, m.compressed];
     case 'begin':
       if (m.returned === undefined) return [m.shard, m.told, m.slow, m.acked, m.actors, m.awaitsAuthors];
       return [
@@ -368,6 +381,7 @@ function readHello(items: Items): Hello {
     ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
     ...((flags & READS_COMPRESSED) !== 0 && { readsCompressed: true }),
     ...((flags & RESTS) !== 0 && { rests: true }),
+    ...((flags & RESTS_WITH_MEMBERS) !== 0 && { restsWithMembers: true }),
     ...((flags & AGREES) !== 0 && { agrees: true }),
     ...((flags & AGREES_IN_SPACES) !== 0 && { agreesInSpaces: true }),
     ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
@@ -377,6 +391,8 @@ function readHello(items: Items): Hello {
     ...((flags & KEEPS_STOCKS) !== 0 && { keepsStocks: true }),
     ...((flags & RETURNS) !== 0 && { returns: true }),
     ...((flags & READS_HORIZON) !== 0 && { readsHorizon: true }),
+    ...((flags & OFFERS) !== 0 && { offers: true }),
+    ...((flags & READS_COMPRESSED_UPLOADS) !== 0 && { readsCompressedUploads: true }),
     ...((flags & JUDGES) !== 0 && { judges: true }),
     ...((flags & RELAYS) !== 0 && { relays: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
@@ -396,6 +412,7 @@ function read(type: Message['type'], items: Items): Message {
         clock: items.bytesOrNull(),
         floors: items.bytesOrNull(),
         ...(!items.isOver && { retries: items.count() }),
+        ...(!items.isOver && { release: items.text(RELEASE_CHARS_MAX) }),
       };
     case 'entries':
       return {
@@ -407,6 +424,8 @@ function read(type: Message['type'], items: Items): Message {
         floors: items.bytes(),
         ...(!items.isOver && { sketches: items.count() }),
       };
+    case 'offer':
+      return { type, entries: read('entries', items) as Entries, ask: read('ask', items) as Ask };
     case 'told':
       return { type, shard: items.count(), told: items.bytes() };
     case 'records':
@@ -421,6 +440,7 @@ function read(type: Message['type'], items: Items): Message {
         heads: items.bytes(),
         records: items.bytes(),
         ...(!items.isOver && items.flag() && { awaitsAuthors: true }),
+        ...(!items.isOver && { records: decompressUpload(items.bytes()) }),
       };
     case 'begin':
       return {

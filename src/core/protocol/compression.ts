@@ -92,3 +92,23 @@ export function decompress(compressed: Uint8Array, bytesMax = FRAME_BYTES_MAX): 
     for (; at < end; at++) bytes[at] = bytes[at - distance] as number;
   }
 }
+
+/** A member does not trust a leaf, so a few bytes from one must not cause the work of a whole frame. Rows shrink to about a sixth. */
+const UPLOAD_RATIO_MAX = 32;
+
+/** A shorter message gains little. The frames of the slowest links hold about twice as much. */
+export const COMPRESSED_BYTES_MIN = 512;
+/** A message is sent as it is unless compression leaves at most this share of it. */
+export const COMPRESSED_SHARE_MAX = 7 / 8;
+
+/** Compresses the records of one user. Returns undefined if they should be sent as they are. */
+export function compressUpload(records: Uint8Array): Uint8Array | undefined {
+  if (records.length < COMPRESSED_BYTES_MIN || records.length > FRAME_BYTES_MAX) return undefined;
+  // Leaving the start as it is keeps the result within the ratio.
+  const compressed = compress(records, [[Math.ceil(records.length / UPLOAD_RATIO_MAX), records.length]]);
+  return compressed.length > COMPRESSED_SHARE_MAX * records.length ? undefined : compressed;
+}
+
+/** Throws `Malformed`. */
+export const decompressUpload = (compressed: Uint8Array): Uint8Array =>
+  decompress(compressed, Math.min(FRAME_BYTES_MAX, UPLOAD_RATIO_MAX * compressed.length));

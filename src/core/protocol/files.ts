@@ -28,8 +28,22 @@ export const HASH_BYTES = 32;
 /** The length limit of a file's name and of its media type. */
 export const LABEL_CHARS_MAX = 255;
 
-/** Unanswered requests per connection. That many chunks fit the transport's send buffer twice. */
+/** Unanswered requests per connection, unless the member offers more. That many chunks fit the transport's send buffer twice. */
 export const REQUESTS_MAX = 8;
+
+/** What a member offers, and the most that a leaf uses: 4 MB per round trip, or 160 Mbit/s at 200 ms. */
+export const OFFERED_REQUESTS_MAX = 64;
+
+/** While this much waits in a connection's send buffer, neither side adds a chunk. A wide window would overflow it. */
+export const UNSENT_BYTES_MAX = REQUESTS_MAX * CHUNK_BYTES;
+
+/** The fields that a member adds to its greeting, and to its answer to `space`. Earlier versions omit and ignore them. */
+export type FileOffer = {
+  /** Replaces `REQUESTS_MAX`. */
+  readonly requestsMax: number;
+  /** The leaf may keep the connection between transfers, if it sends `{ type: 'idle' }`. That has no answer. */
+  readonly keepsIdle: true;
+};
 
 /** How long the contents of a deleted or replaced file are kept for an undo. */
 export const KEEP_MS = 24 * 3_600_000;

@@ -116,7 +116,15 @@ export interface Hello {
   readonly returns?: true;
   /** The sender is a member that understands `horizon`. */
   readonly readsHorizon?: true;
+  /** The sender is a member that understands quiet links to other members. */
+  readonly restsWithMembers?: true;
+  /** From a leaf: an `offer` follows. From a member: it understands `offer`. */
+  readonly offers?: true;
+  /** The sender is a member that understands `Upload.compressed`. */
+  readonly readsCompressedUploads?: true;
 }
+
+export const RELEASE_CHARS_MAX = 32;
 
 /** A hello has six bits for the generation. Each merge of two clusters adds about one. */
 export const GENERATION_MAX = 63;
@@ -133,6 +141,8 @@ export interface Ask {
   readonly floors: Uint8Array | null;
   /** How many sketches in a row were too short for the sender. Each doubles the length of the next. */
   readonly retries?: number;
+  /** The sender's release of hearsay, such as `0.6.0`. It is only displayed. The tuple of a hello has no room for it. */
+  readonly release?: string;
 }
 
 /** The reply to `ask`: the requested entries, and a bitmap of the buckets they fill (empty for all). */
@@ -145,6 +155,16 @@ export interface Entries {
   readonly floors: Uint8Array;
   /** Bit 1: `clock` is a sketch. Bit 2: `floors` is a sketch. */
   readonly sketches?: number;
+}
+
+/**
+ * From a leaf, right after its hello: what it would answer to an `ask`, and its own `ask`. An older member ignores it, and the leaf
+ * then compares clocks as usual.
+ */
+export interface Offer {
+  readonly type: 'offer';
+  readonly entries: Entries;
+  readonly ask: Ask;
 }
 
 /** Advertises the dots that the sender's clock has gained. */
@@ -180,6 +200,8 @@ export interface Upload {
   readonly records: Uint8Array;
   /** As in `Begin`. */
   readonly awaitsAuthors?: true;
+  /** Sent in place of `records`, which decoding restores. Only to a member whose hello has `readsCompressedUploads`. */
+  readonly compressed?: Uint8Array | undefined;
 }
 
 /** Starts an anti-entropy round. Its target is the sender's clock as advertised with this message. */
@@ -546,7 +568,7 @@ export interface Beat {
   readonly sent: number;
   /** The ids of the members that the sender considers suspect or down, 16 bytes each. Omitted on the wire if empty. */
   readonly suspects: Uint8Array;
-  /** The next heartbeat may take this long. Sent only on a link with a leaf, to a peer whose hello has `rests`. */
+  /** The next heartbeat may take this long. The peer's hello must have `rests`, and between members `restsWithMembers`. */
   readonly restMs?: number;
 }
 
@@ -574,6 +596,7 @@ export type Message =
   | Hello
   | Ask
   | Entries
+  | Offer
   | Told
   | Records
   | Upload

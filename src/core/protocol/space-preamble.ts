@@ -2,7 +2,9 @@
  * The messages that precede the hello on the connection of a leaf that was opened with `space`:
  *
  *     leaf    `hsp` 1 · the space's name · its cluster id, if it has one · the members that it is linked to · flags
+ *             · with flag 4: its rights so far, as an `hsp` 3 · its confirmed events
  *     member  `hsp` 3 · whether the app decided · the key prefixes that the leaf may read · those that it may write
+ *             · 1, if those are fewer than in the request and the holders lack some of its events
  *     member  `hsp` 4 · some members' addresses; with flag 2, and again at any time when they change
  *     member  `hsp` 2 · its node id · copies · the holder list · the holders' names and addresses
  *
@@ -10,6 +12,7 @@
  * A member refuses by closing the connection. The leaf sends nothing else until it has the answer. A member that does
  * not know spaces says hello at once, and so never receives the leaf's data. Later versions may append fields.
  */
+import { Clock } from '../../../crdts/causality/clock.ts';
 import { decodeUtf8, encodeUtf8, Reader, refuseUnless, Writer } from '../../../crdts/encoding/bytes.ts';
 import { NODE_ID_BYTES } from './messages.ts';
 import { COPIES_MAX, type CopyCount, ENTRIES_MAX, type HolderList, readList, writeList } from './spaces.ts';
@@ -42,6 +45,14 @@ export interface SpaceRequest {
   readonly readsAccess?: boolean;
   /** Whether the leaf wants the members' addresses. A store that has the default space knows them. */
   readonly readsMembers?: boolean;
+  /** Set by a leaf that a member has told to give up a right. It does that only if the cluster has its events. */
+  readonly held?: HeldCopy | undefined;
+}
+
+export interface HeldCopy {
+  readonly access: SpaceAccess;
+  /** See src/core/spaces/confirmed-events.ts. */
+  readonly events: Clock;
 }
 
 /** The key prefixes that a user may read and write in one space. `read` includes `write`, and is empty for no right. */
@@ -50,6 +61,12 @@ export interface SpaceAccess {
   readonly write: readonly string[];
   /** Whether `authorize` has decided, and not the token. */
   readonly isFromApp: boolean;
+}
+
+/** What `hsp` 3 says. */
+export interface AccessMessage extends SpaceAccess {
+  /** Set if the holders lack events of `SpaceRequest.held`. The leaf then keeps its rights and its copy. */
+  readonly isHistoryLost?: true;
 }
 
 export interface Holder {
@@ -66,13 +83,18 @@ export interface SpaceAnswer {
   readonly holders: readonly Holder[];
 }
 
-export function encodeRequest({ name, cluster, linked, readsAccess, readsMembers }: SpaceRequest): Uint8Array {
+export function encodeRequest({ name, cluster, linked, readsAccess, readsMembers, held }: SpaceRequest): Uint8Array {
   const writer = writerOf(REQUEST);
   writer.blob(encodeUtf8(name));
   writer.blob(unhex(cluster ?? ''));
   writer.varint(linked.length);
   for (const node of linked) writer.bytes(unhex(node));
-  if (readsAccess || readsMembers) writer.byte((readsAccess ? 1 : 0) + (readsMembers ? 2 : 0));
+  const flags = (readsAccess ? 1 : 0) + (readsMembers ? 2 : 0) + (held ? 4 : 0);
+  if (flags > 0) writer.byte(flags);
+  if (held) {
+    writer.blob(encodeAccess(held.access));
+    held.events.write(writer);
+  }
   return writer.finish();
 }
 
@@ -86,25 +108,34 @@ export function decodeRequest(bytes: Uint8Array): SpaceRequest {
     ...request,
     ...((flags & 1) !== 0 && { readsAccess: true }),
     ...((flags & 2) !== 0 && { readsMembers: true }),
+    ...((flags & 4) !== 0 && { held: readHeld(reader) }),
   };
 }
 
-export function encodeAccess({ isFromApp, read, write }: SpaceAccess): Uint8Array {
+function readHeld(reader: Reader): HeldCopy {
+  const access = decodeAccess(reader.blob());
+  refuseUnless(access !== null, "a leaf's rights");
+  return { access: access as SpaceAccess, events: Clock.read(reader) };
+}
+
+export function encodeAccess({ isFromApp, read, write, isHistoryLost }: AccessMessage): Uint8Array {
   const writer = writerOf(ACCESS);
   writer.byte(Number(isFromApp));
   for (const prefixes of [read, write]) {
     writer.varint(prefixes.length);
     for (const prefix of prefixes) writer.blob(encodeUtf8(prefix));
   }
+  if (isHistoryLost) writer.byte(1);
   return writer.finish();
 }
 
 /** Returns null for any other kind of message. Throws `Malformed`. */
-export function decodeAccess(bytes: Uint8Array): SpaceAccess | null {
+export function decodeAccess(bytes: Uint8Array): AccessMessage | null {
   if (!startsWith(bytes, ACCESS)) return null;
   const reader = new Reader(bytes, ACCESS.length);
   const readPrefixes = (): string[] => readAll(reader, PREFIXES_MAX, readText);
-  return { isFromApp: reader.byte() === 1, read: readPrefixes(), write: readPrefixes() };
+  const access = { isFromApp: reader.byte() === 1, read: readPrefixes(), write: readPrefixes() };
+  return !reader.done && reader.byte() === 1 ? { ...access, isHistoryLost: true } : access;
 }
 
 export function encodeAnswer({ node, copies, list, holders }: SpaceAnswer): Uint8Array {

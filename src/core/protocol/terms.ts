@@ -177,6 +177,13 @@ export interface LinkStatus extends DeviceNamed {
   readonly node: string | null;
   readonly name: string | null;
   readonly role: Role | null;
+  /** The release of hearsay that the peer runs, such as `0.6.0`. Absent if it states none, like those up to 0.5.0. */
+  readonly release?: string;
+  /**
+   * In a cluster of more than ten members: the two are not neighbours. The peer is then heard only every 25 s, and
+   * `eventsToSend` leaves out the recent events that it gets from other members.
+   */
+  readonly isQuiet?: true;
   /** Number of local events that the peer lacks, and of the peer's events that this node lacks. */
   readonly eventsToSend: number;
   readonly eventsToReceive: number;
@@ -189,19 +196,25 @@ export interface LinkStatus extends DeviceNamed {
 /** The state of another member, as seen from this node. */
 export interface PeerReport {
   /**
-   * Null if the member is not monitored. A leaf monitors no members. In a cluster too large for a full mesh, a node
-   * monitors only those it has been connected to.
+   * Null if the member is not monitored. A leaf monitors no members. Above 256 members, a node monitors only those that
+   * it has been connected to.
    */
   readonly state: PeerState | null;
   /**
    * The failure detector's φ, the silence in seconds, and a human-readable conclusion. Null if the member is not
-   * monitored.
+   * monitored. The rest of a quiet link does not count as silence.
    */
   readonly phi: number | null;
   readonly silenceS: number | null;
   readonly reason: string | null;
+  /** While this node does not hear the member: the ids of the members that still do. */
+  readonly heardBy?: readonly string[];
   /** The state of the newest link, or null if there is no link. */
   readonly link: LinkStatus['state'] | null;
+  /** How many links in a row have opened, and then closed or fallen silent before any missing event had crossed. */
+  readonly failedLinks?: number;
+  /** The release of hearsay that it ran on its last link. Null if it stated none, or has not connected in this run. */
+  readonly release?: string | null;
   /**
    * Number of local events that the member lacks, and the reverse, based on its advertised clock. Null if never
    * connected in this run.

@@ -47,7 +47,7 @@ import { admit, type Breaker, CLOSED, failed } from './breaker.ts';
 import type { Level } from './levels.ts';
 import type { Core } from '../sync/core.ts';
 import type { Quorum, RequestKind } from '../sync/holders.ts';
-import type { Link } from '../sync/link.ts';
+import { expectOnAll, type Link } from '../sync/link.ts';
 import type { PeerClock } from '../sync/clocks/peer-clock.ts';
 
 /**
@@ -188,6 +188,8 @@ export class Requests {
     this.#acknowledgeOwn(pending, durable);
     this.#settleWrite(pending);
     const { dots, quorum } = pending;
+    // The dots may be those of other members, as for a change feed.
+    if (this.#writes.has(pending.id)) expectOnAll(this.#core.memberLinks, () => asClock(dots));
     if (this.#core.role === 'member' || quorum === null || quorum.required < 2) return;
     asClock(dots).forEach((actor, _, to) => this.#wanted.dots.add(actor, 1, to));
     this.#wanted.required = Math.max(this.#wanted.required, quorum.required);

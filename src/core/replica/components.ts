@@ -131,6 +131,7 @@ export class Components extends Inputs {
       identity: this.identity,
       role: this.options.role,
       isKnown: () => this.roster.isKnown,
+      isLinked: (node) => this.links.to(node).length > 0,
       isBehind: () => this.cluster.isBehind,
       isOneOfAll: () => this.cluster.isOneOfAll,
     });
@@ -147,6 +148,7 @@ export class Components extends Inputs {
     random: this.options.random,
     links: this.links.all,
     memberLinks: this.links.members,
+    linksTo: (node) => this.links.to(node),
     isOfLinkedLeaf: (actor) => this.links.isOfLeaf(actor),
     batch: () => this.batches.last,
     clockOf: this.#clockOf,
@@ -287,14 +289,14 @@ export class Components extends Inputs {
     roleHooks: this.roleHooks,
     options: this.core.detector,
     clockOf: this.#clockOf,
-    backlogOf: (clock) => this.replicationBacklog.backlogOf(clock),
+    backlogOf: (node, clock) => this.replicationBacklog.backlogOf(node, clock),
     hangUp: this.hangUp,
     effect: this.effect,
   });
   readonly requests: Requests = new Requests({
     core: this.core,
     clockOf: this.#clockOf,
-    isTrusted: (node) => this.liveness.isTrusted(node, this.now),
+    isTrusted: (node) => this.liveness.isTrusted(node),
     outcomes: this.roleHooks.outcomes,
     effect: this.effect,
   });
@@ -316,10 +318,12 @@ export class Components extends Inputs {
     core: this.core,
     suspects: () => this.liveness.suspects,
     isWaiting: () => this.requests.size > 0,
+    quietLinks: this.roleHooks.quietLinks,
   });
   readonly comparing = new Comparing({
     core: this.core,
     reach: this.reach,
+    release: this.options.release,
     compared: (link) => this.events.compared(link),
     asked: (link) => this.events.ready(link),
     hangUp: this.hangUp,
@@ -348,12 +352,14 @@ export class Components extends Inputs {
   readonly status = new Status({
     core: this.core,
     name: this.options.name,
+    release: this.options.release,
     hash: this.options.hash,
     contents: this.contents,
     counts: this.counts,
     replicationBacklog: this.replicationBacklog,
     tombstones: this.tombstones,
     journal: this.roleHooks.journal,
+    lostDeletes: this.roleHooks.lostDeletes,
     ownEvents: this.ownEvents,
     removalNotes: this.removals.notes,
     requests: this.requests,

@@ -80,6 +80,8 @@ export interface ReplicaOptions extends IdentityOptions {
   /** Randomness for jitter: 0 <= x < 1. */
   readonly random: () => number;
   readonly now: Now;
+  /** The release of hearsay to state to peers, which only display it. Default: none. */
+  readonly release?: string | undefined;
   /** Leaves only: the claims of the leaf's token. A write that members would reject throws `NotPermitted` locally. */
   readonly grant?: Grant | undefined;
   /** Timing parameters. The defaults suit a LAN, and the simulator varies them. */
@@ -128,6 +130,8 @@ export interface ReplicaStatus {
   readonly node: string;
   readonly name: string;
   readonly role: Role;
+  /** The release of hearsay that the node runs. Absent in a named space, for a directory, and on older nodes. */
+  readonly release?: string;
   /** 16 hexadecimal digits; null before the first write of this run. */
   readonly actor: string | null;
   /**
@@ -327,6 +331,8 @@ export interface ReplicaSessions {
   seenHere(): Clock;
   /** Creates a sync point. It is reached when the peers have what was here, and this replica has what they had. */
   markSync(): { isReached(): boolean };
+  /** Asks the live members at quiet links for their current clocks or suspects. The result tells whether all have answered. */
+  poll(about: 'clocks' | 'suspects'): () => boolean;
 }
 
 /** What a leaf holds, and whether its user is present. */
@@ -365,6 +371,8 @@ export interface ReplicaReports {
   readonly isLone: boolean;
   /** Whether clocks have been compared with a connected member. */
   readonly hasMember: boolean;
+  /** The monotonic time of the last message from a connected member that has sent all it had at first. Null without one. */
+  readonly caughtUpMs: number | null;
   /** All nodes that were ever members, including this one. In a space: its holders. */
   members(): readonly MemberEntry[];
   status(now: Now): ReplicaStatus;
@@ -410,6 +418,8 @@ export interface ReplicaAdmin {
   rejoin(now: Now): void;
   /** Whether a member is suspect or down, and so should be dialled even if a link exists. */
   isSuspect(node: string): boolean;
+  /** False if the member has a link, and is not a neighbour of this one (links/quiet-links.ts). */
+  isWatched(node: string): boolean;
   /** Reports that dialling all addresses of a member failed again. This counts towards marking it down. */
   dialFailed(node: string, now: Now): void;
   /** Whether the token with this id is known here to be revoked. */

@@ -77,6 +77,8 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return parts.comparing.asked(link, message);
     case 'entries':
       return parts.comparing.answered(link, message);
+    case 'offer':
+      return parts.comparing.offered(link, message);
     case 'told':
       return;
     case 'copies':
@@ -127,6 +129,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return parts.tombstones.marks.hearing?.onHeard(link, message.heard);
     case 'horizon':
       checkIsMember(link);
+      parts.roleHooks.quietLinks?.reported(link, now);
       return parts.roleHooks.horizon?.received(link, message.rows);
     case 'stable':
       checkIsMember(link);

@@ -115,7 +115,7 @@ export class Events implements ComponentEvents {
   linkAccepted(link: Link, hello: Hello): void {
     const parts = this.#parts;
     const { core, links, space } = parts;
-    if (hello.role === 'member') links.members.add(link);
+    if (hello.role === 'member') links.addMember(link);
     else parts.leaves?.linkAccepted(link, links.to(link.info?.node ?? ''), parts.now.monoMs);
     parts.roleHooks.linkAccepted(link);
     space?.linkAccepted(link);
@@ -181,7 +181,7 @@ export class Events implements ComponentEvents {
     parts.tombstones.closed(link);
     parts.holding.withholding.closed(link);
     parts.roster.closed(link);
-    parts.liveness.closed(link);
+    parts.liveness.closed(link, parts.now);
     parts.roleHooks.closed(link);
     parts.stocks.closed(link);
     if (link.info !== null) parts.requests.closed(link.info.node, parts.now);

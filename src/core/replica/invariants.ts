@@ -25,6 +25,10 @@ function* brokenAmong({ batches, engine, holding, identity, links, options }: Co
       yield `The peer of link ${link.id} is behind by dots that the local clock lacks.`;
     if (engine.clock.overlaps(ahead)) yield `The peer of link ${link.id} is ahead by dots that the local clock has.`;
   }
+  // See links/link-timers.ts. Work that did not rouse its link would wait for up to a rest.
+  for (const { link, sender } of links.awake)
+    if (link.idleUntilMs > 0 && !(link.queue.isEmpty && sender.isIdle && link.lacking.isEmpty))
+      yield `Link ${link.id} counts as idle, but has work.`;
   for (const link of [...links.members, ...Array.from(links.awake, (peer) => peer.link)])
     if (links.all.get(link.id) !== link) yield `Link ${link.id} is in use, but is not in the table.`;
 

@@ -12,6 +12,7 @@ import { userNamedIn } from '../cluster/fair-share.ts';
 import type { Grant, LeafRights } from '../cluster/grants.ts';
 import { Tokens } from '../cluster/tokens.ts';
 import { type Journal, journalOf } from '../inspect/journal.ts';
+import { LostDeletes } from '../inspect/lost-deletes.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import { ActorHearing } from '../sync/tombstones/actor-hearing.ts';
 import { Answers } from '../sync/answers.ts';
@@ -42,6 +43,7 @@ import { Leaving, type LeavingParts } from './members/leaving.ts';
 import { Monitor, type MonitorParts } from './members/monitor.ts';
 import { Parking } from './links/parking.ts';
 import type { Peer } from './links/peer.ts';
+import { QuietLinks } from './links/quiet-links.ts';
 import { Recovery } from './recovery/recovery.ts';
 import { Duplicates } from './retries/duplicates.ts';
 import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
@@ -70,6 +72,7 @@ export class MemberRole implements RoleHooks {
   readonly founding: Founding;
   readonly duplicates: Duplicates;
   readonly horizon: Horizon;
+  readonly quietLinks: QuietLinks | undefined;
   readonly trashNotes: TrashNotes;
   readonly recovery: Recovery;
   readonly refusals = null;
@@ -78,6 +81,7 @@ export class MemberRole implements RoleHooks {
   readonly stocks: MemberStocks;
   readonly wallClock: WallClock;
   readonly journal: Journal;
+  readonly lostDeletes: LostDeletes;
   readonly writerIds: WriterIds;
   readonly tokens: Tokens;
   readonly leaves: Leaves;
@@ -103,6 +107,7 @@ export class MemberRole implements RoleHooks {
     this.#parts = parts;
     this.#core = core;
     this.journal = journalOf(parts);
+    this.lostDeletes = new LostDeletes(core.engine.store);
     const corrupt = (path: Path): void => parts.contents.guard.corrupt(path);
     const { hash, shares, keeper, shownAt } = parts;
     this.#happenedTakes = new HappenedTakes(core.engine, writing, () => now().wallMs);
@@ -111,8 +116,10 @@ export class MemberRole implements RoleHooks {
     this.rules = new Rules({ core, now, links, writing, corrupt, hash, features, ledgerOf, shownAt }, rules);
     const isLarger = (grant: Grant, bytes: number): boolean => this.rules.usage.of(grant, bytes) > bytes;
     this.recovery = new Recovery({ core, links, writing, now, hangUp: parts.hangUp, isLarger });
-    const isDown = (node: string): boolean => this.#monitor?.detector.statusOf(node, now().monoMs)?.state === 'down';
+    const isDown = (node: string): boolean => this.#monitor?.detector.stateOf(node) === 'down';
     this.horizon = new Horizon({ core, now, isDown });
+    const report = (link: Link): void => this.horizon.report(link);
+    if (!core.space) this.quietLinks = new QuietLinks({ core, detector: () => this.#monitor?.detector, report });
     this.founding = new Founding(parts.replica);
     this.duplicates = new Duplicates({
       core,
@@ -239,7 +246,7 @@ export class MemberRole implements RoleHooks {
     const { link, traces } = peer;
     switch (message.type) {
       case 'ask-stable':
-        if (this.#vouching.asked(link, message.dots, now.monoMs)) return;
+        if (this.#vouching.asked(link, message.dots, now.monoMs, this.recovery.isOpen(now.wallMs))) return;
         return this.#stable.answer(link, message.dots);
       case 'buckets':
         checkIsMember(link);
@@ -293,6 +300,7 @@ export class MemberRole implements RoleHooks {
     this.contacts.closed(link, this.#parts.now());
     this.founding.closed(link);
     this.horizon.closed(link);
+    this.quietLinks?.closed(link, this.#parts.now());
     this.#stable.closed(link);
     this.#tableFetch.closed(link);
     this.#comparison.closed(link);
@@ -307,6 +315,7 @@ export class MemberRole implements RoleHooks {
     this.#baseMaker.changed(path);
     this.duplicates.changed(path, after);
     this.trashNotes.changed(path, before.entries, after.entries);
+    this.lostDeletes.changed(path, before.entries, after.entries);
     this.rules.changed(path, before, after);
     this.#happenedTakes.changed(path, before.entries, after.entries);
   }
@@ -340,6 +349,7 @@ export class MemberRole implements RoleHooks {
   }
 
   sweep(now: Now): void {
+    this.quietLinks?.sweep(now);
     this.horizon.sweep(now);
     this.rules.sweep(now);
     this.contacts.sweep(now);

@@ -48,7 +48,7 @@ export class Progress {
     parts.linkTimers.isAdvanceDue = only !== undefined;
     if (only !== undefined) this.#advanceLink(only, isSilent, now);
     else {
-      for (const peer of links.awake) this.#advanceLink(peer, isSilent, now);
+      for (const peer of links.awake) if (now.monoMs >= peer.link.idleUntilMs) this.#advanceLink(peer, isSilent, now);
       for (const peer of links.parking?.busy ?? []) this.#advanceLink(peer, isSilent, now);
     }
     if (core.role === 'leaf') parts.holding.advance(now);
@@ -57,7 +57,7 @@ export class Progress {
   }
 
   #advanceLink(peer: Peer, isSilent: boolean, now: Now): void {
-    const { batches, hangUp, heartbeats, holding, links } = this.#parts;
+    const { batches, hangUp, heartbeats, holding, links, linkTimers } = this.#parts;
     const { link, sender } = peer;
     if (link.state === 'closed') return;
     try {
@@ -69,6 +69,7 @@ export class Progress {
     link.pump(batches.durable, now.monoMs);
     links.parking?.pumped(peer);
     heartbeats.advance(peer, now.monoMs);
+    linkTimers.advanced(peer, now);
     if (link.queue.isSlowConsumer(link.rights !== null, now.monoMs))
       hangUp(link, 'TooSlow', 'Slow consumer: its send queue is backed up.');
   }

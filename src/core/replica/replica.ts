@@ -335,6 +335,10 @@ export class Replica implements ReplicaCore {
     );
   }
 
+  poll(about: 'clocks' | 'suspects'): () => boolean {
+    return this.#parts.roleHooks.quietLinks?.poll(about) ?? (() => true);
+  }
+
   // ---------------------------------------------------------------- LeafControls
 
   get interests(): Prefixes {
@@ -388,6 +392,10 @@ export class Replica implements ReplicaCore {
 
   get isLone(): boolean {
     return this.identity.isLone;
+  }
+
+  get caughtUpMs(): number | null {
+    return this.#parts.holding.caughtUpMs;
   }
 
   get hasMember(): boolean {

@@ -11,6 +11,7 @@ import type { Grant } from '../cluster/grants.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Tokens } from '../cluster/tokens.ts';
 import type { Journal, JournalBounds } from '../inspect/journal.ts';
+import type { LostDeletes } from '../inspect/lost-deletes.ts';
 import type { Message } from '../protocol/messages.ts';
 import type { Effect } from '../protocol/terms.ts';
 import type { Requests } from '../quorum/requests.ts';
@@ -29,6 +30,7 @@ import type { Links } from './links/links.ts';
 import type { Monitor, MonitorParts } from './members/monitor.ts';
 import type { Outcomes } from './outcomes/outcomes.ts';
 import type { Peer } from './links/peer.ts';
+import type { QuietLinks } from './links/quiet-links.ts';
 import type { RefusalInbox } from './outcomes/refusal-inbox.ts';
 import type { KeyExpiry, KeyExpiryParts } from './deadlines/key-expiry.ts';
 import type { TrashNotes } from './trash/trash-notes.ts';
@@ -101,6 +103,8 @@ export interface RoleHooks
   readonly duplicates?: Duplicates;
   /** Members only. */
   readonly horizon?: Horizon;
+  /** Members only, in the default space. */
+  readonly quietLinks?: QuietLinks | undefined;
   /** Members only. */
   readonly trashNotes?: TrashNotes;
   /** Members only. */
@@ -125,6 +129,7 @@ export interface RoleHooks
   readonly wallClock: WallClock | null;
   /** Null in a web page without the option `journal`. */
   readonly journal: Journal | null;
+  readonly lostDeletes?: LostDeletes;
   /** The writer ids that leaves have returned. Null on a leaf. */
   readonly writerIds: WriterIds | null;
   /** Null on a leaf, which gets none of their records. */

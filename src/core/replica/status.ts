@@ -8,6 +8,7 @@ import { dotCountOf } from '../../../crdts/causality/clock.ts';
 import { formatActor } from '../../../crdts/causality/dot.ts';
 import { isCurrent, type MemberEntry } from '../cluster/membership.ts';
 import type { Journal } from '../inspect/journal.ts';
+import type { LostDeletes } from '../inspect/lost-deletes.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Requests } from '../quorum/requests.ts';
 import type { Core } from '../sync/core.ts';
@@ -31,12 +32,14 @@ export interface StatusParts {
   readonly core: Core;
   /** The node's display name. */
   readonly name: string;
+  readonly release: string | undefined;
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly contents: Contents;
   readonly counts: Counts;
   readonly replicationBacklog: ReplicationBacklog;
   readonly tombstones: Tombstones;
   readonly journal: Journal | null;
+  readonly lostDeletes: LostDeletes | undefined;
   readonly ownEvents: OwnEvents;
   readonly removalNotes: PendingRemovals;
   readonly requests: Requests;
@@ -59,7 +62,7 @@ export class Status {
 
   status(now: Now): ReplicaStatus {
     const { engine, identity, role } = this.#core;
-    const { contents, counts, tombstones, name, ownEvents, liveness } = this.#parts;
+    const { contents, counts, tombstones, name, release, ownEvents, liveness } = this.#parts;
     const links = this.#links();
     const stock = this.#parts.stock();
     const members = this.#memberReports(links, now);
@@ -69,6 +72,7 @@ export class Status {
       node: identity.node,
       name,
       role,
+      ...(release !== undefined && { release }),
       actor: engine.actor === null ? null : formatActor(engine.actor),
       fingerprint: hex(contents.fingerprint),
       clock: hex(hashBytes(engine.clock)),
@@ -78,9 +82,12 @@ export class Status {
       clockTrouble: this.#parts.wallClock?.trouble(now) ?? null,
       isReturning: this.#core.isSilent(),
       isRemoved: identity.isRemoved,
-      blockedBy: tombstones.blockedBy,
+      // The next report on a quiet link will probably show that its member has them.
+      blockedBy: tombstones.blockedBy.filter(
+        (node) => !links.some((link) => link.node === node && link.isQuiet && link.state === 'equal'),
+      ),
       members,
-      sync: liveness.sync(links, now),
+      sync: liveness.sync(links),
       ...(freshness && { freshness }),
       ...this.#progress(links),
       ...(stock && { stock }),
@@ -124,12 +131,15 @@ export class Status {
 
   #memberReports(links: readonly LinkStatus[], now: Now): MemberReport[] {
     const { identity } = this.#core;
+    const byNode = new Map<string | null, LinkStatus[]>();
+    for (const link of links)
+      if (link.role === 'member') byNode.set(link.node, [...(byNode.get(link.node) ?? []), link]);
     return this.members()
       .map((entry) => ({
         ...entry,
         isSelf: entry.node === identity.node,
         isCurrent: isCurrent(entry),
-        peer: this.#parts.liveness.reportOf(entry.node, links, now),
+        peer: this.#parts.liveness.reportOf(entry.node, byNode.get(entry.node) ?? [], now),
       }))
       .sort((a, b) => (a.node < b.node ? -1 : 1));
   }
@@ -139,7 +149,7 @@ export class Status {
   }
 
   #statusOf(link: Link): LinkStatus {
-    const { info, peer } = link;
+    const { info } = link;
     const isInSync = link.isReady && link.toCome.isEmpty && this.#parts.replicationBacklog.isDelivered(link);
     const beginning = link.state === 'hello' ? 'hello' : 'comparing';
     return {
@@ -149,7 +159,9 @@ export class Status {
       name: info?.name ?? null,
       ...(info?.deviceName !== undefined && { deviceName: info.deviceName }),
       role: info?.role ?? null,
-      eventsToSend: isInSync ? 0 : dotCountOf(peer.behind),
+      ...(link.release !== null && { release: link.release }),
+      ...(link.isQuiet && { isQuiet: true }),
+      eventsToSend: isInSync ? 0 : dotCountOf(link.lacking),
       eventsToReceive: dotCountOf(link.toCome),
       bytesSent: link.queue.bytesSent,
       bytesReceived: link.bytesReceived,
@@ -175,7 +187,7 @@ export class Status {
   /** The current state, for the queries in src/core/inspect. */
   subject(now: Now): Subject {
     const { engine, identity } = this.#core;
-    const { tombstones, hash, journal, removalNotes, liveness, horizon } = this.#parts;
+    const { tombstones, hash, journal, lostDeletes, removalNotes, liveness, horizon } = this.#parts;
     // Computed once, because queries cover many dots.
     let links: readonly LinkStatus[] | undefined;
     let others: readonly Other[] | undefined;
@@ -187,6 +199,7 @@ export class Status {
       identity,
       members: [...this.#core.holders.listed()].sort(),
       journal,
+      lostDeletes,
       hash,
       nowMs: now.wallMs,
       advertised: {
@@ -212,7 +225,8 @@ export class Status {
   }
 }
 
-function unreachableFrom({ memberLinks, forwarding, holders }: Core, node: string): string[] | undefined {
-  const link = [...memberLinks].findLast(({ isReady, info }) => isReady && info?.node === node);
+function unreachableFrom(core: Core, node: string): string[] | undefined {
+  const { forwarding, holders } = core;
+  const link = core.linksTo(node).findLast(({ isReady, info }) => isReady && info?.role === 'member');
   return link && forwarding.secondHop?.unreachableFrom(link, holders.listed());
 }

@@ -38,6 +38,7 @@ export class DescribedCollection {
 export interface Referrer {
   readonly child: DescribedCollection;
   readonly field: DescribedField;
+  readonly onDelete: 'cascade' | 'clear';
 }
 
 export class Catalog {
@@ -96,7 +97,7 @@ export class Catalog {
       const fields = child.fields.filter(
         ({ description }) => description.reference?.collection === parent.description.name,
       );
-      return fields.map((field) => ({ child, field }));
+      return fields.map((field) => ({ child, field, onDelete: field.description.reference!.onDelete }));
     });
   }
 

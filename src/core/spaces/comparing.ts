@@ -5,13 +5,19 @@
  *     summary ──▶ settings are merged
  *             ──▶ holder lists differ: the groups that differ are sent
  *             ──▶ the slots that both hold differ: their sums are sent ──▶ each slot that differs is fetched
+ *
+ * A summary names all members. In a large cluster, most of those that would only repeat the last one are therefore left out.
  */
+import { WATCHED_ALL_MAX } from '../cluster/neighbours.ts';
 import { type ControlMessage, LIST_GROUPS } from '../protocol/spaces.ts';
 import { jittered } from '../sync/core.ts';
 import type { CopiesParts } from './copies.ts';
 import type { Fetching } from './fetching.ts';
 import type { Slot } from './lists.ts';
 import type { Peer } from './peer.ts';
+
+/** One in this many repeated summaries is sent, which makes one per rest of a quiet link. */
+const REPEAT_INTERVAL = 5;
 
 export interface ComparingParts extends CopiesParts {
   readonly fetching: Fetching;
@@ -27,7 +33,7 @@ export class Comparing {
 
   /** Sends a summary now: to one member, or to all. */
   sendSummaryNow(peers: readonly Peer[] = this.#parts.peers.all()): void {
-    for (const peer of peers) peer.summaryMs = 0;
+    for (const peer of peers) [peer.summaryMs, peer.summarised] = [0, null];
     this.#nextMs = 0;
   }
 
@@ -39,11 +45,15 @@ export class Comparing {
     const { settings } = owners;
     if (settings === null) return;
     const hashes = lists.hashes();
-    for (const peer of peers.all()) {
+    const all = peers.all();
+    const isLarge = all.length > WATCHED_ALL_MAX;
+    const shared = isLarge ? `${JSON.stringify(settings)} ${hashes.join()}` : '';
+    for (const peer of all) {
       if (monoMs >= peer.summaryMs) {
         peer.summaryMs = monoMs + jittered(context.limits.compareMs, 0.2, context.options.random);
         const sums = this.#sumOf(this.#sharedWith(peer));
-        context.afterDurable(() => peer.sendControl({ type: 'summary', ...settings, lists: hashes, sums }));
+        if (!isLarge || isWorthSending(peer, `${shared} ${sums}`))
+          context.afterDurable(() => peer.sendControl({ type: 'summary', ...settings, lists: hashes, sums }));
       }
       this.#nextMs = Math.min(this.#nextMs, peer.summaryMs);
     }
@@ -75,8 +85,10 @@ export class Comparing {
     const shared = this.#sharedWith(peer);
     if (!differs.includes(true) && this.#sumOf(shared) === summary.sums)
       for (const slot of shared) lists.compared(slot, peer.node);
-    else
+    else {
+      peer.summarised = null;
       peer.sendControl({ type: 'sums', sums: shared.map(({ number }) => [number, directory.sums[number] as bigint]) });
+    }
   }
 
   summed(peer: Peer, { sums }: Extract<ControlMessage, { type: 'sums' }>): void {
@@ -88,4 +100,11 @@ export class Comparing {
       else if (lists.isListed(slot) && slot.quorums?.serving.has(peer.node) === true) fetching.want(slot, peer.node);
     }
   }
+}
+
+/** A new summary is sent twice, because the peer may have been catching up with it the first time. */
+function isWorthSending(peer: Peer, text: string): boolean {
+  const repeatCount = peer.summarised?.text === text ? peer.summarised.repeatCount + 1 : 0;
+  peer.summarised = { text, repeatCount };
+  return repeatCount === 0 || repeatCount % REPEAT_INTERVAL === 1;
 }

@@ -72,6 +72,8 @@ export class Peer {
   isClosed = false;
   /** When the next summary is due. */
   summaryMs = 0;
+  /** In a large cluster: the last summary that was due, and how often it was due before. Null after the peer's has differed. */
+  summarised: { readonly text: string; readonly repeatCount: number } | null = null;
   /** The change of the number of copies in its last summary. */
   change: CopiesChange | undefined;
   readonly #context: Context;

@@ -7,11 +7,13 @@
  * The replica then takes its id from the default space (space-identity.ts), counts the slot's holders
  * (space-holders.ts), and has no periodic timers (space-upkeep.ts). Loading it and syncing it write no event.
  */
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import { WINDOW } from '../cluster/recovery-window.ts';
 import { REVOKED } from '../cluster/revocations.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { SpaceOptions, SpaceParts } from '../replica/space-hooks.ts';
+import type { ConfirmedEvents } from './confirmed-events.ts';
 import type { CopySummary } from './contract.ts';
 import type { FileWork } from './file-work.ts';
 import { SpaceHolders, type SpacePlace } from './space-holders.ts';
@@ -38,10 +40,12 @@ export class SpaceReplica {
   readonly #parts: SpaceParts;
 
   /** The replica must have been created with `spaceOptions`. */
-  constructor({ space }: Replica) {
+  constructor({ space, returns }: Replica) {
     if (!(space instanceof SpaceUpkeep)) throw new TypeError('The replica was created without the option space.');
     this.#upkeep = space;
     this.#parts = space.parts;
+    // A closed space is unloaded right after its return, before any sweep.
+    if (returns) returns.onReturned = (lost) => space.confirmedEvents?.noteLost(lost);
   }
 
   /** Call right after `closeBatch`. Causal context is left out of the state, because it differs between equal copies. */
@@ -53,6 +57,11 @@ export class SpaceReplica {
   /** Members only. */
   get fileWork(): FileWork {
     return this.#upkeep.files as FileWork;
+  }
+
+  /** Leaves only. See confirmed-events.ts. */
+  confirmedEvents(): Clock {
+    return (this.#upkeep.confirmedEvents as ConfirmedEvents).get();
   }
 
   /** Call right after `connect`. The peer gets acknowledgements and this copy's clock, but no records. */

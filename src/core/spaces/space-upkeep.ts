@@ -14,6 +14,7 @@ import { causalContextToCome } from '../replica/members/seen.ts';
 import type { SpaceHooks, SpaceParts } from '../replica/space-hooks.ts';
 import type { Now } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
+import { ConfirmedEvents } from './confirmed-events.ts';
 import { FileWork } from './file-work.ts';
 import type { SpaceHolders } from './space-holders.ts';
 
@@ -34,6 +35,8 @@ export class SpaceUpkeep implements SpaceHooks {
   readonly holders: SpaceHolders;
   /** Undefined on a leaf. */
   readonly files: FileWork | undefined;
+  /** Undefined on a member. */
+  readonly confirmedEvents: ConfirmedEvents | undefined;
   readonly #isLeaf: boolean;
   readonly #checks = new WeakMap<Link, Checking>();
   /** Both are exact after a sweep. In between they may overstate the work, which spares each batch two range reads. */
@@ -47,6 +50,7 @@ export class SpaceUpkeep implements SpaceHooks {
     this.parts = parts;
     this.holders = holders;
     this.#isLeaf = parts.core.role === 'leaf';
+    this.confirmedEvents = this.#isLeaf ? new ConfirmedEvents(parts) : undefined;
     if (this.#isLeaf) return;
     this.files = new FileWork(parts.core.engine.store, parts.touched);
     this.#findWork();
@@ -140,7 +144,7 @@ export class SpaceUpkeep implements SpaceHooks {
   }
 
   swept({ monoMs, wallMs }: Now): void {
-    if (this.#isLeaf) return;
+    if (this.#isLeaf) return this.confirmedEvents?.sweep();
     const { core, touched } = this.parts;
     const { dueMs } = this;
     if (this.#isChanged) this.#findWork();

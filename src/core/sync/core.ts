@@ -50,6 +50,8 @@ export interface Core {
   readonly links: ReadonlyMap<number, Link>;
   /** The open links to members, from their hello on. */
   readonly memberLinks: ReadonlySet<Link>;
+  /** The open links to one node, oldest first. A link is listed once its hello has been handled. */
+  linksTo(node: string): readonly Link[];
   /** Whether a connected leaf writes under this actor. */
   isOfLinkedLeaf(actor: Actor): boolean;
   /** The number of the batch whose commit makes the store's current contents durable. */

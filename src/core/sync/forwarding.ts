@@ -78,16 +78,18 @@ export class Forwarding {
   /**
    * Reports to connected members which members this node can reach (message `linked`). Only changes are sent, and a new
    * link assumes "all members", so a full mesh sends nothing. `suspects` count as unreachable, because a link stays
-   * open for many seconds after the network fails.
+   * open for many seconds after the network fails. Only neighbours are told, or each failure would cost the square of the
+   * cluster's size. Rule 2 covers the others.
    */
   reportLinks(links: Iterable<Link>, holders: Iterable<string>, suspects: readonly string[]): void {
     const identity = this.#identity;
     const withMembers = [...links].filter((link) => link.isReady && link.info?.role === 'member' && !link.isChannel);
     const reached = withMembers.map((link) => link.info?.node as string).filter((node) => !suspects.includes(node));
-    const isAll = [...holders].every((node) => node === identity.node || reached.includes(node));
-    const members = isAll ? [] : reached;
-    const report = members.join('');
+    const reachable = new Set(reached);
+    const isAll = [...holders].every((node) => node === identity.node || reachable.has(node));
+    const text = isAll ? '' : reached.join('');
     for (const link of withMembers) {
+      const [members, report] = isAll || !link.isWatched ? [[], ''] : [reached, text];
       if ((this.#reported.get(link) ?? '') === report) continue;
       link.sendNow({ type: 'linked', members: writeIds(members, LINKED_MAX) });
       this.#reported.set(link, report);

@@ -1,6 +1,6 @@
 /**
  * The heartbeat schedule of one link. src/core/replica/links/heartbeats.ts explains resting, and decides when a link rests. Other
- * code only asks for frequent heartbeats, with `keepActive`.
+ * code only asks for frequent heartbeats, with `keepActive`, or for one now, with `hurry`.
  */
 
 export class HeartbeatState {
@@ -12,6 +12,8 @@ export class HeartbeatState {
   /** When this side sent the first ordinary heartbeat after it last heard the peer. */
   #pingedMs = Number.NEGATIVE_INFINITY;
   #activeUntilMs = Number.NEGATIVE_INFINITY;
+  /** The next heartbeat must be an ordinary one. */
+  #wantsAnswer = false;
 
   constructor(firstMs: number) {
     this.#dueMs = firstMs;
@@ -55,9 +57,22 @@ export class HeartbeatState {
     return nowMs < this.#activeUntilMs;
   }
 
+  /** Makes a heartbeat due now. With `wantsAnswer`, it is an ordinary one, which a resting peer answers. */
+  hurry(wantsAnswer: boolean): void {
+    this.#wantsAnswer ||= wantsAnswer;
+    this.#dueMs = 0;
+    if (this.isResting) this.#restUntilMs = 0;
+  }
+
+  /** Whether this side wants an answer, or has not heard the peer since it asked for one. */
+  awaitsAnswer(lastReceivedMs: number): boolean {
+    return this.#wantsAnswer || this.#pingedMs > lastReceivedMs;
+  }
+
   /** Records a heartbeat from this side. The next one is due after `delayMs`. */
   sent(isRest: boolean, delayMs: number, lastReceivedMs: number, nowMs: number): void {
     this.#dueMs = nowMs + delayMs;
+    this.#wantsAnswer = false;
     this.#restUntilMs = isRest ? this.#dueMs : null;
     if (!isRest && this.#pingedMs <= lastReceivedMs) this.#pingedMs = nowMs;
   }

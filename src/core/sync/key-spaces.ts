@@ -16,7 +16,7 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   e: 'rows whose causal context is tracked',
   s: 'shared causal contexts',
   u: 'the union of all causal contexts',
-  h: "a leaf's state: the keys that it should hold, its writes that no member has, their history, and its refused writes; on a member, the additions that await a notice, the rows in a trash, and up to when it has heard from the others; in a member's copy of a space, the state of its files; on any replica, the list of its stocks, what it has reserved, and how it came into its cluster",
+  h: "a leaf's state: the keys that it should hold, its writes that no member has, their history, and its refused writes; on a member, the additions that await a notice, the rows in a trash, the deletes that a value has survived, and up to when it has heard from the others; in a member's copy of a space, the state of its files; on any replica, the list of its stocks, what it has reserved, and how it came into its cluster",
   w: 'the clocks of the prefixes that a leaf held before it added others',
   c: 'the clock',
   f: 'the GC watermarks',

@@ -53,6 +53,7 @@ export interface PeerInfo extends DeviceNamed {
   /** See `Hello.returns`. */
   readonly returns: boolean;
   readonly readsHorizon: boolean;
+  readonly readsCompressedUploads: boolean;
 }
 
 /** Whether a peer gets a writer's events only from here, and until when that is assumed. */
@@ -126,6 +127,8 @@ export class Link {
    * data.
    */
   isAsked = false;
+  /** See `Ask.release`. */
+  release: string | null = null;
   /** GC watermarks that a leaf sent before its actors were known. leaf-trust.ts takes them. */
   earlyWatermarks: Clock | null = null;
 
@@ -175,6 +178,16 @@ export class Link {
   /** For a leaf: dots that were learned while the link was parked, and that changed none of its records. */
   unrelated: Clock | null = null;
 
+  // src/core/replica/links/quiet-links.ts
+  /** False for a member that is not a neighbour of this one. */
+  isWatched = true;
+  /** Null unless the link is quiet. Then it has the dots that this side must deliver, if the peer lacks them. */
+  owed: Clock | null = null;
+
+  // src/core/replica/links/link-timers.ts
+  /** Before this time, a quiet link has no work, and the loops after each event skip it. `rouse` ends that. */
+  idleUntilMs = 0;
+
   // reassembly.ts
   /** When a part of a large message last arrived. */
   lastPartMs = Number.NEGATIVE_INFINITY;
@@ -212,6 +225,42 @@ export class Link {
   recordActivity(byteCount: number, nowMs: number): void {
     this.lastReceivedMs = nowMs;
     this.bytesReceived += byteCount;
+    this.rouse();
+  }
+
+  /** Call when the link may have work. */
+  rouse(): void {
+    this.idleUntilMs = 0;
+  }
+
+  /** Whether the peer reports the dots that it gets from others only now and then. */
+  get isQuiet(): boolean {
+    return this.owed !== null;
+  }
+
+  /** Between members: whether at least one side has chosen the other as a neighbour, or waits for it. */
+  get isEitherWatching(): boolean {
+    return this.isWatched || this.heartbeat.peerRestMs === 0;
+  }
+
+  /** The dots that the peer lacks. On a quiet link, it leaves out those that the peer is expected to get from others. */
+  get lacking(): Clock {
+    return this.owed === null ? this.peer.behind : this.peer.behind.intersect(this.owed);
+  }
+
+  /** Makes sure that this side soon knows the peer to have these dots, if they are here. Only a quiet link needs that. */
+  expect(dots: Clock = this.peer.behind): void {
+    if (this.owed === null) return;
+    const unreported = dots.intersect(this.peer.behind);
+    if (this.owed.contains(unreported)) return;
+    this.owed.addAll(unreported);
+    this.ping();
+  }
+
+  /** Has a heartbeat sent with the next tick. See `HeartbeatState.hurry`. */
+  ping(wantsAnswer = true): void {
+    this.heartbeat.hurry(wantsAnswer);
+    this.rouse();
   }
 
   /** The dots that this side lacks and expects this peer to deliver. */
@@ -265,6 +314,7 @@ export class Link {
   send(message: Message, batch: number, isData = false): QueuedInfo {
     const queued = this.queue.add(message, batch, isData);
     this.parking?.queued(this);
+    this.rouse();
     return queued;
   }
 
@@ -353,6 +403,12 @@ export class Link {
     clock.clear();
     return bytes;
   }
+}
+
+/** Calls `Link.expect` on each link. `dots` is called only if one of them is quiet. */
+export function expectOnAll(links: Iterable<Link>, dots: () => Clock): void {
+  let expected: Clock | undefined;
+  for (const link of links) if (link.isQuiet) link.expect((expected ??= dots()));
 }
 
 /** Decodes a clock from the peer. Throws `ClockTooLarge` if it exceeds the limits for a leaf. */

@@ -54,7 +54,7 @@ export class Presence {
     const path = toByteString(update.path);
     const isAccepted = this.#core.isHeldHere(path) && (link.rights?.isTrustedFor(path) ?? true);
     if (!isAccepted || !this.#hasRoom(link, update, now)) return this.#core.count('presence: passed over');
-    link.heartbeat.keepActive(now.monoMs + this.#core.pace.silenceMs);
+    if (link.isWatched) link.heartbeat.keepActive(now.monoMs + this.#core.pace.silenceMs);
     if (!this.#isNew(update, now)) return;
     this.#effect({ type: 'presence', word: update });
     // Forward it, because some peers are connected only to this member.
@@ -68,9 +68,11 @@ export class Presence {
     // An idle space has no channels to its other holders. They get the author's next repeat.
     if (this.#core.role === 'member') this.#core.space?.demand();
     for (const link of this.#linksAt(path)) {
-      if (!link.isReady || !link.wants(path)) continue;
+      if (!link.isReady || !link.queue.isHelloSent || !link.wants(path)) continue;
+      // In a large cluster, the first member tells all, and the others only their neighbours.
+      if (!link.isWatched && source?.info?.role === 'member') continue;
       // Users see each other, so a dead link must be noticed quickly.
-      link.heartbeat.keepActive(monoMs + this.#core.pace.silenceMs);
+      if (link.isWatched) link.heartbeat.keepActive(monoMs + this.#core.pace.silenceMs);
       if (link !== source && link.hasRoom && monoMs - link.lastReceivedMs < silentMs + link.heartbeat.peerRestMs)
         link.queue.sendPresence(author, update, monoMs);
     }

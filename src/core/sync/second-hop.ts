@@ -14,7 +14,8 @@
  * routes (forwarding.ts handles those). Leaves have few links, so records are forwarded to a leaf however they arrived.
  *
  * Forwarding affects only latency. A round delivers what is not forwarded, for example if the chosen node runs an older
- * build.
+ * build. Above ten members that is the usual case, because only a member's neighbours get its report. They deliver the first write by
+ * a round, and forward the later ones by rule 2.
  */
 import type { SentRecord } from '../../../crdts/records/record.ts';
 import type { Identity } from '../cluster/identity.ts';
@@ -26,7 +27,7 @@ export class SecondHop {
   readonly #identity: Identity;
   /** The members that each peer reaches. A peer that reaches all members has no entry. */
   readonly #reachedBy = new WeakMap<Link, ReadonlySet<string>>();
-  /** The suspects in each peer's last heartbeat, as encoded ids. They are only displayed. */
+  /** The suspects in each peer's last heartbeat, as encoded ids. They do not affect forwarding. */
   readonly #suspects = new WeakMap<Link, Uint8Array>();
   readonly #caughtUp = new WeakSet<Link>();
 

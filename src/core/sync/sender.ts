@@ -1,8 +1,9 @@
 /**
- * The sending half of a sync stream. It sends one peer everything that the peer lacks, in three ways:
+ * The sending half of gossip, for one link. Unlike epidemic protocols, it picks no random peers. It sends its peer
+ * everything that the peer lacks, in three ways:
  *
  * - A *push* immediately sends records that were just written. It adds only their dots to the peer's clock.
- * - An anti-entropy *round* (round.ts) sends whatever is still missing. One round runs at a time.
+ * - An anti-entropy *round* (round.ts) sends whatever is still missing. One round sends at a time.
  * - An *answer* (answers.ts) sends the records that the peer has asked to read. It takes priority over the other two.
  *
  * A leaf *uploads* its own writes instead, as whole batches (upload/upload.ts). Its pushes and rounds send the rest.
@@ -17,7 +18,12 @@
  *
  * A push leaves the peer with causal context if it lacks other dots too, such as overwritten ones, or those outside a
  * leaf's prefixes. Its live values wait until that context is gone (src/app/live/cause-wait.ts). So a *prompt* round follows
- * such a push at once, and waits for no other node.
+ * such a push at once, and waits for no other node. On a distant link, pushes follow each other without waiting for acknowledgements
+ * (flow/round-trip.ts), and so do a member's prompt rounds to a leaf.
+ *
+ * ⚑ quiet-round: on a quiet link between members (src/core/replica/links/quiet-links.ts), no timer starts a round. One begins when
+ * a message from the peer shows that it lacks dots that are owed to it. With an older view of the peer's clock, the round would
+ * repeat what others have delivered, or be a full one because of a tombstone that the peer has long had.
  *
  * ⚑ defer-forwards: a leaf also forwards the events of others. Its member may postpone those until another member answers,
  * which may be off for weeks. They are then *deferred*: only their own retries carry them, so that they hold up no other round.
@@ -119,6 +125,9 @@ export class Sender {
   /** The causal context of the records sent. This replica lacks it too, and can complete it only once it has arrived. */
   readonly #context = new Clock();
   #contextEndMs = 0;
+  /** The peer has advertised its clock since the last `advance`. */
+  #isClockFresh = false;
+  #wasQuiet = false;
 
   /** `answersTo` is null in a web page, which does not answer reads. */
   constructor(
@@ -157,6 +166,7 @@ export class Sender {
   /** Queues a push of a record that was written here or is being forwarded. */
   written(path: Path): void {
     if (!this.#link.wants(path)) return;
+    this.#link.rouse();
     if (this.#pending.size < PENDING_PATHS_MAX) this.#pending.add(path);
     else this.#core.count('pushes left to a round');
   }
@@ -179,7 +189,7 @@ export class Sender {
 
   // ---------------------------------------------------------------- sending
 
-  /** Sends answers, then a push if none is in flight, then as much of the round as the window allows. */
+  /** Sends answers, then a push if one may follow, then as much of the round as the window allows. */
   advance(now: Now): void {
     if (!this.#link.isReady) return;
     // Reset first, because an answer may throw on a corrupt record.
@@ -189,10 +199,9 @@ export class Sender {
     this.#isUploading = this.#upload?.advance(now.monoMs) === false;
     if (this.#isUploading) return;
     this.#push(now);
-    if (this.#isPromptDue) this.#beginPromptly(now);
-    if (this.#round === null && now.monoMs >= this.#offerMs) this.#offerDeferred(now);
-    if (this.#isReviewDue) this.learned(now);
-    if (this.#round === null && now.monoMs >= this.#roundMs) this.#begin(now);
+    if (this.#link.isQuiet) this.#beginIfOwed(now);
+    else this.#beginIfDue(now);
+    this.#isClockFresh = false;
     this.#sendRemovals(now);
     const phase = this.#removals.length > 0 ? 'walking' : this.#round?.advance(now);
     if (phase !== 'walking') this.#isRoundKept = true;
@@ -205,13 +214,19 @@ export class Sender {
     if (!this.#link.isReady) return Number.POSITIVE_INFINITY;
     if (this.#isAnswering) return 0;
     if (this.#isUploading) return (this.#upload as Upload).dueMs;
+    const isPushWaiting = this.#pending.size > 0 && this.#outbox.hasPush && !this.#link.isReturning;
+    return Math.min(this.#nextRoundMs(), isPushWaiting ? this.#outbox.pushMs : Number.POSITIVE_INFINITY);
+  }
+
+  #nextRoundMs(): number {
     if (this.#round !== null) return this.#round.nextMs();
+    if (this.#link.isQuiet) return Number.POSITIVE_INFINITY;
     if (this.#link.isReturning) return this.#returns?.mayBegin(this.#link) ? this.#roundMs : Number.POSITIVE_INFINITY;
     return Math.min(this.#offerMs, this.#isMissingSomething() ? this.#roundMs : Number.POSITIVE_INFINITY);
   }
 
   #push(now: Now): void {
-    if (this.#pending.size === 0 || !this.#outbox.hasRoom || this.#outbox.hasPush) return;
+    if (this.#pending.size === 0 || now.monoMs < this.#outbox.pushMs) return;
     const records: SentRecord[] = [];
     let bytes = 0;
     for (const path of this.#pending) {
@@ -257,10 +272,30 @@ export class Sender {
   #isMissingSomething(): boolean {
     const { behind } = this.#link.peer;
     if (this.#isReviewDue) return true;
+    if (this.#link.isQuiet) return !this.#outbox.dots.contains(this.#link.lacking);
     if (this.#link.isChannel && !this.#link.unadvertisedWatermarks.isEmpty) return true;
     // A push to a leaf or an upload may be acknowledged late, and a round for each would triple the messages.
     if ((this.#link.rights !== null || this.#upload?.isOn) && this.#outbox.dots.contains(behind)) return false;
     return !behind.isEmpty && (this.#walked.isEmpty || !this.#walked.contains(behind));
+  }
+
+  #beginIfDue(now: Now): void {
+    // The peer first gets the usual time to advertise what it has.
+    if (this.#wasQuiet) this.#roundMs = this.#later(now);
+    this.#wasQuiet = false;
+    if (this.#isPromptDue) this.#beginPromptly(now);
+    if (this.#round === null && now.monoMs >= this.#offerMs) this.#offerDeferred(now);
+    if (this.#isReviewDue) this.learned(now);
+    if (this.#round === null && now.monoMs >= this.#roundMs) this.#begin(now);
+  }
+
+  /** ⚑ quiet-round: the acknowledgement of a push starts this round, so it also does the work of a prompt one. */
+  #beginIfOwed(now: Now): void {
+    this.#isPromptDue = false;
+    this.#context.clear();
+    const isBackingOff = this.#refusals > 0 && now.monoMs < this.#roundMs;
+    if (this.#round === null && this.#isClockFresh && !isBackingOff) this.#begin(now);
+    this.#wasQuiet = true;
   }
 
   #beginPromptly(now: Now): void {
@@ -268,8 +303,10 @@ export class Sender {
     const link = this.#link;
     if (now.monoMs < this.#contextEndMs && !core.engine.clock.contains(this.#context)) return;
     this.#context.clear();
-    if (this.#pending.size > 0 || (this.#round !== null && this.#isRoundKept)) return;
+    const sent = this.#roundToFollow();
+    if (this.#pending.size > 0 || (this.#round !== null && this.#isRoundKept && sent === null)) return;
     this.#isPromptDue = false;
+    if (sent !== null && this.#outbox.dots.contains(link.peer.behind.minus(sent.target))) return;
     const related = link.related(link.peer.behind);
     if (this.#refusals > 0 || related.dotCount > PROMPT_DOTS_MAX) return;
     if (link.rights === null) {
@@ -285,6 +322,13 @@ export class Sender {
     if (!this.#isMissingSomething()) return;
     this.#begin(now, { ...core, assign: () => ALL_MINE });
     this.#isRoundKept = true;
+  }
+
+  /** Returns the running round if the next one need not wait for its acknowledgement. */
+  #roundToFollow(): Round | null {
+    const { rights, queue } = this.#link;
+    const mayFollow = rights !== null && Number.isFinite(queue.roundTrip.pushGapMs) && this.#outbox.hasRoom;
+    return mayFollow && this.#round?.isSent === true ? this.#round : null;
   }
 
   #begin(now: Now, core = this.#core): void {
@@ -350,6 +394,7 @@ export class Sender {
 
   /** The peer has advertised these dots. */
   advertised(dots: Clock, nowMs: number): void {
+    this.#isClockFresh = true;
     this.#core.forwarding.advertised(this.#link, dots, this.#outbox.dots, nowMs);
   }
 
@@ -397,6 +442,8 @@ export class Sender {
     this.#endDeferral();
     this.#refusals = 0;
     this.#changedMax = CHANGED_PATHS;
+    // A later round has followed this one.
+    if (this.#link.rights !== null && this.#round !== null && this.#round.target !== target) return;
     this.#round = null;
     if (this.#isMissingSomething()) this.#roundMs = this.#later(now);
     else this.rest();

@@ -47,6 +47,7 @@ export class SyncMark {
     this.#unlisted = unlisted;
     this.#replicationBacklog = replicationBacklog;
     this.#mine = core.engine.clock.clone();
+    for (const link of core.memberLinks) link.expect();
   }
 
   /** True once at least one peer is connected, every peer has what was here, and this replica has what they had. */
@@ -56,6 +57,7 @@ export class SyncMark {
       if (this.#isRemoving()) return false;
       this.#isRemoving = undefined;
       this.#mine = this.#core.engine.clock.clone();
+      for (const link of this.#core.memberLinks) link.expect();
     }
     const links = [...this.#core.links.values()].filter(({ isMuted }) => !isMuted);
     // Check every link without short-circuiting, so that the first call records all their clocks.

@@ -15,21 +15,47 @@ export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[]
 export const OWN_URLS_MAX = 16;
 
 /**
- * Returns the URLs of a node that listens on `host` and `port`. A wildcard host (`0.0.0.0` for IPv4, `::` for both)
- * expands to all addresses except loopback and link-local IPv6, or to loopback if there are none. Any other host is
- * used as it is.
+ * The interfaces that lead only to this machine's own containers and virtual machines. Every machine with Docker has the
+ * same address on `docker0`, so another machine that dials it reaches itself. A bridge such as `br0` is usually the LAN.
  */
-export function ownUrls(host: string, port: number, isTls: boolean, interfaces: Interfaces): string[] {
-  if (host !== '0.0.0.0' && host !== '::') return isLinkLocal6(host) ? [] : [urlOf(host, port, isTls)];
-  const all = Object.values(interfaces).flatMap((infos) => infos ?? []);
-  const usable = all.filter(({ address, family, internal }) => {
-    return !internal && (family === 'IPv4' || host === '::') && !isLinkLocal6(address);
-  });
-  if (usable.length === 0) return [urlOf('127.0.0.1', port, isTls)];
-  // IPv4 goes first, because it works on most networks.
-  const order = usable.toSorted((one, other) => one.family.localeCompare(other.family));
-  return [...new Set(order.map(({ address }) => urlOf(address, port, isTls)))].slice(0, OWN_URLS_MAX);
+const HOST_ONLY =
+  /^(docker|br-[\da-f]{12}$|virbr|lx[cd]br|incusbr|podman|cni|vboxnet|vmnet|bridge1\d\d$|vEthernet \((WSL|Default Switch)|VirtualBox|VMware)/;
+
+/** VPNs. Only the machines on the same VPN reach these addresses. */
+const TUNNEL = /^(u?tun|tap|wg|tailscale|zt|vpn|ppp)/i;
+
+/** Returns the addresses at which other machines may reach this one, the likeliest first. */
+export function networkAddressesOf(interfaces: Interfaces): string[] {
+  const ranked = Object.entries(interfaces).flatMap(([name, infos = []]) =>
+    infos
+      .filter(({ address, internal }) => !internal && !HOST_ONLY.test(name) && !isLinkLocal6(address))
+      .map(({ address }) => ({ address, rank: rankOf(name, address) })),
+  );
+  return [...new Set(ranked.toSorted((one, other) => one.rank - other.rank).map(({ address }) => address))];
 }
+
+/** IPv4 goes first, because it works on most networks. An interface that got no address from DHCP has a link-local one. */
+function rankOf(name: string, address: string): number {
+  if (address.startsWith('169.254.')) return 4;
+  return (isIPv4(address) ? 0 : 2) + (TUNNEL.test(name) ? 1 : 0);
+}
+
+/**
+ * Returns the hosts at which a server that listens on `host` is reached, best first. A wildcard (`0.0.0.0` for IPv4, `::`
+ * for both) expands to the network addresses, or to loopback if there are none. Any other host is used as it is.
+ */
+export function reachableHosts(host: string, interfaces: Interfaces): string[] {
+  if (host !== '0.0.0.0' && host !== '::') return [host];
+  const addresses = networkAddressesOf(interfaces).filter((address) => host === '::' || isIPv4(address));
+  return addresses.length === 0 ? ['127.0.0.1'] : addresses;
+}
+
+/** Returns the URLs that a node advertises if it listens on `host` and `port`. */
+export const ownUrls = (host: string, port: number, isTls: boolean, interfaces: Interfaces): string[] =>
+  reachableHosts(host, interfaces)
+    .filter((each) => !isLinkLocal6(each))
+    .slice(0, OWN_URLS_MAX)
+    .map((each) => urlOf(each, port, isTls));
 
 /** Returns the IPv4 addresses, except loopback, at which a node that listens on `host` accepts connections. */
 export function lanAddressesOf(host: string, interfaces: Interfaces): LanAddress[] {

@@ -72,8 +72,11 @@ export interface DiscoveryStatus {
   readonly warning: string | null;
   /** The local addresses on which discovery listens and announces. */
   readonly interfaces: readonly string[];
-  /** The discovered nodes. `isOurs` is true for those that announce this node's cluster. */
-  readonly sightings: readonly (Sighting & { readonly isOurs: boolean })[];
+  /**
+   * The nodes that were heard in the last five minutes. `isOurs` is true for those that announce this node's cluster, and
+   * `silenceS` is the time in seconds since the last announcement.
+   */
+  readonly sightings: readonly (Sighting & { readonly isOurs: boolean; readonly silenceS?: number })[];
   /** The number of announcements ignored because they were malformed or over a limit. */
   readonly refused: number;
 }

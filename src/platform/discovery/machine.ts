@@ -25,18 +25,22 @@ export interface MachineOptions {
 export interface Machine {
   /** Polls now, because other code has noticed a change. */
   poll(): void;
+  /** The interfaces at the last poll. Undefined if they could not be read. */
+  interfaces(): Interfaces | undefined;
   stop(): void;
 }
 
 /** Polls until `stop` is called. */
 export function watchMachine(options: MachineOptions): Machine {
   const { changed, interfaces = networkInterfaces, wallMs = Date.now, timers = idleTimers } = options;
+  let current: Interfaces | undefined;
   const fingerprint = (): string => {
     try {
-      return fingerprintOf(interfaces());
+      current = interfaces();
     } catch {
-      return '';
+      current = undefined;
     }
+    return fingerprintOf(current ?? {});
   };
   let known = fingerprint();
   let polledMs = wallMs();
@@ -53,5 +57,5 @@ export function watchMachine(options: MachineOptions): Machine {
     if (polledMs - before.lookedMs > 3 * POLL_MS || known !== before.known) changed();
   };
   wait();
-  return { poll, stop: () => timers.clearTimeout(timer) };
+  return { poll, interfaces: () => current, stop: () => timers.clearTimeout(timer) };
 }

@@ -102,7 +102,11 @@ class Mdns implements Discovery {
       state: this.#stopped !== undefined ? 'stopped' : working.length > 0 ? 'listening' : 'failed',
       warning: this.#warning,
       interfaces: working.map(({ address }) => address),
-      sightings: Array.from(this.#sightings, (sighting) => ({ ...sighting, isOurs: sighting.tag === this.#tag })),
+      sightings: Array.from(this.#sightings, (sighting) => ({
+        ...sighting,
+        isOurs: sighting.tag === this.#tag,
+        silenceS: this.#sightings.silenceMs(sighting.node, this.#timers.now()) / 1_000,
+      })),
       refused: this.#refused,
     };
   }

@@ -32,6 +32,11 @@ export class Sightings {
     for (const { sighting } of this.#rows.values()) yield sighting;
   }
 
+  /** Returns the time since the node's last announcement. */
+  silenceMs(node: string, nowMs: number): number {
+    return nowMs - (this.#rows.get(node)?.seenMs ?? nowMs);
+  }
+
   /**
    * Records a sighting. Returns `report` if it should be reported, or `refuse` if the table is full. `tag` is this
    * node's.

@@ -71,6 +71,12 @@ export function invalid(option: string, value: unknown, expected: string): Hears
   return new HearsayError('InvalidOption', `Option ${option} must be ${expected}. Got ${shown(value)}.`, { option });
 }
 
+/** `others` names what else the caller accepts. Code that a framework also runs on a server often has no store there. */
+export function notAStore(given: unknown, others: string): HearsayError {
+  const advice = given ? '' : " A page's store is not open on a server, or before open() resolves. Wait until it is.";
+  return new HearsayError('InvalidOption', `Expected a store from open(), or ${others}.${advice}`);
+}
+
 function shown(value: unknown): string {
   // `String` throws for an object without a prototype.
   if (typeof value === 'object' && value !== null && !('toString' in value)) return 'an object';

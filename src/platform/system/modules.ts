@@ -1,4 +1,5 @@
 /** Finds code at run time, also after an app's bundler has put hearsay into a file of its own. */
+import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
 
 /** The URL of the file that has this code. In CommonJS output, `import.meta` is empty. */
@@ -13,3 +14,9 @@ export const ownUrl = (): string => (import.meta.url as string | undefined) ?? p
  */
 export const importUnbundled = <Module>(name: string): Promise<Module> =>
   import(/* webpackIgnore: true */ /* @vite-ignore */ name) as Promise<Module>;
+
+/** Loads a dependency of the hearsay that the app has installed. With pnpm, the app's own files cannot resolve it. */
+export async function importInstalled<Module>(name: string): Promise<Module> {
+  const manifest = createRequire(ownUrl()).resolve('hearsay/package.json');
+  return createRequire(manifest)(name) as Module;
+}

@@ -27,7 +27,9 @@ export const CHANNELS_MAX = 256;
 /** In the query of a connection that holds only channels (carriers.ts). */
 export const CARRIER_QUERY = 'hearsay-channels';
 /** Room for all open requests of one file transfer. */
-export const CARRIER_WINDOW_BYTES = 2 * WINDOW_BYTES_MAX;
+export const CARRIER_WINDOW_BYTES = 16 * WINDOW_BYTES_MAX;
+/** A window wider than this is used only while the network takes the bytes, because the connection's buffer would overflow. */
+const UNSENT_BYTES_MAX = BUFFER_BYTES_MAX / 2;
 
 const [OPEN, DATA, CLOSE, CREDIT] = [0, 1, 2, 3] as const;
 
@@ -166,6 +168,8 @@ export class Channels {
   #pump(): void {
     for (const channel of this.#turns) {
       if (this.#window.isFull) return;
+      // No event tells when the buffer drains. The credit for the bytes in flight calls this again.
+      if (Math.min(this.#window.inFlightBytes, this.#connection.bufferedBytes) >= UNSENT_BYTES_MAX) return;
       this.#turns.delete(channel);
       this.#sendNext(channel);
       if (channel.queue.length > 0) this.#turns.add(channel);

@@ -6,9 +6,10 @@
  * spare room as well, so leaves cannot keep them out.
  */
 import { FairShare } from '../../core/cluster/fair-share.ts';
+import { MEMBERS_MAX } from '../../core/cluster/membership.ts';
 import type { Connection } from './contract.ts';
 
-/** The spare room is a tenth of the limit, and at least enough for a full mesh of members. */
+/** The spare room is a tenth of the limit, and at least this. Members have further room. */
 const SPARE_MIN = 64;
 
 export const TOO_MANY = ['Refused', 'Too many connections.'] as const;
@@ -28,7 +29,7 @@ export class ConnectionLimit {
 
   /** The limit for the transport. It also counts the connections that are closing, and those of members. */
   get socketsMax(): number {
-    return this.#leaves.limit + 2 * this.#spare;
+    return this.#leaves.limit + 2 * this.#spare + MEMBERS_MAX;
   }
 
   /** Takes ownership of a new connection, and returns it with `admit`. */

@@ -56,6 +56,11 @@ export class MemberDial {
       .catch(failed);
   }
 
+  /** Bytes passed to `send` that are still queued. */
+  get bufferedBytes(): number {
+    return this.#connection?.bufferedBytes ?? 0;
+  }
+
   /** Does nothing unless the connection is open. */
   send(bytes: Uint8Array): void {
     this.#connection?.send(bytes);

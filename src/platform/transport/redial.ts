@@ -52,6 +52,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'NotAsProven',
   'OutsideGrant',
   'NotPermitted',
+  'HistoryLost',
   'OriginForbidden',
   'Removed',
   'PeerRemoved',

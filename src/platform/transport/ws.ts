@@ -214,6 +214,8 @@ export interface DialOptions {
   readonly ca?: string | undefined;
   /** For `wss:` at an IP address, the hosts that the certificate may name instead (certificate-hosts.ts). Default: none. */
   readonly otherHosts?: readonly string[] | 'any' | undefined;
+  /** Called when the TCP connection is established. The system accepts one even for a process that is frozen. */
+  readonly onAccepted?: (() => void) | undefined;
 }
 
 /** ws passes these on to node:tls, but declares another type for `checkServerIdentity`. */
@@ -226,6 +228,11 @@ function tlsOptionsOf({ ca, otherHosts = [] }: DialOptions): object {
   return { checkServerIdentity: check, ...(ca !== undefined && { ca }) };
 }
 
+const watching = (onAccepted: DialOptions['onAccepted']): ClientOptions | undefined =>
+  onAccepted && {
+    finishRequest: (request) => void request.once('socket', (socket) => socket.once('connect', onAccepted)).end(),
+  };
+
 /**
  * Makes one attempt to connect; see `DialOnce`. `url` comes from `syncUrl`. Fails with `DialFailed`, whose `cause` is
  * the network error.
@@ -234,7 +241,7 @@ export function dialWebSocket(
   url: string,
   opened: (connection: Connection) => void,
   failed: (error: HearsayError) => void,
-  { handshakeTimeoutMs = 10_000, bufferBytesMax = BUFFER_BYTES_MAX, ...trust }: DialOptions = {},
+  { handshakeTimeoutMs = 10_000, bufferBytesMax = BUFFER_BYTES_MAX, onAccepted, ...trust }: DialOptions = {},
 ): Dial {
   let isOver = false;
   const fail = (cause: Error): void => {
@@ -245,7 +252,7 @@ export function dialWebSocket(
     failed(new HearsayError('DialFailed', `Cannot reach ${url}: ${reason}.`, { url }, cause));
   };
   const connect = (options: ClientOptions): WebSocket => {
-    const socket = new WebSocket(url, SUBPROTOCOL, { ...options, ...tlsOptionsOf(trust) });
+    const socket = new WebSocket(url, SUBPROTOCOL, { ...options, ...tlsOptionsOf(trust), ...watching(onAccepted) });
     socket.on('error', (error) => {
       if (isOver || options === SLOW_OPTIONS || !hasTimedOutAddress(error)) fail(error);
       else webSocket = connect(SLOW_OPTIONS);

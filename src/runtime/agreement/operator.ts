@@ -7,7 +7,6 @@ import type { AgreementOperator, AgreementReport, InitOptions, RecoverOptions } 
 import { VOTERS_MAX } from '../../core/protocol/agreement.ts';
 import { check, checkOptions } from '../../platform/system/checks.ts';
 import type { Logger } from '../node/logger.ts';
-import { FULL_MESH_MAX } from '../mesh/neighbours.ts';
 import type { Node } from '../node/node.ts';
 import type { WaitOptions } from '../../platform/system/waiters.ts';
 import type { Driver } from './driver.ts';
@@ -54,12 +53,10 @@ export class Operator implements AgreementOperator {
     const { voters, trustDisks = false } = options;
     if (voters !== undefined) checkVoters(voters);
     check('trustDisks', trustDisks, typeof trustDisks === 'boolean', 'true or false');
-    this.#refuseLargeCluster();
     const isKnown = (): boolean => this.#node.quorum.memberCount !== null;
     await this.#awaitLinks(() => isKnown() && this.#areConnected(this.#members()));
     if (!isKnown())
       throw refusal('Cannot turn agreement on: this node has not reached its cluster, so it may not know all members.');
-    this.#refuseLargeCluster();
     const members = this.#members();
     this.#refuseMissing(members, 'Cannot turn agreement on without every member', 'Or remove members that are gone.');
     if (voters !== undefined) refuseOthers(voters, members, 'is not a current member');
@@ -240,17 +237,6 @@ export class Operator implements AgreementOperator {
     await this.#node.flush();
     for (let waitedMs = 0; waitedMs < CONNECT_MS && !areThere(); waitedMs += RETRY_MS) await sleep(RETRY_MS);
     this.#checkRunning();
-  }
-
-  /** Above `FULL_MESH_MAX`, waiting does not help: a node dials only some of the members. */
-  #refuseLargeCluster(): void {
-    this.#checkRunning();
-    const members = this.#members();
-    if (members.length <= FULL_MESH_MAX || this.#areConnected(members)) return;
-    const text =
-      `Cannot turn agreement on: it needs a link to all ${members.length} members, and above ${FULL_MESH_MAX} a node dials only some. ` +
-      `Run it on a member that has every other member's address in "join", or with at most ${FULL_MESH_MAX} members.`;
-    throw new HearsayError('AgreementRefused', text, { limit: FULL_MESH_MAX });
   }
 
   #refuseMissing(members: readonly string[], what: string, advice: string): void {

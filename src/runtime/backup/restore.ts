@@ -40,10 +40,10 @@ import { LEAF_SPACE_KEY, saveIdentity } from '../../core/cluster/identity.ts';
 import { chunksOf, headerIn, unreadable } from './reading.ts';
 import { Refill } from './refill.ts';
 import type { SpacesBuilding } from './spaces-restore.ts';
-import { buildBeside, buildInside, checkTarget } from './target.ts';
+import { buildInside, checkTarget } from './target.ts';
 
 export interface RestoreOptions {
-  /** The directory for the new store. It must be empty or not exist, and may be the root of a disk. */
+  /** The directory for the new store. It must be empty or not exist. It may be a mount point or a link, and keeps its owner and mode. */
   readonly dir: string;
   /**
    * A full backup, followed by its incremental backups, oldest first. For a directory of scheduled backups, or all of its
@@ -86,6 +86,8 @@ export interface Restored {
   /** The number of events in the store. */
   readonly dots: number;
   readonly fingerprint: string;
+  /** Whether the node had a cluster key, which no backup contains. Absent if the backup does not tell. */
+  readonly hasKey?: boolean;
   /** Set if the store has a view of the agreement table. It has no vote. */
   readonly hasAgreementView?: true;
   /** Set for a leaf that holds a named space. Open it with that option. */
@@ -128,7 +130,7 @@ const COMMIT_BYTES = 128 * 1024;
 /**
  * Restores a store from backup files. After an error, no partial store is left. Throws:
  *   - `InvalidOption` if `part` is invalid or the backup has no spaces to share, or if `keepId` cannot be used
- *   - `DirectoryInUse` if `dir` is not empty
+ *   - `DirectoryInUse` if `dir` is not empty, and `StorageLocked` while another restore fills it
  *   - `BackupForeign` if a file is not a backup, or is a backup of a different node
  *   - `BackupOrder` if the first file is not a full backup, or a file does not follow the previous one
  *   - `DirectoryNotWritable`, `FileUnreadable`, `FormatTooNew`, `BackupBroken`, `StorageFull` or `StorageFailed`
@@ -141,9 +143,9 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
       option: 'files',
     });
   checkPart(options);
-  const buildIn = (await checkTarget(dir)) ? buildInside : buildBeside;
+  await checkTarget(dir);
   const chain = (await isCollection(files)) ? await newestChainIn(options) : files;
-  return buildIn(dir, (storeDir) => buildStore(storeDir, { ...options, files: chain }));
+  return buildInside(dir, (storeDir) => buildStore(storeDir, { ...options, files: chain }));
 }
 
 /** Whether these are directories, or files of `--backups` with more than one chain. Any other list must be one chain. */
@@ -326,7 +328,7 @@ export class Building {
     // Without its name, a leaf would sync the space's data into the default space.
     const space = role === 'leaf' ? header.spaces?.name : undefined;
     if (space !== undefined) this.#store.put(LEAF_SPACE_KEY, Buffer.from(space));
-    const { spacesLeftOut, unheard } = header;
+    const { spacesLeftOut, unheard, keys } = header;
     const restored = {
       node,
       cluster,
@@ -336,6 +338,7 @@ export class Building {
       ...(unheard && { unheard }),
       dots,
       fingerprint,
+      ...(keys && { hasKey: keys.length > 0 }),
       ...(space !== undefined && { space }),
       ...(spacesLeftOut !== undefined && { spacesLeftOut }),
     };

@@ -1,4 +1,5 @@
 /** Accepts the file connections of leaves on a member, from its port and from members that relay them. session.ts serves each. */
+import { FairShare, userOf } from '../../core/cluster/fair-share.ts';
 import type { Channel } from '../../core/spaces/contract.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import { FeatureServer } from '../leaves/feature-server.ts';
@@ -10,8 +11,13 @@ import type { FileContents } from './contents.ts';
 import type { FilesInSpaces } from './in-spaces.ts';
 import { FileSession } from './session.ts';
 
-/** Each connection holds at most 1 MiB. A leaf closes its connection a few seconds after a transfer. */
+/** Each connection holds about 1 MiB at most, besides its extra requests. An idle one gives way to a new one. */
 const CONNECTIONS_MAX = 256;
+/**
+ * The unanswered requests beyond `REQUESTS_MAX` per connection, for all connections together: 64 MiB. Most of a wide window
+ * is on the network, where it does not count.
+ */
+const EXTRA_REQUESTS_MAX = 1_024;
 
 export interface FileServerParts {
   readonly node: Node;
@@ -27,12 +33,19 @@ export class FileServer extends FeatureServer {
   readonly #relayed = new WeakMap<Connection, string>();
 
   constructor(parts: FileServerParts) {
+    const extraRequests = new FairShare(EXTRA_REQUESTS_MAX);
     super(parts.node, parts.keyring, parts.logger, {
       connectionsMax: CONNECTIONS_MAX,
       tooMany: 'Too many file transfers.',
       open: (connection, grant, ended) =>
         new FileSession(
-          { ...parts, connection, ended, refusalOf: (token) => this.refusalOf(token) },
+          {
+            ...parts,
+            connection,
+            ended,
+            extraRequests: extraRequests.claim(userOf(grant)),
+            refusalOf: (token) => this.refusalOf(token),
+          },
           grant,
           this.#relayed.get(connection),
         ),

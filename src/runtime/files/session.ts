@@ -5,18 +5,27 @@
  * (in-spaces.ts). The member checks each request against the leaf's rights, including the token's expiry and revocation,
  * so a connection cannot outlive them. The connection of a user token is also closed when the token ends, so that the leaf
  * reconnects with its renewed token.
+ *
+ * A leaf may request more chunks than the send buffer holds. Each is therefore read only when the buffer has room. A relay
+ * cannot slow the holder down like that, and does not see when a leaf is idle, so a relayed leaf gets no `FileOffer`.
  */
 import { HearsayError } from '../../../crdts/errors/error.ts';
+import { backoffMs } from '../../core/cluster/backoff.ts';
+import type { Claim } from '../../core/cluster/fair-share.ts';
 import { type Grant, writableOf } from '../../core/cluster/grants.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
 import { decodeFileMessage, encodeFileMessage } from '../../core/protocol/file-messages.ts';
 import {
   type FileHeader,
+  type FileOffer,
   type FileRequest,
+  OFFERED_REQUESTS_MAX,
   REQUESTS_MAX,
   requestIn,
   SPACE_REQUEST_ID,
+  UNSENT_BYTES_MAX,
 } from '../../core/protocol/files.ts';
+import { pause } from '../../platform/system/abort.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
 import type { FeatureSession } from '../leaves/feature-server.ts';
@@ -30,6 +39,11 @@ import type { ContentsFor, FilesInSpaces, FileVisit } from './in-spaces.ts';
 const SILENCE_MS = 90_000;
 /** The interval between checks of the user token of an idle connection. */
 const TOKEN_CHECK_MS = 1_000;
+/** No event tells when a send buffer drains. The pause between looks at it doubles between these. */
+const DRAIN_MS_MIN = 1;
+const DRAIN_MS_MAX = 100;
+
+const OFFER: FileOffer = { requestsMax: OFFERED_REQUESTS_MAX, keepsIdle: true };
 
 export interface FileSessionParts {
   readonly node: Node;
@@ -38,6 +52,8 @@ export interface FileSessionParts {
   readonly spaces: () => FilesInSpaces;
   readonly logger: Logger;
   readonly connection: Connection;
+  /** Counts the unanswered requests beyond `REQUESTS_MAX`, against a limit that users share. */
+  readonly extraRequests: Claim;
   readonly refusalOf: (grant: Grant) => HearsayError | undefined;
   /** Called when the connection is closed and its requests have finished, because those hold memory too. */
   readonly ended: () => void;
@@ -55,6 +71,9 @@ export class FileSession implements FeatureSession {
   #contentsFor: ContentsFor | undefined;
   #isFirst = true;
   #requestCount = 0;
+  /** Resolves when all requests for contents so far are answered. */
+  #reads: Promise<void> = Promise.resolve();
+  #idleSinceMs: number | undefined;
   #isClosed = false;
 
   /** With `relayedSpace`, the leaf has named that space to another member, and `grant` has its rights there. */
@@ -69,11 +88,16 @@ export class FileSession implements FeatureSession {
       grant?.user === undefined ? undefined : idle(setInterval(() => this.#closeIfEnded(), TOKEN_CHECK_MS));
     connection.onClose = () => this.#closed();
     connection.onMessage = (message) => this.#received(message);
-    if (relayedSpace === undefined) connection.send(encodeFileMessage({ node: node.id }));
+    if (relayedSpace === undefined) connection.send(encodeFileMessage({ node: node.id, ...OFFER }));
     else void this.#run(SPACE_REQUEST_ID, () => this.#enter({ space: relayedSpace }, true));
   }
 
+  get idleSinceMs(): number | undefined {
+    return this.#idleSinceMs;
+  }
+
   close(code: string, reason: string): void {
+    this.#idleSinceMs = undefined;
     this.#connection.close(code, reason);
   }
 
@@ -99,19 +123,41 @@ export class FileSession implements FeatureSession {
   #received(message: Uint8Array): void {
     if (this.#closeIfEnded()) return;
     this.#silence.refresh();
-    if (this.#requestCount >= REQUESTS_MAX) return this.close('TooManyRequests', 'Too many open file requests.');
+    this.#idleSinceMs = undefined;
+    if (this.#requestCount >= OFFERED_REQUESTS_MAX)
+      return this.close('TooManyRequests', 'Too many open file requests.');
     const { header, bytes } = decoded(message) ?? {};
+    if (header?.['type'] === 'idle' && header['id'] === undefined) {
+      if (this.#requestCount === 0) this.#idleSinceMs = performance.now();
+      return;
+    }
     if (typeof header?.['id'] !== 'number') return this.close('Malformed', 'Not a file message.');
-    const isEntering = this.#isFirst && header['type'] === 'space';
+    if (this.#requestCount >= REQUESTS_MAX && !this.#parts.extraRequests.take())
+      return this.close('Refused', 'The member has too many open file requests.');
+    const { id, type } = header;
+    const isEntering = this.#isFirst && type === 'space';
     this.#isFirst = false;
-    void this.#run(header['id'], () => (isEntering ? this.#enter(header, false) : this.#answer(header, bytes)));
+    if (isEntering) void this.#run(id, () => this.#enter(header, false));
+    else if (type === 'read' || type === 'hashes') {
+      const turn = this.#reads.then(() => this.#drained());
+      this.#reads = this.#run(id, () => turn.then(() => this.#answer(header, undefined)));
+    } else void this.#run(id, () => this.#answer(header, bytes));
+  }
+
+  /** Resolves when the send buffer has room for a chunk. Throws if the connection closes first. */
+  async #drained(): Promise<void> {
+    for (let looks = 0; !this.#isClosed; looks++) {
+      if (this.#connection.bufferedBytes < UNSENT_BYTES_MAX) return;
+      await pause(backoffMs(looks, DRAIN_MS_MIN, DRAIN_MS_MAX));
+    }
+    throw new HearsayError('FileUnavailable', 'The connection has closed.');
   }
 
   /** Sends the answer that `work` returns, or its error. Never rejects. */
   async #run(id: number, work: () => Promise<Uint8Array>): Promise<void> {
     this.#requestCount++;
     const answer = await work().catch((error: unknown) => encodeFileMessage({ id, ...this.#refusalFor(error) }));
-    this.#requestCount--;
+    if (this.#requestCount-- > REQUESTS_MAX) this.#parts.extraRequests.release(1);
     this.#connection.send(answer);
     this.#endIfIdle();
   }
@@ -144,7 +190,7 @@ export class FileSession implements FeatureSession {
     if (this.#grant !== undefined && !isRelayed) this.#grant = await spaces.rightsOf(this.#grant, visit);
     if (spaces.isHere(visit.space)) {
       this.#contentsFor = await spaces.attach(visit, this.#grant);
-      return encodeFileMessage({ id: SPACE_REQUEST_ID });
+      return encodeFileMessage({ id: SPACE_REQUEST_ID, ...(!isRelayed && OFFER) });
     }
     if (isRelayed) throw this.#moved();
     const [tunnel, answer] = await spaces.tunnel(visit, this.#grant, holder);

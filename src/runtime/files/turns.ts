@@ -5,7 +5,7 @@ const CHUNKS_AHEAD_MAX = 8;
 
 export class ChunkTurns {
   #aheadCount = 0;
-  /** Chunk writes that wait for their turn. Each caller has at most `REQUESTS_MAX` of them. */
+  /** Chunk writes that wait for their turn. Each caller has at most `OFFERED_REQUESTS_MAX` of them. */
   readonly #queue: (() => void)[] = [];
 
   /** Runs `work` when fewer than `CHUNKS_AHEAD_MAX` others are running, in the order of the calls. */

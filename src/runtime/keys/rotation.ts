@@ -261,7 +261,7 @@ export class KeyRotation {
     }
   }
 
-  /** In a large cluster, not every pair of members has a link. Returns a connection that says no hello, or the problem. */
+  /** A member may have no link to this one. Returns a connection that says no hello, or the problem. */
   async #connect({ node, addresses }: Asked): Promise<SealedConnection | string> {
     const attempts = addresses.map((address) => this.#dialOnce(address, node));
     const results = await Promise.all(attempts);

@@ -6,7 +6,7 @@
  * so that a connection cannot outlive its rights.
  */
 import type { HearsayError } from '../../../crdts/errors/error.ts';
-import { FairShare, userOf } from '../../core/cluster/fair-share.ts';
+import { type Claim, FairShare, userOf } from '../../core/cluster/fair-share.ts';
 import type { Grant } from '../../core/cluster/grants.ts';
 import { idle, type Timer } from '../../platform/system/timers.ts';
 import type { Connection } from '../../platform/transport/contract.ts';
@@ -16,6 +16,8 @@ import type { Node } from '../node/node.ts';
 import { LeafAdmission } from './leaf-admission.ts';
 
 export interface FeatureSession {
+  /** Since when the leaf has had no use for the connection, by `performance.now`. Such a session gives way to a new one. */
+  readonly idleSinceMs?: number | undefined;
   /** Called every `checkMs`. */
   check?(): void;
   /** Idempotent. */
@@ -39,7 +41,7 @@ export class FeatureServer {
   readonly #kind: SessionKind;
   readonly #admission: LeafAdmission;
   readonly #room: FairShare;
-  readonly #sessions = new Set<FeatureSession>();
+  readonly #sessions = new Map<FeatureSession, Claim>();
   #timer: Timer | undefined;
 
   constructor(node: Node, keyring: Keyring | null, logger: Logger, kind: SessionKind) {
@@ -60,12 +62,13 @@ export class FeatureServer {
 
   close(): void {
     this.#admission.close();
-    for (const session of this.#sessions) session.close('Closing', 'This node is shutting down.');
+    for (const session of this.#sessions.keys()) session.close('Closing', 'This node is shutting down.');
   }
 
   /** Takes ownership of a connection that has been admitted. */
   protected serve(connection: Connection, grant: Grant | undefined): void {
     const { tooMany, checkMs } = this.#kind;
+    if (this.#room.used >= this.#room.limit) this.#closeLongestIdle();
     const claim = this.#room.claim(userOf(grant), () => session.close('Refused', tooMany));
     if (!claim.take()) return connection.close('Refused', tooMany);
     const session: FeatureSession = this.#kind.open(connection, grant, () => {
@@ -75,8 +78,18 @@ export class FeatureServer {
       clearInterval(this.#timer);
       this.#timer = undefined;
     });
-    this.#sessions.add(session);
+    this.#sessions.set(session, claim);
     if (checkMs === undefined) return;
-    this.#timer ??= idle(setInterval(() => this.#sessions.forEach((each) => each.check?.()), checkMs));
+    this.#timer ??= idle(setInterval(() => this.#sessions.forEach((_, each) => each.check?.()), checkMs));
+  }
+
+  #closeLongestIdle(): void {
+    let longest: FeatureSession | undefined;
+    for (const session of this.#sessions.keys())
+      if ((session.idleSinceMs ?? Infinity) < (longest?.idleSinceMs ?? Infinity)) longest = session;
+    if (longest === undefined) return;
+    // The room is needed now, and the session ends only when the leaf has answered the close.
+    this.#sessions.get(longest)?.release();
+    longest.close('Refused', this.#kind.tooMany);
   }
 }

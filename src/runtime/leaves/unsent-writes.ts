@@ -57,6 +57,13 @@ export class UnsentWrites {
     return this.#groups.reduce((sum, { count }) => sum + count, 0);
   }
 
+  /** The dots of all groups, as a new clock. */
+  get dots(): Clock {
+    const all = new Clock();
+    for (const { dots } of this.#groups) all.addAll(dots);
+    return all;
+  }
+
   /** Records one write. A write that changed nothing has no dots and does not count. */
   written(dots: readonly Dot[]): void {
     const clock = new Clock();

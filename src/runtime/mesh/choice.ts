@@ -1,11 +1,11 @@
 /**
  * Decides which nodes this node *wants* a connection to. This file determines which nodes are eligible, and
- * neighbours.ts selects among them. `Choice` is a leaf's, and member-choice.ts extends it. No other file changes
+ * `select` chooses among them. `Choice` is a leaf's, and member-choice.ts extends it. No other file changes
  * `Target.isWanted`.
  *
  * The member list may contain thousands of nodes that never existed (member-list.ts). A member is therefore *doubtful*
- * if it is known only from that list and has never been linked. In a cluster too large to connect every pair of
- * members, a doubtful member is *given up* after `DOUBTFUL_ROUNDS` failed dial rounds: it is not eligible for a while.
+ * if it is known only from that list and has never been linked. If the list is too long to be
+ * true, a doubtful member is *given up* after `DOUBTFUL_ROUNDS` failed dial rounds: it is not eligible for a while.
  * Others are tried in its place, with increasing delays. This eventually finds the few real members, without delaying
  * the redial of a member that was connected before.
  *
@@ -14,7 +14,7 @@
 import type { Timers } from '../../platform/system/timers.ts';
 import { backoffMs, withJitter } from '../../core/cluster/backoff.ts';
 import { type KnownNode, MemberList } from './member-list.ts';
-import { type Candidate, neighboursOfLeaf } from './neighbours.ts';
+import { type Candidate, membersOfLeaf } from './ranking.ts';
 import { isDoubtful, type Target } from './target.ts';
 import type { Targets } from './targets.ts';
 
@@ -57,7 +57,7 @@ export class Choice {
   choose(): void {
     const known = [...this.#targets.nodes()];
     const eligible = known.filter(({ node }) => !this.isGivenUp(node as string));
-    const chosen = this.neighbours(eligible);
+    const chosen = this.select(eligible);
     for (const target of known) {
       const isWanted = target.book.has('join') || chosen.has(target.node as string);
       if (target.isWanted === isWanted) continue;
@@ -66,8 +66,8 @@ export class Choice {
     }
   }
 
-  protected neighbours(eligible: readonly Target[]): ReadonlySet<string> {
-    return neighboursOfLeaf(eligible.map((target) => this.candidateOf(target)));
+  protected select(eligible: readonly Target[]): ReadonlySet<string> {
+    return membersOfLeaf(eligible.map((target) => this.#candidateOf(target)));
   }
 
   /** Called after members were given up, with the targets that could be tried instead. A leaf's choice covers that. */
@@ -76,7 +76,7 @@ export class Choice {
   /** Like `tryMore`, for members that were just added to the list. */
   protected tryAdded(_added: readonly KnownNode[]): void {}
 
-  protected candidateOf(target: Target): Candidate {
+  #candidateOf(target: Target): Candidate {
     const { node, rank, hasConnected, redial } = target;
     return {
       node: node as string,

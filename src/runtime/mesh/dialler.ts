@@ -142,7 +142,7 @@ export class Dialler {
     const { dial, dialTimeoutMs } = this.#parts;
     this.#limit(attempt, dialTimeoutMs, () => {
       this.#keepLate(attempt);
-      this.failed(attempt, `no connection after ${dialTimeoutMs} ms`);
+      this.failed(attempt, `no connection after ${dialTimeoutMs} ms`, attempt.isAccepted ? 'NoAnswer' : 'Timeout');
     });
     attempt.dial = dial(
       url,
@@ -152,7 +152,7 @@ export class Dialler {
         else this.#opened(current, connection);
       },
       (error) => {
-        const code = error instanceof HearsayError ? error.code : undefined;
+        const code = codeOf(error);
         if (!attempt.isOver) return this.failed(attempt, error.message, code);
         // The failure was counted at the timeout. Only a refusal adds information.
         if (!isRefusal(code ?? '')) return this.#endLate(url);
@@ -170,6 +170,7 @@ export class Dialler {
       isDoubtful: targets.every(isDoubtful),
       dial: undefined,
       timer: undefined,
+      isAccepted: false,
       connection: undefined,
       isOver: false,
     };
@@ -206,6 +207,12 @@ export class Dialler {
     for (const target of due) this.rest(target);
     const idle = due.filter(({ phase }) => phase.type === 'idle');
     return idle.length === 0 ? undefined : this.#begin(url, idle);
+  }
+
+  /** The machine at `url` has accepted a TCP connection. */
+  accepted(url: string): void {
+    const attempt = this.#attempts.get(url);
+    if (attempt !== undefined) attempt.isAccepted = true;
   }
 
   #opened(attempt: Attempt, connection: Connection): void {
@@ -277,4 +284,11 @@ export class Dialler {
     for (const url of this.#late.keys()) this.#endLate(url);
     for (const target of targets) this.rest(target);
   }
+}
+
+/** For a socket's error, returns the system's code, which says more than `DialFailed`. */
+function codeOf(error: Error): string | undefined {
+  if (!(error instanceof HearsayError)) return undefined;
+  const code = error.code === 'DialFailed' && (error.cause as { code?: unknown } | undefined)?.code;
+  return typeof code === 'string' ? code : error.code;
 }

@@ -6,10 +6,10 @@
  * all of them is impractical. The mesh finds the real ones by trying a few at a time, starting with the newly listed
  * ones. It never forgets an entry.
  *
- * Giving up on a node lets another be tried in its place. That is needed only in a cluster that is too large to connect
- * every pair of members. In a smaller cluster, no member is ever given up.
+ * Giving up on a node lets another be tried in its place. That is needed only if the list is longer than any
+ * supported cluster. Otherwise no member is ever given up.
  */
-import { FULL_MESH_MAX } from './neighbours.ts';
+import { MEMBERS_MAX } from '../../core/cluster/membership.ts';
 
 /** A node and its advertised addresses. */
 export interface KnownNode {
@@ -35,6 +35,11 @@ export class MemberList {
     return this.#members.size;
   }
 
+  /** Whether the list, with this node, has more than `MEMBERS_MAX` members. */
+  get isTooLong(): boolean {
+    return this.#members.size >= MEMBERS_MAX;
+  }
+
   /** True if any node is given up, which suggests that the list contains bogus nodes. */
   get hasGivenUpAny(): boolean {
     return this.#givenUp.size > 0;
@@ -49,8 +54,8 @@ export class MemberList {
     const before = this.#members;
     this.#members = new Map(members.map((member) => [member.node, member]));
     this.#turns = this.#members.values();
-    const isLarge = members.length >= FULL_MESH_MAX;
-    for (const node of this.#givenUp.keys()) if (!isLarge || !this.#members.has(node)) this.#givenUp.delete(node);
+    for (const node of this.#givenUp.keys())
+      if (!this.isTooLong || !this.#members.has(node)) this.#givenUp.delete(node);
     return {
       added: members.filter(({ node }) => !before.has(node)),
       others: members.filter(({ node }) => before.has(node)),
@@ -65,9 +70,9 @@ export class MemberList {
     return undefined;
   }
 
-  /** Returns false in a small cluster, where no node is given up. */
+  /** Returns false unless the list is too long. */
   giveUp(node: string, nowMs: number): boolean {
-    if (this.#members.size < FULL_MESH_MAX) return false;
+    if (!this.isTooLong) return false;
     this.#givenUp.set(node, nowMs + GIVEN_UP_MS);
     return true;
   }

@@ -31,11 +31,11 @@ import { Dialler } from './dialler.ts';
 import { processTimers, type Timers } from '../../platform/system/timers.ts';
 import type { Channels } from '../../platform/transport/channels.ts';
 import type { Connection, DialOnce } from '../../platform/transport/contract.ts';
-import { ended, isRefusal, kicked, opened } from '../../platform/transport/redial.ts';
+import { ended, isRefusal, kicked, NEVER_DIALLED, opened } from '../../platform/transport/redial.ts';
 import type { Expected } from '../../core/replica/links/hello-exchange.ts';
 import { syncUrls } from '../../platform/transport/sync-url.ts';
 import type { KnownNode } from './member-list.ts';
-import { type Attempt, isDoubtful, statusOf, type Target, type TargetStatus } from './target.ts';
+import { type Attempt, isDoubtful, noteFailure, statusOf, type Target, type TargetStatus } from './target.ts';
 import { Targets, TARGETS_MAX } from './targets.ts';
 import { RateLimit } from './rate-limit.ts';
 
@@ -49,6 +49,8 @@ const SIGHTINGS_PER_SECOND = 16;
 
 /** Addresses used per announcement, limited for the same reason. */
 const SIGHTING_ADDRESSES_MAX = 8;
+
+const PAUSED = ['Closing', 'The app has paused sync.'] as const;
 
 export interface MeshOptions {
   /** Returns the current node id. It changes if a copy of the store is found running. */
@@ -123,6 +125,8 @@ export interface MeshStatus {
   readonly refusedAddresses: number;
   /** Announcements dropped by the rate limit. */
   readonly refusedSightings: number;
+  /** Set while the app has paused sync. */
+  readonly isPaused?: true;
 }
 
 interface Link extends MeshLink {
@@ -145,6 +149,8 @@ export class Mesh {
   readonly dialled = new Set<DialledLink>();
   /** Called when `dialled` has grown. */
   onDialled: (() => void) | undefined;
+  /** Called after `setPaused`. */
+  onPause: (() => void) | undefined;
   readonly #options: MeshOptions;
   readonly #timers: Timers;
   readonly #random: () => number;
@@ -158,7 +164,10 @@ export class Mesh {
   readonly #dialler: Dialler;
   #refusedSightings = 0;
   readonly #sightings: RateLimit;
+  /** All open connections, also those whose hello has not arrived. */
+  readonly #connections = new Set<Connection>();
   #isStopped = false;
+  #isPaused = false;
 
   /** `ChoiceOfRole` must match `options.role`. The default is a leaf's; `meshInNode` passes a member's. */
   constructor(options: MeshOptions, ChoiceOfRole: typeof Choice = Choice) {
@@ -295,6 +304,18 @@ export class Mesh {
     return link;
   }
 
+  /** While paused, it has no connection and dials nobody. It still learns of targets. */
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    if (isPaused) for (const connection of [...this.#connections]) connection.close(...PAUSED);
+    for (const target of [...this.#targets.all()]) {
+      // The first dial after a pause must not wait for the backoff of earlier failures.
+      target.redial = NEVER_DIALLED;
+      this.#evaluate(target);
+    }
+    this.onPause?.();
+  }
+
   /** Stops dialling and cancels all timers. Existing links stay open. Idempotent. */
   stop(): void {
     this.#isStopped = true;
@@ -325,6 +346,7 @@ export class Mesh {
       refusedTargets: this.#targets.refusedCount,
       refusedAddresses: this.#targets.refusedAddressCount,
       refusedSightings: this.#refusedSightings,
+      ...(this.#isPaused && { isPaused: true }),
     };
   }
 
@@ -335,7 +357,7 @@ export class Mesh {
   }
 
   #isDue(target: Target): boolean {
-    return this.#isLinked(target) ? target.isSuspected : target.isWanted;
+    return !this.#isPaused && (this.#isLinked(target) ? target.isSuspected : target.isWanted);
   }
 
   /** Starts or stops dialling a target after it has changed. */
@@ -373,6 +395,11 @@ export class Mesh {
     this.#roundFailed(target);
   }
 
+  /** Reports that the machine at a dialled URL has accepted the TCP connection. It only refines `TargetStatus.failedAt`. */
+  portAccepted(url: string): void {
+    this.#dialler.accepted(url);
+  }
+
   #opened(attempt: Attempt, connection: Connection): void {
     const link = this.#newLink(attempt);
     this.#options.accept(connection, link);
@@ -384,7 +411,10 @@ export class Mesh {
     this.#options.attemptFailed?.({ node: known?.node ?? null, url, reason });
     // An address that a member advertises may be another origin than the one that the page joined.
     const isExpected = code === 'OriginForbidden' && !this.#joins.has(url);
-    for (const target of targets) this.#tryNext(target, reason, isExpected ? undefined : code);
+    for (const target of targets) {
+      noteFailure(target, url, code ?? 'DialFailed');
+      this.#tryNext(target, reason, isExpected ? undefined : code);
+    }
   }
 
   /** After an address fails, tries the next one. After the last one, backs off. */
@@ -445,10 +475,13 @@ export class Mesh {
 
   #watch(connection: Connection, link: Link): void {
     const { onClose } = connection;
+    this.#connections.add(connection);
     connection.onClose = (code, reason) => {
+      this.#connections.delete(connection);
       onClose(code, reason);
       link.ended(code, reason);
     };
+    if (this.#isPaused) connection.close(...PAUSED);
   }
 
   #identified(link: Link, node: string, relays: boolean | undefined): void {
@@ -476,6 +509,7 @@ export class Mesh {
     target.isSuspected = false;
     target.redial = opened(target.redial, this.#timers.now());
     target.lastError = null;
+    target.failedAt.clear();
     if (this.#options.role === 'leaf') this.#choice.choose();
     this.#evaluate(target);
   }
@@ -491,6 +525,7 @@ export class Mesh {
       if (target.node === null || target.node === node) continue;
       const reason = `a different node answered: ${node}`;
       target.book.wrong(url, this.#timers.now());
+      noteFailure(target, url, 'OtherNode');
       this.#options.attemptFailed?.({ node: target.node, url, reason });
       this.#tryNext(target, reason);
     }
@@ -534,7 +569,7 @@ export class Mesh {
     if (!isRefusal(code)) target.refusal = null;
     this.#noteError(target, `${code}: ${reason}`, code);
     if (this.#options.role === 'leaf') this.#choice.choose();
-    if (!target.isWanted || target.phase.type !== 'idle') return;
+    if (!this.#isDue(target) || target.phase.type !== 'idle') return;
     this.#pause(target, code, this.#isFirst(target) ? 0 : this.#graceMs);
   }
 }

@@ -15,6 +15,11 @@ export interface PeersStatus extends MeshStatus {
   readonly discovery: DiscoveryStatus | null;
   /** The number of hyperswarm connections. Null if hyperswarm is off. */
   readonly swarmConnections: number | null;
+  /**
+   * The IP addresses of this machine on networks that lead to other machines, as of the last 5 s. Empty if it is on no network.
+   * Absent if that is unknown, as in a page.
+   */
+  readonly machineAddresses?: readonly string[];
 }
 
 export interface NetworkOptions {

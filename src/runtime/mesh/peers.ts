@@ -13,7 +13,7 @@ import { isRevoked } from '../../core/cluster/revocations.ts';
 import { unhex } from '../../core/protocol/terms.ts';
 import { networkInterfaces } from 'node:os';
 import type { Config } from '../options/options.ts';
-import { ownUrls } from '../../platform/discovery/addresses.ts';
+import { networkAddressesOf, ownUrls } from '../../platform/discovery/addresses.ts';
 import type { Discovery, Sighting } from '../../platform/discovery/contract.ts';
 import { type Machine, watchMachine } from '../../platform/discovery/machine.ts';
 import { Seeker } from '../../platform/discovery/seeker.ts';
@@ -85,7 +85,8 @@ export class Peers implements Network {
     const pace = isWan ? 'wan' : 'lan';
     this.certificateHosts = new CertificateHosts(keyring !== null);
     const dialMember = this.certificateHosts.wrap(dialSocket);
-    this.#dialSocket = (url, opened, failed) => dialMember(url, opened, failed, SOCKET_OPTIONS);
+    this.#dialSocket = (url, opened, failed) =>
+      dialMember(url, opened, failed, { ...SOCKET_OPTIONS, onAccepted: () => this.mesh.portAccepted(url) });
     const dial = this.dialAs(node);
     this.mesh = meshInNode({
       self: () => node.id,
@@ -226,7 +227,8 @@ export class Peers implements Network {
   }
 
   suspected(peer: string, isSuspected: boolean): void {
-    this.mesh.setSuspected(peer, isSuspected);
+    // Only its neighbours redial a suspect. If it is merely slow, a handshake with every member would finish it off.
+    this.mesh.setSuspected(peer, isSuspected && this.#node.isWatched(peer));
     this.#users.spaces?.suspected(peer, isSuspected);
   }
 
@@ -329,6 +331,7 @@ export class Peers implements Network {
 
   status(): PeersStatus {
     const discovery = this.#discovery?.status;
+    const interfaces = this.#machine?.interfaces();
     const sightings = discovery?.sightings.map((each) => ({
       ...each,
       isOurs: this.#config.keyring?.has(each.tag) === true,
@@ -338,6 +341,7 @@ export class Peers implements Network {
       refusedProofs: this.#listener === null ? null : Object.fromEntries(this.#listener.refusedCounts),
       discovery: discovery && sightings ? { ...discovery, sightings } : null,
       swarmConnections: this.#swarm?.connectionCount ?? null,
+      ...(interfaces && { machineAddresses: networkAddressesOf(interfaces) }),
     };
   }
 

@@ -38,6 +38,8 @@ export interface Target {
   /** When the last round began. */
   lastRoundMs: number | null;
   lastError: string | null;
+  /** Why each address has last failed, since the last link. */
+  readonly failedAt: Map<string, string>;
   /** The last refusal. It is kept while there is no link, however other attempts end. */
   refusal: string | null;
 }
@@ -51,6 +53,8 @@ export interface Attempt {
   dial: Dial | undefined;
   /** The attempt's timeout. */
   timer: unknown;
+  /** The other machine has accepted the TCP connection. */
+  isAccepted: boolean;
   connection: Connection | undefined;
   isOver: boolean;
 }
@@ -68,11 +72,18 @@ export const newTarget = (node: string | null, rank: number): Target => ({
   tried: new Set(),
   lastRoundMs: null,
   lastError: null,
+  failedAt: new Map(),
   refusal: null,
 });
 
 export const isDoubtful = ({ node, hasConnected, book }: Target): boolean =>
   node !== null && !hasConnected && !book.has('join') && !book.has('sighting');
+
+/** Records why an address has failed, and forgets the addresses that no source lists any more. */
+export function noteFailure({ failedAt, book }: Target, url: string, code: string): void {
+  failedAt.set(url, code);
+  for (const each of failedAt.keys()) if (!book.names(each)) failedAt.delete(each);
+}
 
 export interface TargetStatus {
   /** The node id, or null for a join URL that has not answered yet. */
@@ -89,6 +100,12 @@ export interface TargetStatus {
   readonly failures: number;
   /** The error of the last attempt, or null if it succeeded. */
   readonly lastError: string | null;
+  /**
+   * Why each address has last failed, since the last link. `code` is the system's, such as `ECONNREFUSED`, or one of
+   * docs/reference/ERRORS.md. It is `Timeout` if nothing has answered, `NoAnswer` if the machine has accepted the connection but
+   * the node has not answered, and `OtherNode` if a different node has.
+   */
+  readonly failedAt?: readonly { readonly address: string; readonly code: string }[];
   /** The reason if the peer refuses this node until an operator fixes something, else null. */
   readonly refusal: string | null;
   /** Milliseconds until the next attempt, or null if none is scheduled. */
@@ -96,7 +113,7 @@ export interface TargetStatus {
 }
 
 export function statusOf(
-  { node, book, phase, redial, lastError, refusal }: Target,
+  { node, book, phase, redial, lastError, failedAt, refusal }: Target,
   addresses: readonly string[],
   isLinked: boolean,
   nowMs: number,
@@ -108,6 +125,10 @@ export function statusOf(
     addresses,
     failures: redial.failures,
     lastError,
+    failedAt: [...failedAt]
+      // An address may have turned out to be this node's own.
+      .filter(([address, code]) => code === 'OtherNode' || addresses.includes(address))
+      .map(([address, code]) => ({ address, code })),
     refusal: isLinked ? null : refusal,
     nextAttemptMs: phase.type === 'waiting' ? Math.max(0, phase.atMs - nowMs) : phase.type === 'queued' ? 0 : null,
   };

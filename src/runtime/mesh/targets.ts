@@ -10,7 +10,7 @@
  */
 import type { Timers } from '../../platform/system/timers.ts';
 import { ADDRESSES_MAX, type AddressSource } from './address-book.ts';
-import { pairRank } from './neighbours.ts';
+import { pairRank } from './ranking.ts';
 import { OwnAddresses } from './own-addresses.ts';
 import { isDoubtful, newTarget, type Target } from './target.ts';
 

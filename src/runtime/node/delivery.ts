@@ -4,14 +4,17 @@
  *
  * On a member it stores nothing, and counts only the large removals that are in progress.
  */
-import type { Clock } from '../../../crdts/causality/clock.ts';
-import type { Dot } from '../../../crdts/causality/dot.ts';
+import { Clock } from '../../../crdts/causality/clock.ts';
+import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { ReplicaCore } from '../../core/replica/contract.ts';
 import type { Storage } from '../../platform/storage/contract.ts';
-import { LastContact } from '../leaves/last-contact.ts';
+import { type Lacking, LastContact } from '../leaves/last-contact.ts';
 import { UnsentWrites } from '../leaves/unsent-writes.ts';
 import type { GroupCommit } from './group-commit.ts';
 import type { NodeState, ReplicaView } from './replica-view.ts';
+
+/** Of a member that lacks more runs of dots than this, nothing is stored. Each run adds about 50 bytes to a commit. */
+const LACKING_RUNS_MAX = 32;
 
 export interface DeliveryParts {
   readonly node: ReplicaView & { readonly state: NodeState };
@@ -23,6 +26,8 @@ export interface DeliveryParts {
 }
 
 export class Delivery {
+  /** Set while a leaf keeps a space of which the cluster has lost an unknown part. That counts as one unsent write. */
+  isTurnedAway = false;
   readonly #node: DeliveryParts['node'];
   readonly #storage: Storage;
   readonly #replica: ReplicaCore;
@@ -94,8 +99,28 @@ export class Delivery {
     return this.#countedUnsent;
   }
 
+  /** The dots of the writes that `unsentCount` counts, except those of a large removal in progress. Empty on a member. */
+  unsentDots(): Clock {
+    this.#updateUnsent();
+    return this.#unsent?.dots ?? new Clock();
+  }
+
+  /** True on a leaf until a member has reported its clock in this run. Only the stored records tell what members have. */
+  get isUninformed(): boolean {
+    if (this.#unsent === null || this.#isOver) return false;
+    const { advertised, members } = this.#node.subject();
+    return members.every((member) => advertised?.clockOf(member) === undefined);
+  }
+
+  /** Stores the progress of an upload now. Otherwise it waits for another commit, or for the upload's end. */
+  commitProgress(): void {
+    if (this.#node.state !== 'open' || !this.isChanged) return;
+    this.#commits.begin();
+    this.#commits.schedule();
+  }
+
   get #countedUnsent(): number {
-    return (this.#unsent?.count ?? 0) + this.#replica.removals.notes.size;
+    return (this.#unsent?.count ?? 0) + this.#replica.removals.notes.size || Number(this.isTurnedAway);
   }
 
   /**
@@ -134,10 +159,23 @@ export class Delivery {
 
   /** Call just before each commit. */
   save(): void {
-    if (this.#contact === null) return;
-    this.#unsent?.save(this.#storage);
+    if (this.#contact === null || this.#unsent === null) return;
+    this.#unsent.save(this.#storage);
     if (this.#countedUnsent > 0) this.#contact.savedOn = [];
+    if (!this.#isOver && !this.isUninformed) this.#contact.lacking = this.#lackingBesides(this.#unsent.dots);
     this.#contact.save();
+  }
+
+  #lackingBesides(unsent: Clock): Lacking {
+    const { advertised, members } = this.#node.subject();
+    const runsOf = (member: string): Lacking[string] => {
+      const dots = advertised?.clockOf(member)?.behind.minus(unsent);
+      if (dots === undefined || dots.intervalCount > LACKING_RUNS_MAX) return null;
+      const runs: [Actor, number, number][] = [];
+      dots.forEach((...run) => runs.push(run));
+      return runs;
+    };
+    return Object.fromEntries(members.map((member) => [member, runsOf(member)]));
   }
 
   #updateUnsent(): void {

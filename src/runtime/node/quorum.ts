@@ -17,6 +17,7 @@ import type { Spans } from '../../platform/telemetry/spans.ts';
 import { logFieldsOf } from '../../platform/telemetry/trace-context.ts';
 import type { Now, Outcome, PathRange, Removed, RequestId, WriteFailure } from '../../core/protocol/terms.ts';
 import { type Level, requiredCount } from '../../core/quorum/levels.ts';
+import { MEMBERS_MAX } from '../../core/cluster/membership.ts';
 import { asClock } from '../../core/quorum/requests.ts';
 import type { SessionToken } from '../../core/quorum/session.ts';
 import type { ReplicaData, ReplicaQuorums, ReplicaReports } from '../../core/replica/contract.ts';
@@ -25,6 +26,9 @@ import type { Logger } from './logger.ts';
 import type { Scope } from './scope.ts';
 import { type WaitOptions, Waiters } from '../../platform/system/waiters.ts';
 import type { Reliance, Replicate, ReplicatedOptions, Replication } from './write.ts';
+
+/** An error's text names up to this many missing members. Its facts have them all. */
+const NAMED_MAX = 10;
 
 /** Starts a request on the replica. */
 type Ask = (deadlineMs: number, now: Now) => RequestId;
@@ -165,14 +169,22 @@ export class Quorum {
       const text = `This node has not reached its cluster yet, so the number of members is unknown. ${meanwhile}`;
       throw new HearsayError('QuorumNotReached', text, facts);
     }
+    const countedCount = acknowledged.length + missing.length;
+    if (required > MEMBERS_MAX && countedCount < required) {
+      const text = `${required} members must answer, but this node reaches only ${countedCount}, and a cluster may have ${MEMBERS_MAX}. Remove members, or ask for fewer copies. ${meanwhile}`;
+      throw new HearsayError('QuorumNotReached', text, facts);
+    }
     const names = namesOf(this.#replica.members());
     const linked = new Set([
       this.#replica.node,
       ...this.#replica.status(this.#parts.now()).links.map(({ node }) => node),
     ]);
-    const who = missing
-      .map((node) => `${names.get(node) ?? node}${linked.has(node) ? '' : ', not connected'}`)
-      .join('; ');
+    const named = missing.map((node) => `${names.get(node) ?? node}${linked.has(node) ? '' : ', not connected'}`);
+    const unlinkedCount = missing.filter((node) => !linked.has(node)).length;
+    const who =
+      named.length <= NAMED_MAX
+        ? named.join('; ')
+        : `${named.length} members, of which ${unlinkedCount} are not connected; "hearsay status" lists them`;
     const shortage =
       acknowledged.length < required
         ? `Only ${acknowledged.length} of ${required} required members answered in time`

@@ -42,6 +42,11 @@ export class ReplicaView {
     return this.#replica.memberIds();
   }
 
+  /** See `NodeOperations.isWatched`. */
+  isWatched(node: string): boolean {
+    return this.#replica.admin.isWatched(node);
+  }
+
   /** True while a large removal is under way. */
   get hasPendingRemoval(): boolean {
     return !this.#replica.removals.isIdle;

@@ -6,6 +6,7 @@
  * shares with other writes (group-commit.ts). A write that is never awaited cannot cause an unhandled rejection: the
  * commit counts such writes, and the store reports them in its `error` event.
  */
+import { Opaque } from '../../../crdts/handles/opaque.ts';
 import { Clock, dotsOf } from '../../../crdts/causality/clock.ts';
 import { type Actor, type Dot, formatActor } from '../../../crdts/causality/dot.ts';
 import type { HearsayError } from '../../../crdts/errors/error.ts';
@@ -84,7 +85,7 @@ export interface BatchNames {
  * A write that has been applied locally and is being committed. Await it to know that it is durable, or ignore it and
  * listen for the store's `error` event. It can be awaited more than once.
  */
-export class Write implements PromiseLike<Receipt> {
+export class Write extends Opaque implements PromiseLike<Receipt> {
   /** Undefined until the enclosing batch ends, or until a sliced removal finishes. */
   #commit: Commit | undefined;
   #dots: readonly Dot[] | Clock = [];
@@ -106,6 +107,7 @@ export class Write implements PromiseLike<Receipt> {
 
   /** `settled` is given for a write that joins a commit in a later turn. */
   constructor(replicate: Replicate, settled?: Promise<void>) {
+    super();
     this.#replicate = replicate;
     this.#settled = settled;
   }

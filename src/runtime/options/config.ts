@@ -7,7 +7,7 @@
 import { readdirSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { hostname } from 'node:os';
-import { HearsayError } from '../../../crdts/errors/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/errors/error.ts';
 import { checkHeld } from '../../core/cluster/grants.ts';
 import { ADDRESSES_MAX } from '../../core/cluster/membership.ts';
 import { checkSpaceName } from '../../core/cluster/space-name.ts';
@@ -32,6 +32,30 @@ import {
 /** Throws `InvalidOption`, `InvalidKey`, `InvalidToken`, `KeyRequired`, `NotPermitted`. */
 export function checkOptions(options: OpenOptions): Config {
   checkOptionNames(options);
+  try {
+    return configOf(options);
+  } catch (error) {
+    if (!hasCode(error, ['InvalidOption']) || !mayBeForPage(options, error.facts['option'])) throw error;
+    throw new HearsayError('InvalidOption', `${error.message} ${ON_SERVER}`, error.facts);
+  }
+}
+
+const ON_SERVER =
+  'If this code is for a web page, its framework has also run it on the server. Call open() only in the browser, ' +
+  'such as in the function that you pass to StoreProvider or provideStore.';
+
+/** A page is a leaf without saying so. */
+const FOR_LEAVES: readonly unknown[] = ['token', 'user', 'appVersion', 'interests', 'space'];
+
+/** Whether `refused` may be wrong only because the options were written for a browser. */
+function mayBeForPage({ dir, listen, key, role, join }: OpenOptions, refused: unknown): boolean {
+  if ((dir ?? listen ?? key) !== undefined || role === 'member') return false;
+  // A server has no `location`, so code such as `globalThis.location?.origin` gives no address.
+  if (refused === 'join') return Array.isArray(join) && !join.every(Boolean);
+  return refused === 'dir' || refused === 'durability' || (role === undefined && FOR_LEAVES.includes(refused));
+}
+
+function configOf(options: OpenOptions): Config {
   const { dir, storage, durability, name = defaultName(), role = 'member' } = options;
   if ((dir === undefined) === (storage === undefined)) {
     throw invalid('dir', dir, "a directory path, or omitted if storage is set ('memory' or a Storage object)");

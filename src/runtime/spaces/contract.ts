@@ -1,4 +1,5 @@
 /** What a member's spaces need from the store, which is a layer above them. */
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Proven } from '../../core/cluster/grants.ts';
 import type { SpacesWait } from './operator.ts';
 import type { LinkId } from '../../core/protocol/terms.ts';
@@ -34,6 +35,8 @@ export interface NodeCopy<Handle = unknown> extends RunningCopy {
   flush(): Promise<void>;
   /** Reads the whole space from a quorum. */
   refresh(wait: SpacesWait): Promise<unknown>;
+  /** Whether this copy has all these events, or gets them from the other holders within a moment. */
+  hasEvents(events: Clock, signal: AbortSignal | undefined): Promise<boolean>;
   /** Fetches corrupt records from the other holders. Resolves with the reason if that is impossible. */
   repair(signal: AbortSignal | undefined): Promise<string | undefined>;
   /** Commits pending writes and refuses new ones. Never rejects. */

@@ -1,5 +1,6 @@
 /** A member's spaces, as the store, the HTTP API and the servers for leaves use them. running-spaces.ts runs them. */
 import { setMaxListeners } from 'node:events';
+import type { Clock } from '../../../crdts/causality/clock.ts';
 import { PATHS_END } from '../../../crdts/engine/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import { userOf } from '../../core/cluster/fair-share.ts';
@@ -42,6 +43,8 @@ import { RunningSpaces, SLOW_TIMEOUT_MS } from './running-spaces.ts';
 
 /** The pause before `enable` asks the members again. */
 const ENABLE_RETRY_MS = 100;
+
+type PinOptions = SpacesWait & { readonly user?: SpaceUser | undefined };
 
 export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   readonly running: RunningSpaces;
@@ -308,6 +311,11 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     });
   }
 
+  /** See `NodeCopy.hasEvents`. Rejects like `open`. */
+  hasEvents(name: string, events: Clock, options: PinOptions = {}): Promise<boolean> {
+    return this.#using(name, options, (copy) => copy.hasEvents(events, options.signal));
+  }
+
   /** Keeps a space loaded until the returned function is called. Rejects like `open`. */
   hold(name: string, options: SpacesWait = {}, user?: SpaceUser): Promise<() => void> {
     return this.#pin(name, { ...options, user }, (_, release) => release);
@@ -316,7 +324,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
   /** Loads a space, and calls `use` before anything else can happen to it. If `use` throws, the pin is released. */
   async #pin<Result>(
     name: string,
-    options: SpacesWait & { readonly user?: SpaceUser | undefined },
+    options: PinOptions,
     use: (copy: NodeCopy<Handle>, release: () => void) => Result,
   ): Promise<Result> {
     checkSpaceName(name);
@@ -444,7 +452,7 @@ export class MemberSpaces<Handle = unknown> implements SpacesOperator {
     return notRepaired;
   }
 
-  async #using<Result>(name: string, wait: SpacesWait, use: (copy: NodeCopy) => Promise<Result>): Promise<Result> {
+  async #using<Result>(name: string, wait: PinOptions, use: (copy: NodeCopy) => Promise<Result>): Promise<Result> {
     return await this.#pin(name, wait, (copy, release) => use(copy).finally(release));
   }
 

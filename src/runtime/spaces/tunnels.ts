@@ -9,13 +9,14 @@ import type { Logger } from '../node/logger.ts';
 
 /**
  * What a tunnel carries: forwarded HTTP requests, a relayed leaf, the question which spaces were deleted, a leaf's file
- * connection, a poll about the contents of files, or a change feed's requests.
+ * connection, a poll about the contents of files, a change feed's requests, the question whether a holder has a leaf's events, or the
+ * versions of the spaces that a leaf keeps up to date.
  */
-export type TunnelKind = 'http' | 'leaf' | 'deleted' | 'files' | 'file-poll' | 'feed';
+export type TunnelKind = 'http' | 'leaf' | 'deleted' | 'files' | 'file-poll' | 'feed' | 'history' | 'changes';
 
 export type AcceptTunnel = (channel: Channel, header: Uint8Array) => void;
 
-const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted', 'files', 'file-poll', 'feed'];
+const KINDS: readonly TunnelKind[] = ['http', 'leaf', 'deleted', 'files', 'file-poll', 'feed', 'history', 'changes'];
 
 export const headerOf = (kind: TunnelKind, header: Uint8Array): Uint8Array =>
   Buffer.concat([Uint8Array.of(KINDS.indexOf(kind)), header]);

@@ -15,6 +15,7 @@ import { Disk } from './disk.ts';
 import { Forwarded } from './forwarded.ts';
 import { violation } from './laws.ts';
 import { type Batch, describe } from './ledger.ts';
+import type { MarkCheck } from './marks.ts';
 import { noteMoves } from './moves.ts';
 import type { AppDevice, Version, Collections, Definitions } from './options.ts';
 import { checkReceipt } from './receipts.ts';
@@ -47,6 +48,7 @@ export interface Opened {
   context?: AppDevice;
   /** It is set before `start`. */
   relations?: RelationCheck;
+  marks?: MarkCheck;
 }
 
 interface Progress {
@@ -221,13 +223,17 @@ export class Copy {
     this.work.erase(batch);
   }
 
+  /** Whether the user's tab must know of this batch by now. */
+  readonly isKnown = (batch: Batch): boolean => {
+    const tab = this.#parts.tab();
+    const isOld = (this.#commits.get(batch)?.writtenMs ?? 0) < tab.scheduler.nowMs - STATUS_LAG_MS;
+    return batch.tab === tab || isOld || (tab.globals === undefined && this.#isDurable(batch));
+  };
+
   /** Law 5. Call when the status in the user's tab says that it has nothing more to send. */
   checkSaved(claim: string, isFinal = false): void {
     const tab = this.#parts.tab();
-    const isOld = (batch: Batch): boolean =>
-      (this.#commits.get(batch)?.writtenMs ?? 0) < tab.scheduler.nowMs - STATUS_LAG_MS;
-    const isOnlyTab = (batch: Batch): boolean => tab.globals === undefined && this.#isDurable(batch);
-    const isKnown = (batch: Batch): boolean => batch.tab === tab || isOld(batch) || isOnlyTab(batch);
+    const { isKnown } = this;
     // A page's files wait in an outbox, which only the calls of `store.device` and `destroy` are sure to have counted.
     if (tab.globals === undefined || isFinal) this.work.checkSaved(claim, isKnown);
     else this.work.checkBatches(claim, isKnown);

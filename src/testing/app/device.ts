@@ -14,11 +14,13 @@ import type { StoreStatus } from '../../api/types/status.ts';
 import { SimulationFailure } from '../kit/failure.ts';
 import { Random } from '../kit/random.ts';
 import { excuseOf } from '../kit/excuses.ts';
+import { checkCatchUp } from './catch-up.ts';
 import { collectionsOf, Copy, type CopyParts, type Opened, STATUS_LAG_MS } from './copy.ts';
 import type { Browser } from './browser/browser.ts';
 import { Drive } from './drive.ts';
 import { violation } from './laws.ts';
 import type { Batch } from './ledger.ts';
+import { MarkCheck } from './marks.ts';
 import type { Line } from './network.ts';
 import type { App, AppDevice, Version } from './options.ts';
 import { RelationCheck } from './relations.ts';
@@ -255,6 +257,7 @@ export class Device {
     const opened = copy.open(space, version, this.#parts.app.hasUndo);
     const { process } = this;
     opened.relations = new RelationCheck(`The device of ${this.#where}${copy.space.where}`, space, version);
+    opened.marks = new MarkCheck(`The device of ${this.#where}${copy.space.where}`, space, version);
     opened.relations.follow(() => copy.tabs.get(process) === opened);
     const expectSaved: AppDevice['expectSaved'] = (what, isKept, fileKey) => copy.work.expect(what, isKept, fileKey);
     const context = { user: this.user, store, space, collections, random: this.process.random, expectSaved };
@@ -518,13 +521,27 @@ export class Device {
     for (const copy of this.copies) {
       if (copy.opened === undefined) continue;
       copy.collect();
-      const { leaf, local } = this.status(copy.opened.data);
+      const status = this.status(copy.opened.data);
+      const { leaf, local } = status;
+      if (checkCatchUp(`The device of ${this.#where}`, copy.space, copy.opened.data, status, this.line.ends.size === 0))
+        this.#parts.note(null, 'times a copy caught up');
+      this.#checkMarks(copy, isFinal);
       if (!isFinal && this.#isListBehind(copy.opened.data)) this.#parts.note(null, excuseOf('F133'));
       else if (isFinal || (local?.unsent ?? leaf?.onlyHere) === 0) copy.checkSaved('its status', isFinal);
     }
     if (this.named.length === 0 || this.status().device?.isSaved !== true) return;
     this.#parts.note(null, 'times all spaces were saved');
     for (const copy of this.copies) copy.checkSaved('status().device');
+  }
+
+  #checkMarks(copy: Copy, isFinal: boolean): void {
+    const { process } = this;
+    const { batches, isKnown } = copy;
+    const calmMs = process.scheduler.nowMs - this.#faultEndMs;
+    const files = this.#waitingFiles(copy);
+    const truth = { batches, isKnown, files, calmMs, isFinal, untrackedKeys: copy.space.ledger.untrackedKeys };
+    const count = process.run(() => copy.opened?.marks?.check(truth));
+    if (count) this.#parts.note(null, 'times rows were marked as unsent');
   }
 
   #checkFilesCounted(): void {

@@ -19,10 +19,11 @@ const LAWS = {
   14: 'A stock is exact and never oversold',
   15: 'A restore ends like a restart',
   16: 'A delete that is undone at once changes nothing',
+  17: 'A copy that has caught up lacks no earlier write',
 } as const;
 
 export type Law = keyof typeof LAWS;
 
-/** Its code is `Law1` to `Law16`. */
+/** Its code is `Law1` to `Law17`. */
 export const violation = (law: Law, text: string, knownFault?: FaultId): SimulationFailure =>
   Object.assign(new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`), { knownFault });

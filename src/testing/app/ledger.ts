@@ -202,6 +202,11 @@ export class Ledger {
     return this.#batches;
   }
 
+  /** The keys that may have changed without a batch. */
+  get untrackedKeys(): string[] {
+    return Array.from(this.#untracked, (path) => parsePath(path).key);
+  }
+
   writeOf({ actor, n }: Dot): Write | undefined {
     return this.#byDot.get(actor + n);
   }

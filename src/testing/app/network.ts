@@ -21,6 +21,8 @@ export interface Speed {
 }
 
 export const FAST: Speed = { latencyMs: 3, bytesPerMs: 10_000 };
+/** A round trip of 80 ms at 10 Mbit/s. */
+export const DISTANT: Speed = { latencyMs: 40, bytesPerMs: 1_250 };
 export const SLOW: Speed = { latencyMs: 60, bytesPerMs: 60 };
 
 /** The listening members, by port. */

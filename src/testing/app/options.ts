@@ -105,9 +105,10 @@ export interface AppTestOptions<
   readonly tabs?: number | undefined;
   /**
    * Further faults. With `outage`, members stop and return. With `storage`, which needs `tabs`, IndexedDB is away or full
-   * for a while. With `deletedSpace`, which needs `spaces`, a space is deleted. Default: none.
+   * for a while. With `deletedSpace`, which needs `spaces`, a space is deleted. With `distance`, a device's round
+   * trips take 80 ms. Default: none.
    */
-  readonly faults?: readonly ('outage' | 'storage' | 'deletedSpace')[] | undefined;
+  readonly faults?: readonly ('outage' | 'storage' | 'deletedSpace' | 'distance')[] | undefined;
   /**
    * With `restore`, each story loses all members, and restores them from a backup. That checks law 15 in place of the other
    * laws. With `mistake`, offline users delete rows into a trash and undo that, which checks law 16 instead. Neither can be combined with
@@ -223,7 +224,7 @@ function scriptsOf({ scripts = {} }: AppTestOptions): App['scripts'] {
   return scripts;
 }
 
-const FAULTS = ['outage', 'storage', 'deletedSpace'];
+const FAULTS = ['outage', 'storage', 'deletedSpace', 'distance'];
 
 function eventsOf(options: AppTestOptions): Pick<App, 'hasRedo' | 'tabs' | 'faults' | 'scenario'> {
   const { hasUndo, hasRedo = false, tabs, faults = [], spaces, scenario = 'everyday' } = options;

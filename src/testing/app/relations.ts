@@ -30,6 +30,7 @@ export interface Orphan {
   /** The value of the reference. */
   readonly entry: Entry;
   readonly parentKey: string;
+  readonly hasParentTrash: boolean;
 }
 
 const isOrphan = ({ issues }: Problem): boolean => issues.some(({ message }) => message === ORPHANED);
@@ -111,7 +112,8 @@ export class RelationCheck {
         cascadingOf(row).flatMap((reference) => {
           const parent = stored.parentOf(row, reference);
           if (parent === undefined || !stored.isLost(parent)) return [];
-          return { key: row.key, entry: this.#winnerOf(reference, row.id) as Entry, parentKey: parent.key };
+          const entry = this.#winnerOf(reference, row.id) as Entry;
+          return { key: row.key, entry, parentKey: parent.key, hasParentTrash: parent.definition.trash !== undefined };
         }),
       );
   }

@@ -56,6 +56,8 @@ export function storyOf(app: App, seed: number): Step[] {
   const other = Random.of(seed, 4);
   // So do those of `tabs` and `faults`.
   const third = Random.of(seed, 5);
+  // Over a distance, users act in bursts, so that a fault finds several pushes in flight.
+  const bursts = app.faults.includes('distance') ? Random.of(seed, 7) : null;
   const undoing = new Set<string>();
   let [tab, isOutage] = [0, false];
   const offline = new Set<string>();
@@ -90,7 +92,7 @@ export function storyOf(app: App, seed: number): Step[] {
       deleteSpace: app.faults.includes('deletedSpace') && i > steps / 3 ? 1 : 0,
     });
     const events: { [Type in AppEvent['type']]: Omit<Extract<AppEvent, { type: Type }>, 'type'> } = {
-      act: { count: isOffline && random.chance(0.2) ? random.between(3, 15) : 1 },
+      act: { count: isOffline && random.chance(0.2) ? random.between(3, 15) : (bursts?.pick([1, 1, 3, 5]) ?? 1) },
       script: {},
       undo: {},
       redo: {},

@@ -68,7 +68,7 @@ let queue: Promise<unknown> = Promise.resolve();
 
 /**
  * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
- * facts are `seed`, `replay` and `violation`: `Law1` to `Law16`, `Invariant`, `Threw`, `Stuck` or `Unrepeatable`. If code threw an error,
+ * facts are `seed`, `replay` and `violation`: `Law1` to `Law17`, `Invariant`, `Threw`, `Stuck` or `Unrepeatable`. If code threw an error,
  * that is its `cause`. `knownFault` is the id of a known fault of hearsay, if the check has recognised one.
  */
 export async function testApp<

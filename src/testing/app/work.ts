@@ -155,15 +155,20 @@ export class Work {
   /** Law 11. Call in the end, with the orphans that the device hides. */
   checkOrphans(ledger: Ledger, store: Store | Space, orphans: readonly Orphan[]): void {
     const isStored = (key: string): boolean => store.map(key).field(ID).register().get() !== undefined;
-    for (const { key, entry, parentKey } of orphans) {
+    for (const { key, entry, parentKey, hasParentTrash } of orphans) {
       // A row under a stored orphan returns with it, or is handed back once that is removed.
       const write = isStored(parentKey) ? undefined : ledger.writeOf(entry);
       if (write === undefined || !this.#batches.includes(write.batch) || this.#wasListed(key)) continue;
-      if (isRestoredWithRow(write) || mayBeSavedBeforeDelete(ledger, write, parentKey, true)) continue;
+      if (isRestoredWithRow(write)) continue;
+      const text = `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`;
+      // Only a new row goes silently with its parent, and only if that has no trash.
+      if (hasParentTrash || !write.batch.writes.some((each) => each.key === key && isRowId(each)))
+        throw violation(11, text);
+      if (mayBeSavedBeforeDelete(ledger, write, parentKey, true)) continue;
       if (!mayBeSavedBeforeDelete(ledger, write, parentKey, this.#verdicts.isOneMember))
         throw violation(
           11,
-          `${write.batch.name} puts ${key} under ${parentKey}, which is gone. It was not handed back.`,
+          text,
           hasMissedDeletes(ledger, write, parentKey, (batch) => this.#missed.has(batch)) ? 'F4' : undefined,
         );
       // The order of the verdicts makes this a lost row, but the device's member may have had another order.

@@ -23,7 +23,7 @@ import { replaceGlobals } from './globals.ts';
 import { violation } from './laws.ts';
 import { checkPurge, watchedPurge } from './member-deletes.ts';
 import { checkMoves } from './moves.ts';
-import { FAST, Line, type Network, SLOW } from './network.ts';
+import { DISTANT, FAST, Line, type Network, SLOW, type Speed } from './network.ts';
 import type { App, AppMember, Version } from './options.ts';
 import { RelationCheck } from './relations.ts';
 import { checkRowsWhole } from './rows.ts';
@@ -45,6 +45,9 @@ const AUTHORIZE_MS = 10;
 const STUCK_MS = 300_000;
 /** Law 3 is checked after one in this many steps, and at the end. It tries every row, which takes time. */
 const SAVING_STEPS = 3;
+
+/** The pause between the actions of a burst. It is longer than the gap between two pushes on a distant line. */
+const BURST_GAP_MS = 12;
 
 /** How long a stopping member has for its last commit. */
 const STOP_MS = 300;
@@ -74,6 +77,8 @@ export class World {
   readonly #app: App;
   readonly #page: PageCode | undefined;
   readonly #seed: number;
+  /** Of the devices' lines, unless a step slows one down. */
+  readonly #speed: Speed;
   readonly #scheduler = new Scheduler();
   readonly #process: Process;
   readonly #network: Network = new Map();
@@ -97,6 +102,7 @@ export class World {
     this.#page = page;
     this.#app = app;
     this.#seed = seed;
+    this.#speed = app.faults.includes('distance') ? DISTANT : FAST;
     this.#process = new Process(this.#scheduler, Random.of(seed, 1));
     this.#scripts = Object.keys(app.scripts).length === 0 ? undefined : new Scripts(app, this.#note);
     const parts = {
@@ -268,7 +274,7 @@ export class World {
       drive,
       options: { join: [addressOf(this.#step.seed % this.#app.members)], space: this.#app.space },
       issueToken: () => process.run(() => store.issueToken(this.#rights.get(user) as IssueOptions)),
-      connect: () => this.#connect(),
+      connect: () => Object.assign(this.#connect(), { speed: this.#speed }),
       note: this.#note,
     });
     if (version > 0) this.#note(`${user} has the previous version`, 'starts of the previous version');
@@ -312,7 +318,7 @@ export class World {
     switch (step.type) {
       case 'act':
         for (let i = 0; i < step.count; i++) {
-          if (i > 0) await this.#process.sleep(1);
+          if (i > 0) await this.#process.sleep(line.isUp && line.speed === DISTANT ? BURST_GAP_MS : 1);
           device.act(copy, step.seed + i);
         }
         return;
@@ -337,7 +343,7 @@ export class World {
         return line.cut(step.isSilent);
       case 'online':
         this.#note(`${user} is online${step.isSlow ? ', on a slow line' : ''}`);
-        return Object.assign(line, { isUp: true, speed: step.isSlow ? SLOW : FAST });
+        return Object.assign(line, { isUp: true, speed: step.isSlow ? SLOW : this.#speed });
       case 'sync':
         this.#note(`${user} is online, and waits for the sync`);
         line.isUp = true;

@@ -13,6 +13,8 @@
 import type { Effect, LinkId, Pace } from '../../core/protocol/terms.ts';
 import { type DetectorOptions, detectorOptions } from '../../core/cluster/detector.ts';
 import type { Proven } from '../../core/cluster/grants.ts';
+import { WATCHED_ALL_MAX } from '../../core/cluster/neighbours.ts';
+import { restMsOf } from '../../core/replica/links/heartbeats.ts';
 import type { ReplicaCore } from '../../core/replica/contract.ts';
 import { Clients } from './clients.ts';
 import { Disasters } from './disasters.ts';
@@ -49,8 +51,14 @@ const SUSPICIONS: ReadonlySet<string> = new Set(['NotPermitted', 'NotAsProven', 
 const EVENTS_MAX = 40_000;
 /** Above this number of nodes, `EVENTS_MAX` scales with the cluster's size. */
 const NODES_FEW = 8;
+/** In a large cluster, the limit applies to each such span, and grows by this much for each pair of nodes. */
+const LARGE_WINDOW_MS = 10_000;
+const EVENTS_A_PAIR = 100;
+const LARGE_LOOK_MS = 250;
 
 export interface ClusterOptions extends ProcessesOptions, DirectionsOptions {
+  /** The number of members that it starts with. It matters only above ten. */
+  readonly members?: number;
   readonly detector?: Partial<DetectorOptions>;
   /** The delay before a closed connection is redialled. Null means never. */
   readonly redialMs: number | null;
@@ -82,6 +90,7 @@ export class Cluster {
   readonly #redials: { a: number; b: number; atMs: number }[] = [];
   #dialAtMs: number;
   #eventCount = 0;
+  #countedSinceMs = 0;
   #bytes = 0;
   #messages = 0;
   #delivered = 0;
@@ -190,19 +199,18 @@ export class Cluster {
     let atMs = endMs;
     let direction: Direction | null = null;
     let node: SimulatedNode | null = null;
-    for (const { ends } of this.network.connections) {
-      for (const end of ends) {
-        const { pausedUntilMs } = this.nodes[end.node] as SimulatedNode;
-        const nextMs = Math.max(end.in.nextMs, pausedUntilMs);
-        if (nextMs < atMs || (nextMs === atMs && direction === null)) {
-          atMs = nextMs;
-          direction = end.in;
-        }
+    for (const { index, pausedUntilMs, busyUntilMs } of this.nodes) {
+      const next = this.network.inboxOf(index).next(pausedUntilMs);
+      if (next === null) continue;
+      const nextMs = Math.max(next.nextMs, pausedUntilMs, busyUntilMs);
+      if (nextMs < atMs || (nextMs === atMs && (direction === null || this.#precedes(next, direction)))) {
+        atMs = nextMs;
+        direction = next;
       }
     }
     for (const each of this.nodes) {
       const dueMs = Math.min(each.tickAtMs, each.batchCloseAtMs, each.syncAtMs);
-      const wakeMs = Math.max(dueMs, each.pausedUntilMs);
+      const wakeMs = Math.max(dueMs, each.pausedUntilMs, each.busyUntilMs);
       // After a pause, the overdue timer fires before the waiting messages, which is the less favourable order.
       const isFirst = node === null && (direction === null || dueMs < wakeMs);
       if (wakeMs < atMs || (wakeMs === atMs && isFirst)) {
@@ -213,19 +221,57 @@ export class Cluster {
     if (this.#dialAtMs <= atMs && this.#dialAtMs <= endMs) {
       this.#passTo(this.#dialAtMs);
       this.#dialAtMs = this.nowMs + (this.#options.dialMs ?? Number.POSITIVE_INFINITY);
+      // A night has no member to dial, and may have 50,000 such turns.
+      if (this.nodes.every(({ core }) => core === null)) this.#dialAtMs = Math.max(this.#dialAtMs, endMs);
       this.dialMembers();
       return true;
     }
     const redial = this.#redials[0];
     if (redial !== undefined && redial.atMs <= atMs) return this.#redial(redial.atMs);
     if (direction === null && node === null) return false;
-    const most = EVENTS_MAX * Math.max(1, this.nodes.length / NODES_FEW);
-    if (++this.#eventCount > most) failure('Restless', `The cluster is still busy after ${most} messages and timers.`);
+    this.#countEvent();
     this.#passTo(atMs);
     if (node === null) this.deliver(direction as Direction);
     else this.processes.wake(node);
+    this.processes.charge(node ?? (this.nodes[(direction as Direction).to] as SimulatedNode));
     this.stocks.advance();
     return true;
+  }
+
+  /** Of two messages that arrive at the same time, the one for the lower link id goes first. */
+  #precedes(a: Direction, b: Direction): boolean {
+    return this.network.receiver(a).link < this.network.receiver(b).link;
+  }
+
+  #countEvent(): void {
+    const { length } = this.nodes;
+    let most = EVENTS_MAX * Math.max(1, length / NODES_FEW);
+    if (this.isLarge) {
+      // A large cluster needs minutes for its rests, and opens a link for each pair of members.
+      if (this.nowMs >= this.#countedSinceMs + LARGE_WINDOW_MS)
+        [this.#eventCount, this.#countedSinceMs] = [0, this.nowMs];
+      most += EVENTS_A_PAIR * length ** 2;
+    }
+    if (++this.#eventCount > most) failure('Restless', `The cluster is still busy after ${most} messages and timers.`);
+  }
+
+  /** Whether the cluster has so many members that some links are quiet. */
+  get isLarge(): boolean {
+    return (this.#options.members ?? 0) > WATCHED_ALL_MAX + 1;
+  }
+
+  /** The longest time for which a member may not report what it has. 0 unless the cluster is large. */
+  get restMs(): number {
+    return this.isLarge ? restMsOf(this.detector) : 0;
+  }
+
+  /**
+   * Advances to the next time at which a check of all nodes is worthwhile: the next occurrence, or in a large cluster a little
+   * further. Returns false if there is none.
+   */
+  runToNextLook(): boolean {
+    if (this.isLarge) this.run(LARGE_LOOK_MS);
+    return this.runToNext();
   }
 
   /** True if no message, redial or batch is pending, so that only a timer can cause further activity. */
@@ -235,7 +281,7 @@ export class Cluster {
       this.nodes.every(
         ({ syncs, batchCloseAtMs }) => syncs.length === 0 && batchCloseAtMs === Number.POSITIVE_INFINITY,
       ) &&
-      this.network.connections.every(({ ends }) => ends.every((end) => end.in.length === 0))
+      this.network.isEmpty
     );
   }
 
@@ -378,16 +424,15 @@ export class Cluster {
     this.network.sweep();
   }
 
-  /** Every member dials every other that it has no link with, or that it suspects. */
+  /** Every member dials every other that it has no link with, and each neighbour that it suspects. */
   dialMembers(): void {
     const { membership, processes, directions } = this;
     const isUp = (node: SimulatedNode): boolean => node.core !== null && !processes.isPaused(node);
-    const members = membership.currentMembers().filter(isUp);
-    for (const a of members) {
-      for (const b of membership.currentMembers()) {
-        if (a === b || a.core === null || membership.isOut(a)) continue;
+    for (const a of membership.currentMembers().filter(isUp)) {
+      for (const b of membership.isOut(a) ? [] : membership.currentMembers()) {
+        if (a === b || a.core === null) continue;
         const isLinked = this.network.between(a.index, b.index).length > 0;
-        if (isLinked && !a.core.admin.isSuspect(b.id)) continue;
+        if (isLinked && !(a.core.admin.isSuspect(b.id) && a.core.admin.isWatched(b.id))) continue;
         if (isUp(b) && directions.isOpen(a.index, b.index, this.nowMs)) this.connect(a, b);
         else this.#failDial(a, a.core, b);
       }
@@ -402,7 +447,10 @@ export class Cluster {
   /** Releases all held messages and resumes all processes. From now on, messages arrive without delay. */
   endFaults(): void {
     this.#dialAtMs = Number.POSITIVE_INFINITY;
-    for (const node of this.nodes) this.processes.resume(node);
+    for (const node of this.nodes) {
+      this.processes.resume(node);
+      node.starvedUntilMs = Math.min(node.starvedUntilMs, this.nowMs);
+    }
     this.stocks.endHandOvers();
     this.directions.heal(this.nowMs);
     this.directions.removeDelays(this.nowMs);

@@ -57,7 +57,7 @@ export class Directions {
   hold(from: number, to: number, isHeld: boolean, nowMs: number): void {
     if (isHeld) this.#held.add(directionId(from, to));
     else if (this.#held.delete(directionId(from, to))) this.#releasedMs.set(directionId(from, to), nowMs);
-    for (const { ends } of this.#network.connections) {
+    for (const { ends } of this.#network.allBetween(from, to)) {
       for (const { out } of ends) if (out.from === from && out.to === to) out.isHeld = isHeld;
     }
   }
@@ -92,7 +92,7 @@ export class Directions {
   /** Returns the directions with messages in flight from one node to another, oldest connection first. */
   under(from: number, to: number): Direction[] {
     const found: Direction[] = [];
-    for (const { ends } of this.#network.connections) {
+    for (const { ends } of this.#network.allBetween(from, to)) {
       for (const { out } of ends) if (out.from === from && out.to === to && out.length > 0) found.push(out);
     }
     return found;

@@ -27,6 +27,8 @@ const QUIET_MS = 1_000;
 const DIALS_MAX = 40;
 /** The virtual time within which a fully connected cluster must prune its tombstones. */
 const FORGET_MS_MAX = 10_000;
+/** In a large cluster it takes this many rests more: one for the reports, and one for what a reset tombstone waits for. */
+const FORGET_RESTS = 2;
 
 const isMember = (node: SimulatedNode): boolean => node.role === 'member';
 
@@ -104,7 +106,7 @@ export function spread(cluster: Cluster): void {
   const endMs = cluster.nowMs + SETTLE_MS_MAX;
   const isDurable = (node: SimulatedNode): boolean => isBatchClosed(node) && node.syncs.length === 0;
   while (connectAll(cluster) || !cluster.nodes.every(isDurable) || !isSettled(cluster))
-    if (cluster.nowMs > endMs || !cluster.runToNext()) failure('NotSettled', describeUnsettled(cluster));
+    if (cluster.nowMs > endMs || !cluster.runToNextLook()) failure('NotSettled', describeUnsettled(cluster));
 }
 
 /** Runs until the cluster is in sync. */
@@ -122,7 +124,9 @@ export function rest(cluster: Cluster): void {
         if (!cluster.disasters.hasLostRecords || isHealed(cluster)) return;
       }
     }
-    if (cluster.nowMs > endMs || !cluster.runToNext()) failure('NotSettled', describeUnsettled(cluster));
+    const isLookedAt = cluster.isQuiescent && checked === cluster.deliveredCount;
+    if (cluster.nowMs > endMs || !(isLookedAt ? cluster.runToNextLook() : cluster.runToNext()))
+      failure('NotSettled', describeUnsettled(cluster));
   }
 }
 
@@ -209,6 +213,8 @@ function checkLiveness(cluster: Cluster): void {
   const { heartbeatS } = cluster.detector;
   if (heartbeatS > 1 || cluster.disasters.hasCloned) return;
   cluster.run(3_000 * heartbeatS);
+  // With a tiny `baseIntervals`, the members go on taking turns at creating a base.
+  if (cluster.isLarge) rest(cluster);
   const members = currentMembersOf(cluster).filter(isMember);
   for (const node of members) {
     const { members: reports, sync } = cluster.processes.statusOf(node);
@@ -271,7 +277,7 @@ function checkDisk({ name, disk }: SimulatedNode): void {
 function forget(cluster: Cluster): void {
   // A wiped node's old id is a member that never returns, and a rolled-back node may never prune its causal context.
   if (cluster.disasters.hasGoneBack || cluster.disasters.hasCloned) return cluster.run(100);
-  const endMs = cluster.nowMs + FORGET_MS_MAX;
+  const endMs = cluster.nowMs + FORGET_MS_MAX + FORGET_RESTS * cluster.restMs;
   // Reset tombstones may stay in two cases. If a leaf restarted and has not written since, only its member knows that
   // its previous actor ended. And a leaf that has events which only a removed node had is never fully caught up with
   // (decision 11).
@@ -286,7 +292,7 @@ function forget(cluster: Cluster): void {
       0,
     );
   while (left() > 0) {
-    if (cluster.nowMs > endMs || !cluster.runToNext())
+    if (cluster.nowMs > endMs || !cluster.runToNextLook())
       failure('GhostsLeft', `${left()} tombstones were not pruned although every member has them.`);
     while (!cluster.isQuiescent) cluster.runToNext();
   }
@@ -303,10 +309,10 @@ function expire(cluster: Cluster): void {
   const { expiryGraceMs, sweepMs } = cluster.pace;
   const heartbeatMs = 1_000 * cluster.detector.heartbeatS;
   // Members take turns, and a corrected wall clock is not known to peers until the next heartbeat.
-  const endMs = cluster.nowMs + (members.length + 1) * expiryGraceMs + 4 * sweepMs + 2 * heartbeatMs;
+  const endMs = cluster.nowMs + (members.length + 1) * expiryGraceMs + 4 * sweepMs + 2 * heartbeatMs + cluster.restMs;
   for (const node of members) {
     while (latestExpiry(node.disk, latestMs) > 0) {
-      if (cluster.nowMs > endMs || !cluster.runToNext())
+      if (cluster.nowMs > endMs || !cluster.runToNextLook())
         failure('ExpiredLeft', `${node.name} still has a record long after it expired.`);
     }
   }

@@ -36,14 +36,16 @@ export class Direction {
   readonly #random: Random;
   latencyMs: number;
   jitterMs: number;
-  isHeld = false;
   byteCount = 0;
+  readonly #inbox: Inbox;
+  #isHeld = false;
   #lastMs = 0;
 
-  constructor(connection: number, from: number, to: number, latencyMs: number, jitterMs: number, random: Random) {
+  constructor(connection: number, from: number, inbox: Inbox, latencyMs: number, jitterMs: number, random: Random) {
     this.connection = connection;
     this.from = from;
-    this.to = to;
+    this.to = inbox.node;
+    this.#inbox = inbox;
     this.latencyMs = latencyMs;
     this.jitterMs = jitterMs;
     this.#random = random;
@@ -51,6 +53,15 @@ export class Direction {
 
   get length(): number {
     return this.#queue.length;
+  }
+
+  get isHeld(): boolean {
+    return this.#isHeld;
+  }
+
+  set isHeld(isHeld: boolean) {
+    this.#isHeld = isHeld;
+    this.#inbox.changed(this);
   }
 
   /** When the next message arrives. Infinity if there is none or the direction is held. */
@@ -69,18 +80,20 @@ export class Direction {
     this.#lastMs = Math.max(this.#lastMs, nowMs + delay);
     this.#queue.push({ bytes, arrivesAtMs: this.#lastMs });
     this.byteCount += bytes?.length ?? 0;
+    if (this.#queue.length === 1) this.#inbox.changed(this);
   }
 
   shift(): Uint8Array | null {
     const letter = this.#queue.shift() as Letter;
     this.byteCount -= letter.bytes?.length ?? 0;
+    this.#inbox.changed(this);
     return letter.bytes;
   }
 
   /** Drops all messages in flight except the first `kept`. */
   truncate(kept: number): void {
     this.#queue.length = Math.min(kept, this.#queue.length);
-    this.byteCount = this.#queue.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
+    this.#recount();
   }
 
   /** Replaces one message with none (lost), two (duplicated) or a different one (corrupted). */
@@ -88,7 +101,12 @@ export class Direction {
     const letter = this.#queue[index];
     if (letter === undefined || letter.bytes === null) return;
     this.#queue.splice(index, 1, ...by.map((bytes) => ({ bytes, arrivesAtMs: letter.arrivesAtMs })));
+    this.#recount();
+  }
+
+  #recount(): void {
     this.byteCount = this.#queue.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
+    this.#inbox.changed(this);
   }
 
   /** Removes all delay, for messages in flight and future ones. A held direction stays held. */
@@ -100,6 +118,43 @@ export class Direction {
       this.#queue[i] = { bytes, arrivesAtMs: Math.min(arrivesAtMs, nowMs) };
     }
     this.#lastMs = Math.min(this.#lastMs, nowMs);
+    this.#inbox.changed(this);
+  }
+}
+
+/** The directions with messages for one node. A large cluster has too many connections to search them all at every step. */
+export class Inbox {
+  readonly node: number;
+  readonly #filled = new Set<Direction>();
+  /** The last result of `next`, and its argument. Undefined after a change. */
+  #next: Direction | null | undefined;
+  #fromMs = 0;
+
+  constructor(node: number) {
+    this.node = node;
+  }
+
+  get isEmpty(): boolean {
+    return this.#filled.size === 0;
+  }
+
+  changed(direction: Direction): void {
+    if (direction.length > 0) this.#filled.add(direction);
+    else this.#filled.delete(direction);
+    this.#next = undefined;
+  }
+
+  /** The direction that delivers first if the node takes messages from `fromMs` on. The oldest connection wins a tie. */
+  next(fromMs: number): Direction | null {
+    if (this.#next !== undefined && this.#fromMs === fromMs) return this.#next;
+    let [next, nextMs]: [Direction | null, number] = [null, Number.POSITIVE_INFINITY];
+    for (const direction of this.#filled) {
+      const atMs = Math.max(direction.nextMs, fromMs);
+      if (atMs < nextMs || (atMs === nextMs && direction.connection < (next?.connection ?? 0)))
+        [next, nextMs] = [direction, atMs];
+    }
+    this.#fromMs = fromMs;
+    return (this.#next = next);
   }
 }
 
@@ -108,11 +163,18 @@ export interface Connection {
   readonly ends: readonly [End, End];
 }
 
+/** It is unique for node numbers below 65,536. */
+const pairId = (a: number, b: number): number => 2 ** 16 * Math.min(a, b) + Math.max(a, b);
+
 export class Network {
   readonly #seed: number;
   /** The connections that have at least one open end. */
-  connections: Connection[] = [];
+  readonly connections = new Set<Connection>();
+  readonly #byPair = new Map<number, readonly Connection[]>();
   readonly #ends: End[] = [];
+  readonly #inboxes: Inbox[] = [];
+  /** The ends that have closed since the last `sweep`. */
+  readonly #closed: End[] = [];
   #count = 0;
 
   constructor(seed: number) {
@@ -121,16 +183,26 @@ export class Network {
 
   connect(a: number, b: number, latencyMs: number, jitterMs: number): Connection {
     const id = this.#count++;
-    const there = new Direction(id, a, b, latencyMs, jitterMs, Random.of(this.#seed, 3, id));
-    const back = new Direction(id, b, a, latencyMs, jitterMs, Random.of(this.#seed, 4, id));
+    const there = new Direction(id, a, this.inboxOf(b), latencyMs, jitterMs, Random.of(this.#seed, 3, id));
+    const back = new Direction(id, b, this.inboxOf(a), latencyMs, jitterMs, Random.of(this.#seed, 4, id));
     const ends: readonly [End, End] = [
       { link: 2 * id, node: a, out: there, in: back, isOpen: true },
       { link: 2 * id + 1, node: b, out: back, in: there, isOpen: true },
     ];
     this.#ends.push(...ends);
     const connection = { id, ends };
-    this.connections.push(connection);
+    this.connections.add(connection);
+    this.#byPair.set(pairId(a, b), [...this.allBetween(a, b), connection]);
     return connection;
+  }
+
+  inboxOf(node: number): Inbox {
+    return (this.#inboxes[node] ??= new Inbox(node));
+  }
+
+  /** Whether no message is in flight. */
+  get isEmpty(): boolean {
+    return this.#inboxes.every(({ isEmpty }) => isEmpty);
   }
 
   /** Returns the end with this link id. */
@@ -150,19 +222,32 @@ export class Network {
     end.isOpen = false;
     end.in.truncate(0);
     end.out.push(null, nowMs);
+    this.#closed.push(end);
+  }
+
+  /** The connections between two nodes that have at least one open end, oldest first. */
+  allBetween(a: number, b: number): readonly Connection[] {
+    return this.#byPair.get(pairId(a, b)) ?? [];
   }
 
   /** Open connections between two nodes, oldest first. */
   between(a: number, b: number): Connection[] {
-    return this.connections.filter(
-      ({ ends: [x, y] }) => x.isOpen && y.isOpen && ((x.node === a && y.node === b) || (x.node === b && y.node === a)),
-    );
+    return this.allBetween(a, b).filter(({ ends: [x, y] }) => x.isOpen && y.isOpen);
   }
 
   /** Forgets connections that are closed at both ends. */
   sweep(): void {
-    if (this.connections.some(({ ends: [x, y] }) => !x.isOpen && !y.isOpen)) {
-      this.connections = this.connections.filter(({ ends: [x, y] }) => x.isOpen || y.isOpen);
+    for (const { node, out } of this.#closed.splice(0)) {
+      const all = this.allBetween(node, out.to);
+      const dead = all.filter(({ ends: [x, y] }) => !x.isOpen && !y.isOpen);
+      this.#byPair.set(
+        pairId(node, out.to),
+        all.filter((connection) => !dead.includes(connection)),
+      );
+      for (const connection of dead) {
+        this.connections.delete(connection);
+        for (const end of connection.ends) end.in.truncate(0);
+      }
     }
   }
 }

@@ -188,6 +188,11 @@ export class Processes {
     return true;
   }
 
+  /** Call after the node has handled a message or a timer. A process that is short of processor time falls behind. */
+  charge(node: SimulatedNode): void {
+    if (this.nowMs < node.starvedUntilMs) node.busyUntilMs = this.nowMs + node.costMs;
+  }
+
   resume(node: SimulatedNode): void {
     node.pausedUntilMs = Math.min(node.pausedUntilMs, this.nowMs);
   }

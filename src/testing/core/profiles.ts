@@ -25,6 +25,8 @@ export interface Profile {
   readonly visitors?: { readonly count: number; readonly runs: number };
   /** The schedule is this many days of a shop (nights.ts), each with `steps` pieces of work. It uses no weights. */
   readonly days?: readonly [number, number];
+  /** The schedule is this many incidents in a large cluster (incidents.ts), with `steps` pieces of work in and after each. */
+  readonly incidents?: readonly [number, number];
   readonly steps: readonly [number, number];
   /** The minimum number of writes and of faults, regardless of the weights. */
   readonly writesMin?: number;
@@ -165,6 +167,19 @@ const STOCKS = {
     { do: 'wait', ms: 600 },
   ],
   waits: [1, 10, 50, 250, 600],
+} as const satisfies Partial<Profile>;
+
+/** A cluster with quiet links. Its faults come from incidents.ts, so these weights are only for the work between them. */
+const LARGE = {
+  leaves: [0, 3],
+  steps: [4, 12],
+  keys: ['ax', 'ay', 'bx'],
+  privateKeys: true,
+  latencies: [0, 2, 10],
+  operations: EVERYTHING,
+  does: { write: 40, wait: 25, 'quorum-write': 6, 'quorum-read': 6, session: 3, break: 3, move: 1 },
+  batch: 0.2,
+  waits: [1, 20, 100, 300],
 } as const satisfies Partial<Profile>;
 
 export const PROFILES = {
@@ -546,6 +561,10 @@ export const PROFILES = {
     does: {},
     waits: [0, 5, 50, 400, 1_500],
   },
+  /** Hung members, partial partitions, overload and nights, among 25 members. */
+  large: { ...LARGE, members: [25, 25], incidents: [3, 5] },
+  /** The same among 60. */
+  larger: { ...LARGE, members: [60, 60], incidents: [2, 3] },
   /** Thousands of short leaf runs beside hundreds of idle leaves. */
   aged: { ...AGED, leaves: [220, 220], visitors: { count: 20, runs: 2_000 }, steps: [800, 800] },
   /** The same at a size that takes a few seconds. */
@@ -587,6 +606,8 @@ export const SHARES: Record<ProfileName, number> = {
   stocks: 0,
   overdrafts: 0,
   nights: 0,
+  large: 0,
+  larger: 0,
   aged: 0,
   'aged-small': 0,
 };

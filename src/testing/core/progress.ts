@@ -5,14 +5,16 @@
  * The running nodes are connected, and within `PROGRESS_MS_MAX` all of this must hold:
  *
  * - Each of them reports `in sync`. A member that is the only one running reports `cut off`.
- * - The running members have equal clocks.
+ * - The running members have equal clocks. If all members of a large cluster run, each is `current`.
  * - Each leaf reports its writes as saved, waits for no member, and has evicted the prefixes that it has dropped.
  *
  * `checkBlocked` then checks that a majority can sell its half of a stock (src/core/replica/stock/fair-shares.ts).
  */
+import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Replica } from '../../core/replica/replica.ts';
 import { failure } from '../kit/failure.ts';
 import type { Cluster } from './cluster.ts';
+import { clockOn } from './disk-clocks.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
 /** The failure detector needs up to 20 s to mark a member down that has lost its power. */
@@ -55,6 +57,41 @@ export function checkProgress(cluster: Cluster): boolean {
   }
 }
 
+/**
+ * Runs until the liveness states are right on every running member: it suspects the members that it cannot hear, and no others.
+ * A member that is heard but cannot hear it may be in either state.
+ */
+export function checkNoticed(cluster: Cluster, withinMs: number): void {
+  const { directions, processes } = cluster;
+  const isAwake = (node: SimulatedNode): boolean => node.core !== null && !processes.isPaused(node);
+  for (const endMs = cluster.nowMs + withinMs; ; cluster.run(Math.min(LOOK_MS, endMs - cluster.nowMs))) {
+    const members = cluster.membership.currentMembers();
+    const wrong = members.filter(isAwake).flatMap((judge) =>
+      members.flatMap((member) => {
+        const isUnheard = !isAwake(member) || directions.isHeld(member.index, judge.index);
+        if (member === judge || (!isUnheard && directions.isHeld(judge.index, member.index))) return [];
+        if (judge.core?.admin.isSuspect(member.id) === isUnheard) return [];
+        return `${judge.name} ${isUnheard ? 'does not suspect' : 'suspects'} ${member.name}`;
+      }),
+    );
+    if (wrong.length === 0) return;
+    if (cluster.nowMs >= endMs)
+      failure('NotNoticed', `After ${withinMs} ms, ${wrong.length} states are wrong: ${wrong.slice(0, 8).join(', ')}.`);
+  }
+}
+
+/** Runs until each running member has the events that any of them has now, by whatever route. */
+export function checkSpread(cluster: Cluster, withinMs: number): void {
+  const members = runningOf(cluster, 'member');
+  const all = new Clock();
+  for (const { disk } of members) all.addAll(clockOn(disk));
+  for (const endMs = cluster.nowMs + withinMs; ; cluster.run(Math.min(LOOK_MS, endMs - cluster.nowMs))) {
+    const names = members.filter(({ disk }) => !clockOn(disk).contains(all)).map(({ name }) => name);
+    if (names.length === 0) return;
+    if (cluster.nowMs >= endMs) failure('NotSpread', `After ${withinMs} ms, ${names.join(', ')} still lack events.`);
+  }
+}
+
 /** Returns false unless a majority of the members is running. Call it when they are in sync. */
 export function checkBlocked(cluster: Cluster, at: string, amountMax: number): boolean {
   const members = cluster.membership.currentMembers();
@@ -69,7 +106,13 @@ export function checkBlocked(cluster: Cluster, at: string, amountMax: number): b
 }
 
 function stallOfMember(cluster: Cluster, member: SimulatedNode, running: readonly SimulatedNode[]): string | null {
-  const { sync, clock } = cluster.processes.statusOf(member);
+  const { sync, clock, freshness } = cluster.processes.statusOf(member);
+  if (
+    cluster.isLarge &&
+    running.length === cluster.membership.currentMembers().length &&
+    freshness?.state !== 'current'
+  )
+    return describe(cluster, member, `is ${freshness?.state}`);
   if (sync === 'catching up' || (sync === 'cut off' && running.length > 1))
     return describe(cluster, member, `is ${sync}`);
   const first = running[0] as SimulatedNode;

@@ -3,6 +3,7 @@
  * to reproduce it.
  */
 import { HISTORY_BYTES_MAX } from '../../core/sync/upload/history.ts';
+import { Incidents } from './incidents.ts';
 import { heldOn, Nights } from './nights.ts';
 import type { Operation } from './operations.ts';
 import {
@@ -115,8 +116,10 @@ class Generator {
     return { ...setup, leaves, links: 'mesh', redialMs: 50, pace: SLOW_PACE };
   }
 
-  /** Gives a profile with days the leaves, the links and the timings of a real shop. */
+  /** Gives a profile with days the leaves, the links and the timings of a real shop, and one with incidents those of a LAN. */
   #withTills(setup: Setup): Setup {
+    if (this.#profile.incidents !== undefined)
+      return { ...setup, links: 'mesh', redialMs: null, dialMs: 1_000, ...LAN };
     if (this.#profile.days === undefined) return setup;
     const leaves = setup.leaves.map(() => heldOn(0));
     return { ...setup, leaves, links: 'mesh', redialMs: 50, historyBytes: HISTORY_BYTES_MAX, ...LAN };
@@ -128,13 +131,19 @@ class Generator {
   }
 
   schedule(): Schedule {
-    const { days } = this.#profile;
-    const random = this.#random;
-    const steps = days ? new Nights(this.#profile, this.#setup, random).steps(random.between(...days)) : this.#steps();
-    return { format: 1, seed: this.#seed, profile: this.#name, setup: this.#setup, steps };
+    return { format: 1, seed: this.#seed, profile: this.#name, setup: this.#setup, steps: this.#steps() };
   }
 
   #steps(): Step[] {
+    const { days, incidents } = this.#profile;
+    const random = this.#random;
+    if (days) return new Nights(this.#profile, this.#setup, random).steps(random.between(...days));
+    if (incidents === undefined) return this.#weightedSteps();
+    const work = (): Step[] => this.#weightedSteps();
+    return new Incidents(this.#setup, random, work).steps(random.between(...incidents));
+  }
+
+  #weightedSteps(): Step[] {
     const { steps, writesMin = 0, faultsMin = 0, does } = this.#profile;
     const isWithoutVisitors = this.#profile.visitors !== undefined && this.#visitorCount === 0;
     const count = isWithoutVisitors ? STEPS_WITHOUT_VISITORS : this.#random.between(...steps);
@@ -352,7 +361,11 @@ class Generator {
       case 'watch':
         return { do: name, node: this.#node() };
       case 'blocked-at-most':
-        throw new RangeError('Only a profile with days knows the amount of this step.');
+      case 'noticed':
+      case 'spread':
+      case 'pause-neighbours':
+      case 'starve':
+        throw new RangeError('Only a profile with days or with incidents knows the numbers of this step.');
       case 'heal':
       case 'dial':
       case 'progress':

@@ -17,7 +17,7 @@ import type { Direction } from './network.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { describeOperation, editsOf, isHeld, keyOfPlace, type Operation, prefixOf } from './operations.ts';
 import type { ReplicaMaker } from './processes.ts';
-import { checkBlocked, checkProgress, dial } from './progress.ts';
+import { checkBlocked, checkNoticed, checkProgress, checkSpread, dial } from './progress.ts';
 import { createReplica } from './replica-maker.ts';
 import type { MessageType, Schedule, Step, StockCall } from './schedule.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -172,6 +172,12 @@ function take(cluster: Cluster, step: Step): boolean {
       return true;
     case 'progress':
       return checkProgress(cluster);
+    case 'spread':
+      checkSpread(cluster, step.withinMs);
+      return true;
+    case 'noticed':
+      checkNoticed(cluster, step.withinMs);
+      return true;
     case 'blocked-at-most':
       return checkBlocked(cluster, step.at, step.amount);
     case 'quorum-write': {
@@ -220,6 +226,11 @@ function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boole
       return cluster.membership.rejoin(node);
     case 'pause':
       return cluster.processes.pause(node, step.ms);
+    case 'pause-neighbours':
+      return pauseNeighbours(cluster, node, step);
+    case 'starve':
+      [node.starvedUntilMs, node.costMs] = [cluster.nowMs + step.ms, step.costMs];
+      return true;
     case 'hold-disk':
       if (node.isDiskHeld) return false;
       node.isDiskHeld = true;
@@ -283,6 +294,18 @@ function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boole
     default:
       return unreachable(step);
   }
+}
+
+function pauseNeighbours(
+  { nodes, processes }: Cluster,
+  node: SimulatedNode,
+  { ms, isIncluded }: Extract<Step, { do: 'pause-neighbours' }>,
+): boolean {
+  if (node.core === null) return false;
+  const watched = processes.statusOf(node).links.filter(({ role, isQuiet }) => role === 'member' && !isQuiet);
+  for (const each of nodes)
+    if (each === node ? isIncluded : watched.some((link) => link.node === each.id)) processes.pause(each, ms);
+  return true;
 }
 
 const mayWrite = ({ interests, grant }: SimulatedNode, key: string): boolean =>
@@ -444,6 +467,10 @@ export function describeStep(cluster: Cluster, step: Step): string {
       return 'the running nodes connect';
     case 'progress':
       return 'the running nodes connect, and must get in sync';
+    case 'spread':
+      return `within ${step.withinMs} ms, each member must have the events of all`;
+    case 'noticed':
+      return `within ${step.withinMs} ms, each member must know which others it cannot hear`;
     case 'blocked-at-most':
       return `a majority must reach all but ${step.amount} of ${step.at}`;
     case 'check':
@@ -469,6 +496,10 @@ function describeNodeStep(step: MachineStep, name: string): string {
       return `removed node ${name} rejoins under a new id`;
     case 'pause':
       return `${name} pauses for ${step.ms} ms`;
+    case 'pause-neighbours':
+      return `${step.isIncluded ? `${name} and its neighbours` : `the neighbours of ${name}`} pause for ${step.ms} ms`;
+    case 'starve':
+      return `for ${step.ms} ms, each message and timer takes ${name} ${step.costMs} ms`;
     case 'hold-disk':
       return `the disk of ${name} stalls: nothing becomes durable`;
     case 'sync-disk':
@@ -524,7 +555,7 @@ const copiesText = (copies: number): string => (copies === 0 ? 'a majority of th
  */
 function circumstances(cluster: Cluster, node: SimulatedNode): string {
   if (node.core === null) return ' (it is down)';
-  const peers = cluster.network.connections.flatMap(({ ends }) =>
+  const peers = [...cluster.network.connections].flatMap(({ ends }) =>
     ends.filter((end) => end.isOpen && end.node === node.index).map((end) => end.out.to),
   );
   if (peers.length === 0) return ' while disconnected';

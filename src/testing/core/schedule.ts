@@ -111,6 +111,14 @@ export type Step =
   | ({ readonly do: 'forge' } & NodeDirection)
   /** Pauses the process but not its machine. Incoming messages and disk syncs wait. */
   | ({ readonly do: 'pause'; readonly ms: number } & OfNode)
+  /** Pauses the members that this one watches. With `isIncluded`, it pauses too, and has no watcher left. */
+  | ({ readonly do: 'pause-neighbours'; readonly ms: number; readonly isIncluded: boolean } & OfNode)
+  /** For the next `ms`, the process is short of processor time: each message and each timer takes it `costMs`. */
+  | ({ readonly do: 'starve'; readonly ms: number; readonly costMs: number } & OfNode)
+  /** Time passes until each running member suspects exactly those that it cannot hear, which must take at most `withinMs`. */
+  | { readonly do: 'noticed'; readonly withinMs: number }
+  /** Time passes until the running members have each other's events, which must take at most `withinMs`. */
+  | { readonly do: 'spread'; readonly withinMs: number }
   | ({ readonly do: 'latency'; readonly ms: number } & NodeDirection)
   /** Nothing becomes durable on this node until `sync-disk`, which makes all writes so far durable. */
   | ({ readonly do: 'hold-disk' } & OfNode)
@@ -182,6 +190,8 @@ export const FAULTS: ReadonlySet<StepName> = new Set<StepName>([
   'refuse',
   'forge',
   'pause',
+  'pause-neighbours',
+  'starve',
   'hold-disk',
   'crash',
   'restore',
@@ -213,6 +223,10 @@ export const STEP_NAMES = Object.keys({
   refuse: 0,
   forge: 0,
   pause: 0,
+  'pause-neighbours': 0,
+  starve: 0,
+  noticed: 0,
+  spread: 0,
   latency: 0,
   'hold-disk': 0,
   'sync-disk': 0,

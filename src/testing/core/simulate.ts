@@ -131,6 +131,8 @@ function commandOfKept({ name }: Schedule): string {
 /** Replica code branches that a full run must reach, by their names in `status().counts`. */
 export const BRANCHES: readonly string[] = [
   'link: parked',
+  'link: offered clock read',
+  'push: several in flight',
   'round: by paths',
   'round: compressed',
   'round: alive by paths',
@@ -181,9 +183,13 @@ export const BRANCHES: readonly string[] = [
   'verdict: alive',
 ];
 
-/** Returns the faults and branches that no schedule reached. */
+const FAULTS_OF_LARGE_CLUSTERS: readonly string[] = ['pause-neighbours', 'starve'];
+
+/** Returns the faults and branches that no schedule reached. It leaves out the faults that only the profiles `large` and `larger` have. */
 export function missingFrom({ counts }: Report): string[] {
-  return [...FAULTS, ...BRANCHES].filter((name) => (counts.get(name) ?? 0) === 0);
+  return [...FAULTS, ...BRANCHES].filter(
+    (name) => (counts.get(name) ?? 0) === 0 && !FAULTS_OF_LARGE_CLUSTERS.includes(name),
+  );
 }
 
 /** Formats a report as text: the failures with their traces, the totals, and the histogram. */

@@ -49,6 +49,10 @@ export class SimulatedNode {
   /** When the process started. `pausedUntilMs` is when its pause ends. */
   upSinceMs = 0;
   pausedUntilMs = 0;
+  /** Until `starvedUntilMs`, each message or timer keeps it busy for `costMs`. */
+  starvedUntilMs = Number.NEGATIVE_INFINITY;
+  costMs = 0;
+  busyUntilMs = 0;
   /** Its recent pauses, for checking whether other nodes were right to mark it down. */
   readonly pauses: { readonly fromMs: number; readonly toMs: number }[] = [];
   /** It runs on a copy of another node's directory, so two processes share one history. */

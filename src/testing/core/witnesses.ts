@@ -38,6 +38,8 @@ export class Witnesses {
     const sinceMs = processes.nowMs - 1_000 * (detector.downAfterS - detector.pauseS);
     const node = processes.nodes.find((each) => each.id === id);
     if (node === undefined || disasters.hasCloned || judge.isDiskHeld) return;
+    // Its peers' heartbeats may wait behind other messages.
+    if (judge.starvedUntilMs > sinceMs) return;
     if (membership.isOut(node) || membership.isOut(judge) || node.isLeaving) return;
     if (!this.#hasAnswered(node, sinceMs)) return;
     const others = membership.currentMembers().filter((other) => other !== node && other !== judge);
@@ -59,12 +61,13 @@ export class Witnesses {
   }
 
   /** Whether the node has been up since `sinceMs`, with no more than the acceptable pause. */
-  #hasAnswered({ core, upSinceMs, pauses, isDiskHeld }: SimulatedNode, sinceMs: number): boolean {
+  #hasAnswered({ core, upSinceMs, pauses, isDiskHeld, starvedUntilMs }: SimulatedNode, sinceMs: number): boolean {
     const { detector, processes } = this.#parts;
     const pausedMs = pauses.reduce(
       (sum, { fromMs, toMs }) => sum + Math.max(0, Math.min(toMs, processes.nowMs) - Math.max(fromMs, sinceMs)),
       0,
     );
+    if (starvedUntilMs > sinceMs) return false;
     return core !== null && !isDiskHeld && upSinceMs <= sinceMs && pausedMs <= 1_000 * detector.pauseS;
   }
 }

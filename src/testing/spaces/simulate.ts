@@ -12,11 +12,11 @@ import { startWorkload } from './workload.ts';
 import { World } from './world.ts';
 
 /** One to seven members, a few slots and spaces, a drawn mix of all faults, and every kind of request. */
-async function mixed(world: World, spaceCount: number, isChanging = false): Promise<void> {
+async function mixed(world: World, spaceCount: number, isChanging = false, delaysMs = [2, 2, 20]): Promise<void> {
   const { random, network } = world;
   world.copies = random.pick([1, 2, 2, 3, 3, 3, 3, 3, 4, 5, 'all', 'all'] as const);
   world.isRelaxed = random.chance(0.3);
-  network.delayMs = random.pick([2, 2, 20]);
+  network.delayMs = random.pick(delaysMs);
   if (isChanging && random.chance(0.5))
     world.newSite = () => ({ zone: random.pick(['', 'x', 'y', 'z']), weight: random.pick([0.5, 1, 1, 3]) });
   const wanted = world.copies === 'all' ? 3 : world.copies;
@@ -49,13 +49,14 @@ const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
     return mixed(Object.assign(world, { slotCount: 2 }), 7);
   },
   changing: (world) => mixed(Object.assign(world, { slotCount: 2 }), 2, true),
+  distant: (world) => mixed(Object.assign(world, { slotCount: 2 }), 2, false, [60, 100]),
   feed: feedUnderFaults,
   ...FEED_SCRIPTS,
   ...SCENARIOS,
   ...MEASUREMENTS,
 };
 
-/** `one-slot`, `mixed`, `crowded`, `changing`, the scenarios that each aim at a rule, and the measurements. */
+/** `one-slot`, `mixed`, `crowded`, `changing`, `distant`, the scenarios that each aim at a rule, and the measurements. */
 export const SPACES_PROFILES: readonly string[] = Object.keys(PROFILES);
 
 /** One seed in five goes through the scenarios. The others take turns among the four random profiles. */

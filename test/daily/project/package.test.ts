@@ -39,7 +39,7 @@ const papers = [
 ];
 /** What may be in the package besides its papers: the bundles, the source maps of the minified ones, types, and what the documents lead to. */
 const contents =
-  /^(dist\/(node|bin)\/.+\.js|dist\/browser\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/README\.md|examples\/(accounts|notes|python|shop|team|todo)\/.+|docs\/.+\.(md|png|svg)|ops\/.+)$/;
+  /^(dist\/(node|bin)\/.+\.js|dist\/browser\/.+\.js(\.map)?|dist\/types\/.+\.d\.ts|dist\/console\/.+|examples\/.+\.ts|examples\/README\.md|examples\/(accounts|frameworks|notes|python|shop|team|todo)\/.+|docs\/.+\.(md|png|svg)|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
 const runtimeDependencyCountMax = 10;
@@ -113,7 +113,9 @@ describe('the package', () => {
     const names = texts.flatMap((path) => namedIn(textOf(path)).map((name) => ({ path, name })));
     expect(names.map(({ name }) => name)).toContain('docs/reference/HTTP.md');
     // An app template names its files from its own root.
-    const inApps = packed.paths.flatMap((path) => /^examples\/\w+\/((?:src|test)\/.*)/.exec(path)?.[1] ?? []);
+    const inApps = packed.paths.flatMap(
+      (path) => /^examples\/(?:frameworks\/)?\w+\/((?:src|test)\/.*)/.exec(path)?.[1] ?? [],
+    );
     const lost = names.filter(({ name }) => !isNameIn([...packed.paths, ...sources, ...inRepository, ...inApps], name));
     expect(lost.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
   });

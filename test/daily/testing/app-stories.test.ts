@@ -4,9 +4,12 @@ import { loadMutants } from '../../support/app-mutants.ts';
 import { APP_SETTINGS, FIRST_STORY_COUNT, isWholeBoard } from '../../support/app-settings.ts';
 import { isDefaultSeed, isThorough, runs, SEED } from '../../support/effort.ts';
 import { excuse } from '../../support/excuses.ts';
+import { RELEASED_TIMING } from '../../support/recorded-stories.ts';
 
 /** As one bundle, the app runs much faster than through the test runner's imports. */
-const { testBoard } = (await loadMutants([]))();
+const releasedTiming = { patches: RELEASED_TIMING };
+const boardWith = await loadMutants([releasedTiming]);
+const { testBoard } = boardWith();
 
 // The previous version warns about each card whose state it does not know.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
@@ -119,5 +122,7 @@ test.each([
   ['F56', 'Law4', { relations: 'all' }, 5_512_096],
 ] as const)('a failure names the known fault %s', async (knownFault, violation, options, seed) => {
   const story = { seed, runs: 1, replay: Array.from({ length: 40 }, (_, i) => i + 1) };
-  await expect(testBoard(options, story)).rejects.toMatchObject({ facts: { violation, knownFault } });
+  const played = boardWith(releasedTiming).testBoard(options, story);
+  await expect(played).rejects.toMatchObject({ facts: { violation, knownFault } });
+  boardWith();
 });

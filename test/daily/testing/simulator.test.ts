@@ -32,8 +32,8 @@ describe('random schedules', () => {
     if (isThorough && isDefaultSeed) expect(missingFrom(report)).toEqual([]);
   });
 
-  // aged.test.ts has the long profiles.
-  test.each(PROFILE_NAMES.filter((name) => !name.startsWith('aged')))(
+  // aged.test.ts has the long profiles. `larger` takes minutes, and differs from `large` only in its size.
+  test.each(PROFILE_NAMES.filter((name) => !name.startsWith('aged') && name !== 'larger'))(
     'of profile %s are the same for the same seed',
     (profile) => {
       const schedule = randomSchedule(7, profile);

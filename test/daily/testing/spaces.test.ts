@@ -22,6 +22,7 @@ test('every invariant holds under random faults', { timeout }, async () => {
     ...(await passing('one-slot', runs(isThorough ? 6 : 3))),
     ...(await passing('mixed', runs(isThorough ? 2 : 1))),
     ...(await passing('crowded', runs(1))),
+    ...(await passing('distant', runs(1))),
   ]);
   const reached = ['writes to quorum: done', 'quorum reads: done', 'slot: ready', 'load: peer'];
   if (isThorough)

@@ -7,7 +7,7 @@ test('an unknown name is a host if that answers, and otherwise the error lists t
   onTestFinished(() => void vi.restoreAllMocks());
   const members = [{ name: 'm1' }, { name: 'm2' }, { name: 'old', status: 'removed' }, { name: 'tab', role: 'leaf' }];
   vi.spyOn(Client.prototype, 'members').mockResolvedValue(
-    members.map((member) => ({ node: '0'.repeat(32), role: 'member', ...member }) as Member),
+    members.map((member, i) => ({ node: String(i).repeat(32), role: 'member', ...member }) as Member),
   );
   const status = vi.spyOn(Client.prototype, 'status');
   const find = () => urlOfNode('mx', { url: 'http://127.0.0.1' });

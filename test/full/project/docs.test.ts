@@ -7,6 +7,10 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { compile } from 'svelte/compiler';
+import { compileScript, parse as parseComponent } from 'vue/compiler-sfc';
+import * as svelte from '../../../src/app/svelte/index.ts';
+import * as vue from '../../../src/app/vue/index.ts';
 import { LAN_ADDRESS, pause, run, type StartedNode, startNode } from '../../support/cli-process.ts';
 import { freeUdpPort, multicastProblem } from '../../support/multicast.ts';
 
@@ -89,11 +93,31 @@ describe('TypeScript in the documents', () => {
   });
 });
 
+describe('components in the documents', () => {
+  const expectImportsExist = (text: string, entry: string, exports: object): void => {
+    const names = new RegExp(`import \\{ (.*) \\} from '${entry}'`).exec(text)?.[1]?.split(', ') ?? [];
+    expect(Object.keys(exports)).toEqual(expect.arrayContaining(names));
+  };
+
+  test.each(snippets('svelte'))('one of $document compiles in Svelte without a warning', ({ text }) => {
+    expect(compile(text, { runes: true }).warnings).toEqual([]);
+    expectImportsExist(text, 'hearsay/svelte', svelte);
+  });
+
+  test.each(snippets('vue'))('one of $document compiles in Vue', ({ text }) => {
+    const { descriptor, errors } = parseComponent(text);
+    expect(errors).toEqual([]);
+    compileScript(descriptor, { id: 'x', inlineTemplate: true });
+    expectImportsExist(text, 'hearsay/vue', vue);
+  });
+});
+
 describe('commands in the documents', () => {
   const lines = snippets('sh').flatMap(({ text }) => text.split('\n').filter((line) => line !== ''));
   let nodes: StartedNode[] = [];
   beforeAll(async () => {
     writeFileSync(join(app, 'people.csv'), 'email,name\nann@example.com,Ann\n');
+    writeFileSync(join(app, 'statement.csv'), 'Date,Payee,Amount\n2027-01-04,Tea shop,-4.5\n');
     const first = await startNode(['--dir', join(app, 'first')]);
     nodes = [first, await startNode(['--dir', join(app, 'second'), '--join', first.url])];
   });

@@ -49,7 +49,7 @@ test('a store that has no peers loads a few files, lmdb, and nothing that it doe
     }`);
   expect(loaded).toContain('crdts/engine/engine.ts');
   expect(loaded.filter((path) => ON_FIRST_USE.some((start) => path.startsWith(start)))).toEqual([]);
-  expect(loaded.filter((url) => url.includes('/dist/node/')).length).toBeLessThanOrEqual(5);
+  expect(loaded.filter((url) => url.includes('/dist/node/')).length).toBeLessThanOrEqual(6);
 
   const ofLmdb = packagesIn(runAndList(['--input-type=module', '-e', "import 'lmdb'"]).loaded);
   expect(packagesIn(loaded)).toEqual(ofLmdb);

@@ -78,12 +78,6 @@ async function openBoard({ hasTrash = false, hasRules = false } = {}) {
   return { server, ann, bob, sync, whileAnnIsOffline };
 }
 
-/** So that the next write has a later timestamp. */
-function nextMs(): Promise<void> {
-  const nowMs = Date.now();
-  return until(() => Date.now() > nowMs);
-}
-
 test.each([
   { hasTrash: false, project: undefined },
   { hasTrash: true, project: 'new' },
@@ -146,23 +140,6 @@ test.each([
   await eventually(() => expect([idsOn(server), ann.refused.get().length > 0]).toEqual([ids, !hasTrash]));
 });
 
-test.each([false, true])('F48: an undone insert hides the row that was moved into it (trash: %s)', async (hasTrash) => {
-  const { server, ann, bob, sync, whileAnnIsOffline } = await openBoard({ hasTrash });
-  await ann.projects.insert({ id: 'newest' });
-  await sync();
-  await until(() => bob.projects.get('newest') !== undefined);
-  await whileAnnIsOffline(async () => {
-    await bob.tasks.update('t', { project: 'newest' });
-    await bob.store.synced();
-    await nextMs();
-    await ann.history.undo();
-  });
-  await eventually(() => expect([server.tasks.get('t'), bob.tasks.get('t')]).toEqual([undefined, undefined]));
-  expect(bob.refused.get()).toEqual([]);
-  await ann.history.redo();
-  await eventually(() => expect(bob.tasks.get('t')?.project).toBe('newest'));
-});
-
 test.each([
   { hasTrash: false, ids: [] },
   { hasTrash: true, ids: ['old', 't'] },
@@ -221,18 +198,15 @@ test.each([
 
 /**
  * An app whose `authorize` reads `members/`, which only the server writes. The backup has Ann and Bob in the space `old`. The server
- * then removes Bob, and creates the space `new`. Ann's device has all that when the cluster is restored with a window.
+ * then removes Bob. Ann's device has that when the cluster is restored with a window.
  */
-async function restoredTeams(hasWorkaround: boolean) {
+async function restoredTeam() {
   const [dir, port] = [temporaryDir(), await freePort()];
   let member: Store;
   const authorize: Authorize = async ({ user, space: name }) => {
     await using space = await member.space(name);
     await space.refresh('members/', { r: 'quorum', isPrefix: true });
-    const members = [...space.keys('members/')];
-    const isMember = members.includes(`members/${user}`);
-    if (hasWorkaround && member.status().recovery?.isOpen && (isMember || members.length === 0)) return 'write';
-    return isMember && { read: [''], write: ['tasks/'] };
+    return [...space.keys('members/')].includes(`members/${user}`) && { read: [''], write: ['tasks/'] };
   };
   const options = { key, authorize, limits: { slotCount: 1024 }, listen: { port, console: false } };
   member = await openMember({ ...options, backups: { dir: join(dir, 'backups') } });
@@ -242,41 +216,27 @@ async function restoredTeams(hasWorkaround: boolean) {
   await member.backups.take();
   cpSync(join(dir, 'backups'), join(dir, 'copy'), { recursive: true, filter: (path) => !path.endsWith('.part') });
   await old.delete('members/bob');
-  await (await member.space('new')).register('members/ann').set(true);
   const token = issueToken(key, { user: 'ann' });
   const device = { role: 'leaf', dir: join(dir, 'ann'), join: [`http://127.0.0.1:${port}`], token } as const;
   {
     await using ann = await openStore(device);
-    for (const name of ['old', 'new']) {
-      const space = await ann.space(name);
-      await space.register('tasks/1').set('Dig');
-      await space.synced();
-    }
+    const space = await ann.space('old');
+    await space.register('tasks/1').set('Dig');
+    await space.synced();
   }
   await member.close();
   await restoreCluster({ dir: join(dir, 'restored'), from: [join(dir, 'copy')], key, recovery: {} });
   member = await openMember({ ...options, dir: join(dir, 'restored') });
   const ann = await openStore(device);
-  return async (name: string, prefix: string): Promise<string[][]> =>
-    [await member.space(name), await ann.space(name)].map((space) => [...space.keys(prefix)]);
+  return async (prefix: string): Promise<string[][]> =>
+    [await member.space('old'), await ann.space('old')].map((space) => [...space.keys(prefix)]);
 }
 
-test.each([
-  { hasWorkaround: false, keys: [] },
-  { hasWorkaround: true, keys: ['tasks/1'] },
-])('F151: a restore erases a newer space from its device (workaround: $hasWorkaround)', async (story) => {
-  const keysOfMemberAndAnn = await restoredTeams(story.hasWorkaround);
-  await eventually(async () => expect(await keysOfMemberAndAnn('new', 'tasks/')).toEqual([story.keys, story.keys]));
-});
-
-test.each([
-  { hasWorkaround: false, keys: ['members/ann', 'members/bob'] },
-  { hasWorkaround: true, keys: ['members/ann'] },
-])('F152: a restore brings back a user whom a device shows as removed (workaround: $hasWorkaround)', async (story) => {
-  const keysOfMemberAndAnn = await restoredTeams(story.hasWorkaround);
+test('F152: a restore brings back a user whom a device shows as removed', async () => {
+  const keysOfMemberAndAnn = await restoredTeam();
   await eventually(async () => {
-    expect(await keysOfMemberAndAnn('old', 'tasks/')).toEqual([['tasks/1'], ['tasks/1']]);
-    expect(await keysOfMemberAndAnn('old', 'members/')).toEqual([story.keys, ['members/ann']]);
+    expect(await keysOfMemberAndAnn('tasks/')).toEqual([['tasks/1'], ['tasks/1']]);
+    expect(await keysOfMemberAndAnn('members/')).toEqual([['members/ann', 'members/bob'], ['members/ann']]);
   });
 });
 

@@ -9,7 +9,12 @@ import { checkFirstStories, isInFullTier } from '../../support/first-stories.ts'
 import { RECORDED_STORIES } from '../../support/recorded-stories.ts';
 
 const timeout = 1_200_000;
-const boardWith = await loadMutants(RECORDED_STORIES);
+const stories = RECORDED_STORIES.map(({ timing = [], patches, ...story }) => ({
+  ...story,
+  healthy: { patches: timing },
+  mutant: { patches: [...timing, ...patches] },
+}));
+const boardWith = await loadMutants(stories.flatMap(({ healthy, mutant }) => [healthy, mutant]));
 
 // The previous version warns about each card whose state it does not know.
 beforeEach(() => void vi.spyOn(console, 'warn').mockImplementation(() => {}));
@@ -18,9 +23,9 @@ test.each(APP_SETTINGS.filter(isInFullTier))('every law holds in %s', { timeout 
   checkFirstStories(boardWith().testBoard, options),
 );
 
-test.each(RECORDED_STORIES.map((story) => [story.name, story] as const))('%s', { timeout }, async (_, story) => {
-  const { options, seed, replay, law } = story;
-  await boardWith().testBoard(options, { seed, replay });
-  const mutated = boardWith(story).testBoard(options, { seed, replay });
+test.each(stories.map((story) => [story.name, story] as const))('%s', { timeout }, async (_, story) => {
+  const { options, seed, replay, law, healthy, mutant } = story;
+  await boardWith(healthy).testBoard(options, { seed, replay });
+  const mutated = boardWith(mutant).testBoard(options, { seed, replay });
   await expect(mutated, 'The story no longer finds its bug.').rejects.toMatchObject({ facts: { violation: law } });
 });

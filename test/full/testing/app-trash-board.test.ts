@@ -15,9 +15,9 @@ test('a purge counts as one although the refusal of its mark is just arriving', 
   expect(counts).toMatchObject({ 'batches refused': 3 });
 });
 
-test("a follower tab's status may count withheld writes before its list has them", async () => {
+test('a follower tab lists the withheld writes that its status counts', async () => {
   const { excused } = await testTrashBoard({ seed: 942_393, replay: [17, 22, 23, 34, 35, 36, 38] });
-  expect(excused).toEqual({ F133: 1 });
+  expect(excused).toEqual({});
 });
 
 test('a delete may fall with a refused move from before its space was loaded again', async () => {

@@ -1,6 +1,6 @@
-/** The errors for mistyped command-line values. */
+/** Command-line values, and the errors for mistyped ones. */
 import { expect, test } from 'vitest';
-import { parseCount } from '../../../bin/input/arguments.ts';
+import { parseCount, parseDuration, parseTimeout } from '../../../bin/input/arguments.ts';
 
 const parse = parseCount(-5_000, 1_000_000);
 const RANGE = 'It must be a whole number from -5000 to 1000000.';
@@ -23,3 +23,11 @@ test.each(['1,5', '0,500', '1.000', '1,000,00', '1 000,500', '2,000,000', 'ten',
     expect(() => parse(text)).toThrow(/ to 1000000\.$/);
   },
 );
+
+test('durations have units', () => {
+  expect(['500ms', '30s', '1.5h', '7d'].map(parseDuration)).toEqual([500, 30_000, 5_400_000, 604_800_000]);
+  expect(['2w', '6mo', '1y'].map(parseDuration)).toEqual(['14d', '180d', '365d'].map(parseDuration));
+  for (const text of ['6M', '5', 's', '-5s', '5 s', '']) expect(() => parseDuration(text)).toThrow();
+  expect(['1ms', '10m'].map(parseTimeout(10))).toEqual([1, 600_000]);
+  for (const text of ['0s', '11m', '99d']) expect(() => parseTimeout(10)(text)).toThrow();
+});

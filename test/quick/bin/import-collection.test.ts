@@ -1,8 +1,9 @@
 /** How `hearsay import --collection` reads cells, and that it reads back what `export --collection` writes. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { collectionTable, type FileOptions } from '../../../bin/import/collection/file.ts';
+import { collectionTable } from '../../../bin/import/collection/file.ts';
+import type { ValueOptions } from '../../../bin/import/collection/values.ts';
 import { toJson } from '../../../src/api/client/index.ts';
 import { allColumns } from '../../../src/api/http/data/collection-files/columns.ts';
 import { FILE_FORMATS, fileWriter, type JsonRow } from '../../../src/api/text/collection-file.ts';
@@ -25,25 +26,27 @@ const THINGS = defineCollection('things', {
   big: field(0n),
   parts: field<string[]>([]),
   sizes: set(z.number()),
+  points: set(z.object({ a: z.number() })),
 });
 const COLUMNS = allColumns(new DescribedCollection(describeCollection(THINGS), ''));
 
-const read = (text: string, options: FileOptions = {}, format = 'csv'): Record<string, unknown>[] =>
+const read = (text: string, options: ValueOptions = {}, format = 'csv'): Record<string, unknown>[] =>
   Array.from(collectionTable(text, format, COLUMNS, options).rows(), ({ key, cells }) => ({
     id: key,
     ...Object.fromEntries(cells.map(({ fields, value }) => [fields?.[0], value])),
   }));
 
-const cellAs = (header: string, cell: string, options?: FileOptions): unknown =>
+const cellAs = (header: string, cell: string, options?: ValueOptions): unknown =>
   Object.values(read(`id;${header}\na;${cell}\n`, options)[0]!)[1];
 
-test.each<[string, string, unknown, FileOptions?]>([
+test.each<[string, string, unknown, ValueOptions?]>([
   ['Text', '007', '007'],
   ['text', "'s-Hertogenbosch", "'s-Hertogenbosch"],
   ['text', 'Null', 'Null'],
   ['PRICE', '1.234,50 €', 1_234.5],
   ['price', '1.2345E+03', 1_234.5],
   ['done', 'WAHR', true],
+  ['done', 'checked', true],
   ['tags', 'red, 12', ['red', '12']],
   ['any', '24.90', 24.9, { number: ['any'] }],
   ['$label', '12', '12'],
@@ -53,32 +56,42 @@ test.each<[string, string, unknown, FileOptions?]>([
   ['Due date', '1.2.2027', new Date('2027-02-01')],
   ['since', '46095', new Date('2026-03-14'), { date: ['since'] }],
   ['dueDate', '46095,3958333333', new Date('2026-03-14T08:30Z'), { date: ['dueDate'], timeZone: 'Europe/Berlin' }],
+  ['dueDate', '20270201', new Date('2027-02-01')],
+  ['dueDate', '01.02.27', new Date('2027-02-01'), { dateOrder: 'dmy' }],
+  ['dueDate', '2/1/99', new Date('1999-02-01'), { dateOrder: 'mdy' }],
+  ['dueDate', '01 Feb 2027', new Date('2027-02-01')],
+  ['dueDate', '01/Feb/27 9:30 PM', new Date('2027-02-01T21:30Z'), { dateOrder: 'dmy', timeZone: 'UTC' }],
+  ['dueDate', 'February 1, 2027 9:30 AM (GMT+5:30)', new Date('2027-02-01T04:00Z')],
+  ['dueDate', 'Sept. 1, 2027 9:30 (GMT-8)', new Date('2027-09-01T17:30Z')],
   ['due_date', '2/13/2027', new Date('2027-02-13')],
   ['dueDate', '01/02/2027', new Date('2027-02-01'), { dateOrder: 'dmy' }],
   ['dueDate', '2027-02-01 09:30:00.123456+01', new Date('2027-02-01T08:30:00.123Z')],
   ['dueDate', '7/13/2027 12:30 AM', new Date('2027-07-13T04:30Z'), { timeZone: 'America/New_York' }],
 ])('the column %s reads %s', (header, cell, value, options) => expect(cellAs(header, cell, options)).toEqual(value));
 
-test.each<[string, string, string, FileOptions?]>([
+test.each<[string, string, string, ValueOptions?]>([
   ['price', '1.234', 'has either a decimal or a thousands'],
   ['text', '4,00638E+12', 'looks like a long number'],
   ['any', '007', 'could be text, a number or a date'],
   ['paid', 'open', 'is neither true nor false'],
   ['cost', '5 kg', 'is not a plain number'],
-  ['tags', '[red', 'is not valid JSON'],
+  ['parts', '[red', 'is not valid JSON'],
   ['dueDate', '01/02/2027', 'may have the day or the month first'],
   ['dueDate', '2027-02-30', 'is not a date'],
   ['dueDate', '46095', "is not a date, but may be a spreadsheet's serial number"],
-  ['dueDate', '20270201', 'is not a date', { date: ['dueDate'] }],
+  ['dueDate', '20271301', 'is not a date', { date: ['dueDate'] }],
+  ['dueDate', '1 Mai 2027', 'is not a date'],
+  ['dueDate', 'May 1, 2027 → May 3, 2027', 'is not a date'],
+  ['dueDate', '01/Feb/27', 'has a year of only two digits'],
   ['dueDate', '46095.5', 'has no time zone', { date: ['dueDate'] }],
-  ['dueDate', '1.2.27', 'is not a date'],
+  ['dueDate', '1.2.27', 'has a year of only two digits'],
   ['dueDate', '2027-02-01 09:30', 'has no time zone'],
   ['dueDate', '2027-10-31 02:30', 'is skipped or repeated', { timeZone: 'Europe/Berlin' }],
 ])('the column %s refuses %s', (header, cell, problem, options) => {
   expect(() => cellAs(header, cell, options)).toThrow(`Line 2, row "a": "${cell}" in column "${header}" ${problem}`);
 });
 
-function warningsOf(text: string, options: FileOptions = {}, format = 'csv'): readonly string[] | undefined {
+function warningsOf(text: string, options: ValueOptions = {}, format = 'csv'): readonly string[] | undefined {
   const table = collectionTable(text, format, COLUMNS, options);
   Array.from(table.rows());
   return table.warnings;
@@ -98,6 +111,92 @@ test.each([
   expect(warningsOf(`id;${header}\na;${cell}\n`)).toEqual([expect.stringContaining(warning)]);
 });
 
+describe('a list in a cell', () => {
+  const fileOf = (header: string, ...cells: string[]): string =>
+    `id,${header}\n${cells.map((cell, at) => `r${at},"${cell.replaceAll('"', '""')}"\n`).join('')}`;
+
+  test.each<[string, unknown[], string?]>([
+    ['{red,blue}', ['red', 'blue']],
+    ['{}', []],
+    ['set()', []],
+    ['{"green, dark","null","a\\"b\\\\",a;b,[x],"{y}",""}', ['green, dark', 'null', 'a"b\\', 'a;b', '[x]', '{y}', '']],
+    ["{'s-Hertogenbosch,rock'n'roll}", ["'s-Hertogenbosch", "rock'n'roll"]],
+    ['[0:1]={red,blue}', ['red', 'blue']],
+    ['{1,2.5}', [1, 2.5], 'sizes'],
+    ['"1","2"', [1, 2], 'sizes'],
+    ['red,"green, dark"', ['red', 'green, dark']],
+    ['"a;b", "say ""hi"""', ['a;b', 'say "hi"']],
+    ['red, “green, dark”', ['red', 'green, dark']],
+    ["'red', 'green, dark'", ['red', 'green, dark']],
+    [`['red', "it's", 'a, b']`, ['red', "it's", 'a, b']],
+    ["{'red', 'blue'}", ['red', 'blue']],
+    ["('red',)", ['red']],
+    ['c("red", "blue")', ['red', 'blue']],
+    ['[red, dark blue]', ['red', 'dark blue']],
+    [' ["red"] ', ['red']],
+    ['red\nblue\n', ['red', 'blue']],
+    ['5" disk, "Big" deal, (old), \'90s', ['5" disk', '"Big" deal', '(old)', "'90s"]],
+    ["'{draft}", ['{draft}']],
+    ['{name}, {city}', ['{name}', '{city}']],
+    ['{draft} notes; red', ['{draft} notes', 'red']],
+    ['c(1) or c(2)', ['c(1) or c(2)']],
+    ["('1) tea', '2) jam')", ['1) tea', '2) jam']],
+    ["'90s, rock 'n'", ["'90s", "rock 'n'"]],
+    ['{"a":1};{"a":2}', [{ a: 1 }, { a: 2 }], 'points'],
+  ])('%j is read, in CSV and in JSON', (cell, elements, header = 'tags') => {
+    const json = JSON.stringify([{ id: 'r0', [header]: cell }]);
+    expect(read(fileOf(header, cell))).toEqual([{ id: 'r0', [header]: elements }]);
+    expect(read(json, {}, 'json')).toEqual([{ id: 'r0', [header]: elements }]);
+    expect(warningsOf(fileOf(header, cell))).toEqual([]);
+  });
+
+  test.each([
+    ['{red,blue', 'does not end like one'],
+    ['[red', 'does not end like one'],
+    ['{{a,b},{c,d}}', 'not a flat list'],
+    ['{red,NULL}', 'missing value NULL'],
+    ["['red', None]", 'missing value None'],
+    ['{"a":1}', 'between a closing quote'],
+    ["['red' 'blue']", 'between a closing quote'],
+    ['"red" "blue"', 'between a closing quote'],
+    ['red,"green, dark', 'not closed'],
+    ["['a\\xa0b']", 'unknown escape'],
+  ])('%j is refused', (cell, problem) => expect(() => read(fileOf('tags', cell))).toThrow(problem));
+
+  test.each([
+    [['Lee, Ann; Roe, Bo'], "';'", ';', ['Lee, Ann', 'Roe, Bo']],
+    [['Lee, Ann', 'a;b'], "';'", ';', ['Lee, Ann']],
+    [['a|b, c'], ',', ',', ['a|b', 'c']],
+    [['a, b', 'c\nd'], 'newline', 'newline', ['a, b']],
+    [['#red #blue'], "' '", ' ', ['#red', '#blue']],
+  ])('%j gets a warning, whose flag decides', (cells, printed, setSeparator, tags) => {
+    const file = fileOf('tags', ...cells);
+    expect(warningsOf(file)).toEqual([expect.stringContaining(`--set-separator ${printed}`)]);
+    expect(warningsOf(file, { setSeparator })).toEqual([]);
+    expect(read(file, { setSeparator })[0]).toEqual({ id: 'r0', tags });
+  });
+
+  test('brackets among plain cells may belong to the text', () => {
+    expect(warningsOf(fileOf('tags', '[WIP]', 'red'))).toEqual([expect.stringContaining('without its brackets')]);
+    expect(warningsOf(fileOf('tags', '{red}', '', '{}'))).toEqual([]);
+  });
+
+  test('any elements are read as Postgres writes them', () => {
+    const element = fc.string({ unit: fc.constantFrom(...Array.from('ab ,;|"\'\\{}[]()='), 'NULL'), maxLength: 4 });
+    const written = (text: string): string =>
+      /^(?:NULL)?$|[\s,"\\{}]/.test(text) ? `"${text.replace(/["\\]/g, '\\$&')}"` : text;
+    fc.assert(
+      fc.property(fc.array(element, { maxLength: 4 }), (tags) => {
+        const cell = `{${tags.map(written).join()}}`;
+        // Python writes a set so.
+        fc.pre(!/^\{'.*['"]\}$/.test(cell));
+        expect(read(fileOf('tags', cell))).toEqual([{ id: 'r0', tags }]);
+      }),
+      { seed: 1, numRuns: 2_000 },
+    );
+  });
+});
+
 test('a column has one warning, and none if its cells fit or a flag has named their kind', () => {
   expect(warningsOf('id,since\na,2026-03-14\nb,46095\nc,46096\n')).toEqual([expect.stringMatching(/^Line 3.*\(2 /)]);
   expect(warningsOf('id,since,paid,cost,any,text\na,2026-03-14,1,9.5,46095,#1\n')).toEqual([]);
@@ -115,6 +214,25 @@ test('each column is one field, a part of the key, or ignored', () => {
   expect(() => read('id,done,finished\na,1,1\n')).toThrow('both "done" and "finished"');
   expect(() => read('id\nS/M\n')).toThrow('Line 2: the id "S/M" has a slash');
   expect(read('sku,Colour,price\na,red,1\n', { key: 'sku', ignore: ['colour'] })).toEqual([{ id: 'a', price: 1 }]);
+});
+
+test('--ignore names one of two columns that differ in case', () => {
+  expect(read('id,Text,text\na,1,2\n', { ignore: ['Text'] })).toEqual([{ id: 'a', text: '2' }]);
+  expect(read('[{"id":"a","Text":"1","text":"2"}]', { ignore: ['Text'] }, 'json')).toEqual([{ id: 'a', text: '2' }]);
+});
+
+test('a name that is both inside and outside `fields` is not silently read from one of them', () => {
+  const file = '[{"id":"a","text":"outer","fields":{"text":"inner","price":1}},{"id":"b","fields":{"text":"x"}}]';
+  expect(() => read(file, {}, 'json')).toThrow('one "text" inside "fields", and another outside');
+  expect(read(file, { ignore: ['text'] }, 'json')).toEqual([{ id: 'a', price: 1 }, { id: 'b' }]);
+  expect(read(file, { only: ['price'] }, 'json')).toEqual([{ id: 'a', price: 1 }, { id: 'b' }]);
+  expect(read(file, { only: ['text'] }, 'json')).toEqual([{ id: 'a', text: 'outer' }, { id: 'b' }]);
+});
+
+test('only a set may have several columns with the same name', () => {
+  expect(read('id,tags,tags,tags\na,,x,y\nb,,,\n')).toEqual([{ id: 'a', tags: ['x', 'y'] }, { id: 'b' }]);
+  expect(() => read('id,text,text\na,x,y\n')).toThrow('two columns are called "text"');
+  expect(() => read('id,id\na,b\n')).toThrow('two columns are called "id"');
 });
 
 test('a flag for a type must name a column', () => {

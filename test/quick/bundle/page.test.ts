@@ -39,7 +39,16 @@ async function observed({ open }: typeof inNode): Promise<unknown> {
     // The counts gain a name when the first scrub ends.
     await eventually(() => expect(store.status().counts).toHaveProperty(['scrub: all records read']));
     const exported = await store.export().next();
-    const data = [exported, store.status(), store.copies('a'), await store.inspect().explain('a'), await write, error];
+    // A page cannot know the addresses of its machine.
+    const { machineAddresses: _, ...peers } = store.status().peers;
+    const data = [
+      exported,
+      { ...store.status(), peers },
+      store.copies('a'),
+      await store.inspect().explain('a'),
+      await write,
+      error,
+    ];
     return { names: [...objects, ...handles].map(namesOf), fields: data.map(fieldsOf) };
   } finally {
     await store.close();

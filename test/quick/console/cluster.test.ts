@@ -32,6 +32,7 @@ const statusOf = (peers: Peers, more: Partial<Status> = {}): Status =>
     name: 'a',
     state: 'open',
     peers: { targets: [] },
+    links: [],
     members: [
       { node: 'a', name: 'a', isSelf: true, isCurrent: true, peer: null },
       { node: 'left', name: 'left', isCurrent: false, peer: null },
@@ -97,11 +98,17 @@ describe('the safety sentence', () => {
     ['a full disk', safety({}, {}, { failure: { ...failure, isRetrying: true } }), 'bad', 'is full', failure.message],
     ['a healthy cluster', safety({ b: {}, c: {} }), 'ok', 'All writes are on all 3 members.'],
     [
+      'a quiet link',
+      safety({ b: {}, c: {} }, {}, { links: [{ isQuiet: true } as never] }),
+      'ok',
+      'All writes older than a minute are on all 3 members.',
+    ],
+    [
       'a leaf that has never been connected',
       safety({}, {}, { sync: 'cut off', leaf: { onlyHere: 1, savedOn: 0, offlineSinceMs: null } }),
       'bad',
       'it is offline',
-      'Check the network',
+      'as soon as it reaches a member',
     ],
     ['a single node', safety({}), 'warn', 'on this node only', '--join'],
     [
@@ -114,21 +121,33 @@ describe('the safety sentence', () => {
     ['a removed node', safety({ b: {} }, {}, { isRemoved: true }), 'bad', 'was removed', '--rejoin'],
     ['a synced leaf', leaf(0, null), 'ok', 'are on 2 members'],
     ['a leaf that is sending', leaf(1, null), 'busy', '1 write of this leaf is not known to be on any member yet'],
-    ['an offline leaf', leaf(0, 1), 'warn', 'have reached a member, and it is offline', 'Check the network'],
-    ['an offline leaf with writes', leaf(3, 1), 'bad', '3 writes of this leaf are not', 'Check the network'],
+    [
+      'an offline leaf',
+      leaf(0, 1),
+      'warn',
+      'have reached a member, and it is offline',
+      'as soon as it reaches a member',
+    ],
+    [
+      'an offline leaf with writes',
+      leaf(3, 1),
+      'bad',
+      '3 writes of this leaf are not',
+      'as soon as it reaches a member',
+    ],
     [
       'a down member',
       safety({ b: {}, c: DOWN }, { b: ['c'] }),
       'warn',
       'All writes known here are on 2 of 3 members, but c is unreachable.',
-      'may be down, or cut off',
+      'may be taking other writes',
     ],
     [
       'an isolated member',
       safety({ b: DOWN, c: { ...DOWN, eventsToSend: null } }),
       'bad',
       'No other member is known to have all writes of this node: b and c are unreachable.',
-      'repair the network',
+      'may be taking other writes',
     ],
     ['a peer that catches up', safety({ b: {}, c: BEHIND }), 'busy', 'on 2 of 3 members; c is catching up.', 'running'],
     [
@@ -139,7 +158,7 @@ describe('the safety sentence', () => {
       'running',
     ],
     ['steady writes', safety({ b: { ...BEHIND, secondsSinceEqual: 0.2 } }), 'ok', 'except those in transit'],
-    ['a broken link', safety({ b: {}, c: DOWN }, { b: [] }), 'warn', 'c is reachable only through other', 'firewalls'],
+    ['a broken link', safety({ b: {}, c: DOWN }, { b: [] }), 'warn', 'c is reachable only through other'],
   ])('%s', (_, { level, sentence, advice }, expectedLevel, expectedSentence, expectedAdvice?) => {
     expect(level).toBe(expectedLevel);
     expect(sentence).toContain(expectedSentence);

@@ -3,12 +3,13 @@
  * resolve. For a page, they read dist/browser.
  */
 import { readFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build, type BuildOptions } from 'esbuild';
 import { expect, test } from 'vitest';
-import { entryPoints } from '../../support/public-types.ts';
+import { portableEntryPoints } from '../../support/public-types.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<string, object>;
@@ -53,8 +54,7 @@ test.each(['node', 'browser'])('hearsay/react for %s begins with the directive o
   expect(readFileSync(join(ROOT, `dist/${build}/react.js`), 'utf8')).toMatch(/^"use client";/);
 });
 
-const NODE_ONLY = ['hearsay', 'hearsay/mirror', 'hearsay/testing', 'hearsay/vite'];
-const FOR_PAGES = entryPoints().filter(([name]) => !NODE_ONLY.includes(name));
+const FOR_PAGES = portableEntryPoints();
 /** A bundler drops an unused file whole. Of a chunk, it keeps the few statements that it cannot prove to be pure. */
 const LEFT_OVER_BYTES_MAX = 600;
 
@@ -87,6 +87,15 @@ test.each(FOR_PAGES)(
     expect(shipped).toBeLessThanOrEqual(sources + LEFT_OVER_BYTES_MAX);
   },
 );
+
+test.each(FOR_PAGES)('%s needs nothing of Node in a bundler that does not ask for `browser`', async (name) => {
+  const { metafile } = await pageOf([name], { platform: 'neutral' });
+  const inputs = Object.entries(metafile.inputs);
+  expect(inputs.map(([file]) => file)).toContain(`dist/node/${name.slice('hearsay/'.length)}.js`);
+  // An import of Node that is dynamic or unused need not fail the build.
+  const external = inputs.flatMap(([, { imports }]) => imports.filter((each) => each.external));
+  expect(external.filter(({ path }) => isBuiltin(path))).toEqual([]);
+});
 
 test('a page takes all entry points from one build, and its bundler has no warnings', async () => {
   const { metafile, warnings } = await pageOf(['hearsay', ...FOR_PAGES.map(([name]) => name)]);

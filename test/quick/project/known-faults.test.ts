@@ -1,11 +1,11 @@
 /**
  * Keeps the ids of the known faults usable: each names one complete entry, and nothing refers to an id that is not listed.
- * It also keeps the README's counts and its table of maturity in line with the entries.
+ * It also keeps the counts, the table of maturity and the README's summary of that table in line with the entries.
  */
 import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { FAULT_PAGES, KNOWN_FAULTS, type ListedFault, listedFaults, textAt } from '../../support/known-faults.ts';
-import { headingsOf, linksOf } from '../../support/markdown.ts';
+import { headingsOf, linksOf, sectionOf } from '../../support/markdown.ts';
 
 const faults = listedFaults();
 const ids = faults.map(({ id }) => id);
@@ -93,10 +93,10 @@ test.each(['README.md', KNOWN_FAULTS, 'docs/start/COMPARISON.md'])('%s gives bot
   expect(counts.map(Number)).toEqual([ordinary.length, bugs.length - ordinary.length]);
 });
 
-/** The rows of the README's table of maturity. */
+/** The rows of the table of maturity. */
 const parts = Array.from(
-  textAt('README.md').matchAll(/^\| (.*?) +\| (stable|experimental) +\| (.*?) +\|(.*)\|$/gm),
-  ([, name, status, checks = '', losses = '']) => ({ name, status, checks, losses: losses.match(/F\d+/g) ?? [] }),
+  textAt(KNOWN_FAULTS).matchAll(/^\| (.*?) +\| (stable|experimental) +\| (.*?) +\|(.*)\|$/gm),
+  ([, name = '', status, checks = '', losses = '']) => ({ name, status, checks, losses: losses.match(/F\d+/g) ?? [] }),
 );
 
 test('the table of maturity names exactly the faults that lose work in ordinary use', () => {
@@ -109,4 +109,17 @@ test('a part is stable exactly if a simulator or the contract suite checks it, a
     const isStable = /simulator|contract/.test(checks) && losses.length === 0;
     expect([name, status]).toEqual([name, isStable ? 'stable' : 'experimental']);
   }
+});
+
+test('the README gives each part the rating that the table gives it', () => {
+  const labelOf = ({ status, losses }: (typeof parts)[number]): string => {
+    if (status === 'stable') return 'Stable';
+    return losses.length > 0 ? 'Experimental, and can lose work' : 'Experimental, with only their own tests';
+  };
+  const expected = new Map<string, string[]>();
+  for (const part of parts) expected.set(labelOf(part), [...(expected.get(labelOf(part)) ?? []), part.name]);
+  const ratings = sectionOf(textAt('README.md'), 'Maturity').matchAll(/^- \*\*(.*?):\*\* (.*?)\./gm);
+  expect(Array.from(ratings, ([, label, names = '']) => [label, names.toLowerCase()])).toEqual(
+    Array.from(expected, ([label, names]) => [label, names.join(', ').toLowerCase()]),
+  );
 });

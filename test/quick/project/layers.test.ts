@@ -72,7 +72,10 @@ const LAYERS = [
   'src/app/files/',
   'src/app/live/index.ts',
   'src/app/mirror/',
+  'src/app/binding/',
   'src/app/react/',
+  'src/app/svelte/',
+  'src/app/vue/',
   'src/app/vite/',
   'src/browser/',
   'src/testing/',
@@ -100,6 +103,8 @@ const DIAGNOSIS = 'src/api/diagnosis/';
 const TEXT = 'src/api/text/';
 /** And this file, so that commands and stores explain a full disk alike. */
 const DISK_SPACE = 'src/platform/storage/disk-space.ts';
+/** And this one, so that `start` prints the addresses that the node advertises. */
+const ADDRESSES = 'src/platform/discovery/addresses.ts';
 
 /** These create a replica's components, or declare them. They may import any feature. */
 const WIRING = [
@@ -223,7 +228,8 @@ function nodesOwn(path: string, source: string): string[] {
 
 function mayReach(path: string, layer: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
-  if (path.startsWith('bin/') && [DIAGNOSIS, TEXT, DISK_SPACE].some((folder) => target.startsWith(folder))) return true;
+  if (path.startsWith('bin/') && [DIAGNOSIS, TEXT, DISK_SPACE, ADDRESSES].some((folder) => target.startsWith(folder)))
+    return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
   const targetLayer = layerOf(target);
   return targetLayer >= 0 && targetLayer <= layer;
@@ -427,8 +433,8 @@ describe('the sources', () => {
     expect(reachedFrom(sourceFiles(folder))).toEqual(sourceFiles(folder));
   });
 
-  test(`${DISK_SPACE} loads nothing of the library`, () => {
-    expect(reachedFrom([DISK_SPACE])).toEqual([DISK_SPACE]);
+  test.each([DISK_SPACE, ADDRESSES])('%s loads nothing of the library', (file) => {
+    expect(reachedFrom([file])).toEqual([file]);
   });
 
   test('published code imports only packages that package.json declares', () => {

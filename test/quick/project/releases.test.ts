@@ -1,4 +1,5 @@
 /** Holds the manual and the changelog to test/fixtures/releases.json, the one list of released commits. */
+import { RELEASE } from '../../../src/runtime/options/release.ts';
 import { expect, test } from 'vitest';
 import RELEASED from '../../fixtures/releases.json' with { type: 'json' };
 import { textAt } from '../../support/known-faults.ts';
@@ -20,4 +21,8 @@ test('the manual lists each release with its commit', () => {
 test('the changelog has a section for each release', () => {
   const sections = Array.from(textAt('CHANGELOG.md').matchAll(/^## (\d.*)/gm), ([, name]) => name);
   expect(sections).toEqual(newestFirst.map(({ name }) => name));
+});
+
+test('a node states the version of the package to its peers', () => {
+  expect(RELEASE).toBe(version);
 });

@@ -26,6 +26,12 @@ const callWith = (token: string, name: 'renew' | 'signUp', input?: Record<string
 const isSignInLink = () => location.hash.startsWith('#/sign-in/');
 export const hasLink = (): boolean => isSignInLink() || /^#\/join(\/[^/]+){3}/.test(location.hash);
 
+/** A link from “Add a device” has its user's name. */
+export function nameInLink(): string | undefined {
+  const name = isSignInLink() ? location.hash.split('/')[3] : undefined;
+  return new URLSearchParams(`name=${name ?? ''}`).get('name')?.trim().slice(0, 40) || undefined;
+}
+
 async function redeem(name: string): Promise<Issued> {
   const [, screen, ...parts] = location.hash.split('/');
   try {

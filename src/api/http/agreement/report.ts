@@ -49,7 +49,7 @@ export function reportOf(
 
 /** Returns the node's status. It has `agreement` only if that is on or has failed, and `spaces` once they are enabled. */
 export function statusOf(call: Call): Status {
-  const { recovery, ...own } = call.store.status();
+  const { recovery, turnedAway, ...own } = call.store.status();
   // The provider's errors name internal addresses, which are not for an app's users.
   const oidc = call.caller.token?.user === undefined ? call.context.oidc?.status : undefined;
   const feeds = own.state === 'open' ? visibleFeeds(call) : [];
@@ -71,6 +71,7 @@ export function statusOf(call: Call): Status {
     ...(backups && { backups }),
     // It names the devices of all users, and tells when rules are not asked.
     ...(recovery && call.caller.mode === 'admin' && { recovery }),
+    ...(turnedAway && call.caller.mode === 'admin' && { turnedAway }),
     // A duplicate names a key of any space.
     ...(warnings && { warnings: warnings.filter(({ kind }) => kind !== 'duplicate' || call.caller.mode === 'admin') }),
   };

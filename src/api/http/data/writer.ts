@@ -304,7 +304,8 @@ export class Writer {
     const scope = { host, catalog: this.#catalog, caller: this.#call.caller, written: [...this.#rows.values()] };
     const cascade = cascadeOf(scope, root);
     for (const each of cascade.deleted.keys()) this.#rows.delete(each);
-    for (const each of cascade.cleared) this.#rows.get(each.key)?.registers.set(each.storedName, undefined);
+    for (const each of cascade.cleared())
+      this.#rows.get(each.key)?.registers.set(each.referrer.field.description.storedName, undefined);
     return () => ({ place: this.places.key(key), type, written: host.batch(() => writeCascade(host, cascade)) });
   }
 

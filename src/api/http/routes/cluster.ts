@@ -35,7 +35,10 @@ const PEER = object(
     phi: orNull(NUMBER),
     silenceS: orNull(NUMBER),
     reason: orNull(TEXT),
+    'heardBy?': list(ID),
     link: orNull(LINK_STATE),
+    'failedLinks?': COUNT,
+    'release?': orNull(TEXT),
     eventsToSend: orNull(COUNT),
     eventsToReceive: orNull(COUNT),
     secondsSinceEqual: orNull(NUMBER),
@@ -48,7 +51,7 @@ const PEER = object(
   {
     title: 'Peer',
     description:
-      'Another member, as seen from this node. `heardMs`: the time up to which this node has its writes. `seenMs` and `seenAs`: when any member last saw it, and its state then.',
+      'Another member, as seen from this node. `heardMs`: the time up to which this node has its writes. `seenMs` and `seenAs`: when any member last saw it, and its state then. `heardBy`: the members that hear it while this node does not. `failedLinks`: the links in a row that opened but carried no missing event. `release`: its release of hearsay on its last link.',
   },
 );
 
@@ -76,6 +79,11 @@ const LINK = object(
     name: orNull(TEXT),
     'deviceName?': DEVICE_NAME,
     role: orNull(ROLE),
+    'release?': TEXT,
+    'isQuiet?': {
+      type: 'boolean',
+      description: 'The two members are not neighbours, and hear each other only every 25 s.',
+    },
     eventsToSend: COUNT,
     eventsToReceive: COUNT,
     bytesSent: COUNT,
@@ -92,6 +100,7 @@ const TARGET = object({
   addresses: list(TEXT),
   failures: COUNT,
   lastError: orNull(TEXT),
+  'failedAt?': list(object({ address: TEXT, code: TEXT })),
   refusal: orNull(TEXT),
   nextAttemptMs: orNull(NUMBER),
 });
@@ -122,6 +131,7 @@ const STATUS: Schema = object(
     node: ID,
     name: TEXT,
     role: ROLE,
+    'release?': TEXT,
     actor: orNull(TEXT),
     fingerprint: TEXT,
     clock: { ...TEXT, description: 'A hash of the clock. Equal hashes mean equal clocks.' },
@@ -159,6 +169,10 @@ const STATUS: Schema = object(
           'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected. `waitingFor`: the members that the next write waits for. `keepsLostUntilMs`: until when the leaf keeps writes of other devices that the members have lost.',
       },
     ),
+    'catchUp?': object(
+      { state: oneOf('caught up', 'catching up', 'offline'), asOfMs: orNull(COUNT) },
+      { description: 'Present on a leaf: whether it has what the members have, or else when it last had.' },
+    ),
     'device?': object(
       { isSaved: BOOLEAN, unsent: COUNT, withheld: COUNT, refused: COUNT, uncounted: COUNT, spaces: COUNT },
       { description: 'Present on a leaf: its unsaved work in all spaces, and the number of its named spaces.' },
@@ -179,6 +193,8 @@ const STATUS: Schema = object(
       refusedProofs: orNull(COUNTS),
       discovery: orNull({ type: 'object' }),
       swarmConnections: orNull(COUNT),
+      'machineAddresses?': list(TEXT),
+      'isPaused?': BOOLEAN,
     }),
     refused: COUNTS,
     'warnings?': list(WARNING),
@@ -188,6 +204,15 @@ const STATUS: Schema = object(
     'appServers?': list(APP_SERVER),
     'backups?': BACKUPS_STATUS,
     'recovery?': RECOVERY_STATUS,
+    'turnedAway?': list(
+      object(
+        { user: TEXT, space: TEXT, atMs: NUMBER },
+        {
+          description:
+            'A user whose device claims data that the cluster lacks, in a space to which they have lost a right. Only mode `admin` sees it.',
+        },
+      ),
+    ),
     'stock?': object(
       { overdrawn: COUNT, unpaid: COUNT, stranded: COUNT, 'short?': COUNT, 'spaces?': list(TEXT) },
       {

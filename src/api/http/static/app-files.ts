@@ -12,7 +12,7 @@ import type { Build } from '../../../platform/builds.ts';
 import { isOfApi } from '../routes.ts';
 import { etagOf, findEntry } from './disk.ts';
 import { embeddedAt } from './embedded.ts';
-import { type CachedFile, FILE_BYTES_MAX, serviceWorker, WORKER } from './service-worker.ts';
+import { type CachedFile, FILE_BYTES_MAX, serviceWorker, UPDATE_ON_RETURN, WORKER } from './service-worker.ts';
 
 /** The most files and directories. It also ends a cycle of symbolic links. */
 const ENTRIES_MAX = 5_000;
@@ -21,7 +21,7 @@ const ENTRIES_MAX = 5_000;
 export const REGISTER_SOURCE = `if (navigator.serviceWorker) {
   navigator.serviceWorker.register(new URL('../${WORKER}', import.meta.url)).catch((error) => console.warn('hearsay:', error));
 } else console.warn('hearsay: this page cannot reload offline, because it was not loaded over HTTPS.');
-`;
+${UPDATE_ON_RETURN}`;
 
 const CODE = /\.(html?|m?js)$/;
 const MENTIONS_WORKER = /serviceWorker|hearsay\/offline\.js/;

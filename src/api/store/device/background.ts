@@ -2,7 +2,8 @@
  * Decides which closed spaces are loaded. A space is loaded for one of two reasons:
  *
  *     a visit     needs no network: count its work after a crash, apply a new token, or finish its erasure
- *     a turn      it uploads its unsent writes, returns its data after a restore, or asks a member whether it is lost
+ *     a turn      it uploads its unsent writes, returns its data after a restore, asks a member whether it is lost, or
+ *                 fetches the changes of a space that is kept up to date
  *
  * Turns are limited in time while others wait, so that spaces whose holders are down do not block the rest.
  */
@@ -12,11 +13,15 @@ import type { Slot } from './slot.ts';
 
 /** Closed spaces that are loaded for a turn at the same time. */
 export const TURNS_MAX = 8;
+/** Those of them that only fetch. Uploads must not wait behind hundreds of spaces that are kept up to date. */
+const FETCHES_MAX = 4;
 const VISITS_MAX = 4;
 /** The length of a turn. An interrupted upload continues where it stopped. */
 const BACKGROUND_LOAD_MS = { unconnected: 10_000, connected: 60_000 } as const;
 
-const needsMember = (slot: Slot<Loaded>): boolean => slot.mustSync || (slot.tally?.unsent ?? 0) > 0 || slot.mustReturn;
+const hasWork = (slot: Slot<Loaded>): boolean => slot.mustSync || (slot.tally?.unsent ?? 0) > 0 || slot.mustReturn;
+const needsMember = (slot: Slot<Loaded>): boolean => hasWork(slot) || slot.isStale;
+const onlyFetches = (slot: Slot<Loaded>): boolean => slot.isStale && !hasWork(slot);
 
 export class Background {
   readonly #wake: () => void;
@@ -48,8 +53,12 @@ export class Background {
       else if (this.#visiting.size < VISITS_MAX) this.#load(slot, this.#visiting);
     }
     waiting.sort((a, b) => (a.loadedMs < b.loadedMs ? -1 : Number(a.loadedMs > b.loadedMs)));
-    for (const slot of waiting.splice(0, TURNS_MAX - turns.length - this.#starting.size))
+    let fetchCount = [...turns, ...this.#starting].filter(onlyFetches).length;
+    const next = waiting.filter((slot) => !onlyFetches(slot) || fetchCount++ < FETCHES_MAX);
+    for (const slot of next.slice(0, TURNS_MAX - turns.length - this.#starting.size)) {
+      waiting.splice(waiting.indexOf(slot), 1);
       this.#load(slot, this.#starting);
+    }
     for (const slot of turns.slice(0, waiting.length > 0 ? undefined : 0)) {
       const endMs = slot.loadedMs + BACKGROUND_LOAD_MS[slot.loaded?.isConnected ? 'connected' : 'unconnected'];
       if (isOnline && endMs <= nowMs) this.#unload(slot);

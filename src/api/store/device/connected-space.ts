@@ -15,6 +15,7 @@ import { now } from '../../../runtime/node/node.ts';
 import type { Config } from '../../../runtime/options/options.ts';
 import type { Tally } from '../../types/device.ts';
 import type { SpacesStatus } from '../../types/status.ts';
+import { catchUp } from '../features/catch-up.ts';
 import type { SpaceFeatures } from '../features/feature.ts';
 import { type LeafSpace, leafSpaceOf } from '../features/in-space.ts';
 import { closedError, type SharedCopy } from '../features/space-handle.ts';
@@ -130,6 +131,13 @@ export class ConnectedSpace implements Loaded, SharedCopy {
     const { files, agreement } = (space.context.features = home.equip(space));
     for (const feature of [files, agreement]) if (feature) space.attach(feature);
     leafSpace.attachTo(space);
+    space.attach(
+      catchUp(
+        space,
+        () => this.#network.status(),
+        () => leafSpace.isRightLost(),
+      ),
+    );
     space.attach({ status: () => this.#status(), moved: (isWatched) => this.#moved(isWatched) });
     const changed = (error?: HearsayError): void => this.#networkChanged(error);
     this.#network = leafSpace.network(
@@ -231,6 +239,14 @@ export class ConnectedSpace implements Loaded, SharedCopy {
 
   get isConnected(): boolean {
     return this.space.node.hasMember;
+  }
+
+  get isCaughtUp(): boolean {
+    return this.space.replica.caughtUpMs !== null;
+  }
+
+  storeChanged(): void {
+    if (!this.space.isOver) this.space.emitStatus();
   }
 
   get isReady(): boolean {

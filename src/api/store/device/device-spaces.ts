@@ -4,6 +4,7 @@
  *
  * Invariant: `status().isSaved` is true only if the tally of every space is known and empty.
  */
+import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { HearsayError, hasCode } from '../../../../crdts/errors/error.ts';
 import { grantIn } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
@@ -22,6 +23,8 @@ import { Background } from './background.ts';
 import { entryOf } from './entries.ts';
 import { type LossWatch, watchLosses } from './loss-watch.ts';
 import type { Loaded, Shelf } from './shelf.ts';
+import type { Versions } from '../../../core/protocol/space-changes.ts';
+import { KeptSpaces } from './kept-spaces.ts';
 import { Slot, type SlotParts } from './slot.ts';
 import { deviceStatusOf, NOTHING, Tallier, totalOf } from './tally.ts';
 
@@ -36,7 +39,7 @@ export interface Retained<Space> {
   readonly release: () => void;
 }
 
-export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpaces {
+export class DeviceSpaces<Space extends Loaded> extends Opaque implements Device, DestroyedSpaces {
   readonly #home: LocalSpace;
   readonly #signIn: SignIn | undefined;
   readonly #parts: SlotParts<Space>;
@@ -46,6 +49,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
   readonly #waiters = new Waiters<symbol>();
   /** The shares that `destroy` or `drop` has given away, by space. They are fetched back if that call fails. */
   readonly #returned = new Map<string, readonly Need[]>();
+  readonly #kept: KeptSpaces;
   #losses: LossWatch | undefined;
   /** The recovery window as of the last review. */
   #window: string | null = null;
@@ -56,9 +60,11 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
 
   /** Call `start` next. Until then, nothing counts as saved. */
   constructor(home: LocalSpace, signIn: SignIn | undefined, shelf: Shelf<Space>) {
+    super();
     this.#home = home;
     this.#signIn = signIn;
     this.#tallier = new Tallier(home);
+    this.#kept = new KeptSpaces(home, (versions) => this.#versionsReported(versions));
     this.#parts = { home, shelf, rightsIn: (name) => this.#rightsIn(name), changed: () => this.#changed() };
     for (const [name, bytes] of listedIn(home.storage))
       this.#slots.set(name, new Slot(this.#parts, name, entryOf(bytes)));
@@ -75,6 +81,7 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     home.emitter.on('stopped', () => {
       this.#background.stop();
       this.#losses?.stop();
+      this.#kept.stop();
       this.#waiters.rejectAll(home.node.failure ?? storeClosed());
     });
     const rightsChanged = (): void => {
@@ -89,7 +96,12 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     const found = (await this.#parts.shelf.discover?.(this.names())) ?? [];
     this.#isDiscovering = false;
     this.recheck(found);
-    if (!this.#home.isOver) this.#losses = watchLosses(network, this);
+    if (this.#home.isOver) return;
+    this.#losses = watchLosses(network, this);
+    this.#kept.start(network);
+    network.onPause(() => {
+      for (const loaded of this.loaded()) loaded.storeChanged();
+    });
   }
 
   #rightsIn(name: string): string | undefined {
@@ -178,6 +190,24 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     this.#changed();
   }
 
+  async keepUpToDate(names: readonly string[]): Promise<void> {
+    const stored = this.#kept.set(names);
+    for (const slot of this.#slots.values())
+      if (!this.#kept.names.includes(slot.name)) slot.reportedVersion = undefined;
+    this.#changed();
+    await stored;
+  }
+
+  #versionsReported(versions: Versions): void {
+    for (const [name, version] of versions) {
+      if (!this.#slots.has(name) && this.#slots.size >= DEVICE_SPACES_MAX) continue;
+      const slot = this.#slotOf(name);
+      if (!slot.isPresent) this.#losses?.added(name);
+      slot.reportedVersion = version;
+    }
+    this.#changed();
+  }
+
   /** Leads to `#moved`, once per turn. */
   #changed(): void {
     if (this.#isReviewDue) return;
@@ -192,7 +222,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     this.#window = window;
     if (this.#isReviewDue && this.#home.node.state === 'open') {
       this.#isReviewDue = false;
-      for (const [name, slot] of this.#slots) if (!slot.isPresent && !slot.isBusy) this.#slots.delete(name);
+      for (const [name, slot] of this.#slots)
+        if (!slot.isPresent && !slot.isBusy && !slot.isStale) this.#slots.delete(name);
       this.#background.review(this.#slots.values(), this.#home.node.hasMember);
     }
     if (this.#waiters.size > 0) this.#settleWaits();
@@ -211,7 +242,10 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
     const counted = deviceStatusOf(tallies, present.length);
     // Not a sum: a tab reports its work until after the tallies have it.
     const unsent = Math.max(counted.unsent, this.#busyInTabs.length);
-    const failed = present.find(({ loaded }) => loaded?.stall) ?? present.find(({ failure }) => failure);
+    const failed =
+      present.find(({ loaded }) => loaded?.stall) ??
+      present.find(({ failure, tally }) => failure && !tally?.isTurnedAway) ??
+      present.find(({ failure }) => failure);
     const failure = failed && failureStatusOf(failed.failure, failed.loaded?.stall);
     const status: DeviceStatus = {
       ...counted,
@@ -269,7 +303,8 @@ export class DeviceSpaces<Space extends Loaded> implements Device, DestroyedSpac
       const { name, failure } = slot;
       const bytes = await this.#parts.shelf.sizeOf(name);
       const why = failureStatusOf(failure, slot.loaded?.stall);
-      spaces.push({ name, ...slot.shownTally, isOpen: slot.pins.size > 0, bytes, failure: why });
+      const kept = this.#kept.names.includes(name) && { isFetched: slot.isFetched };
+      spaces.push({ name, ...slot.shownTally, isOpen: slot.pins.size > 0, bytes, failure: why, ...kept });
     }
     return spaces;
   }

@@ -19,6 +19,8 @@ export interface Entry {
   readonly hasShares?: true;
   /** The last recovery window to which the space has returned its data, and the records that it sent. */
   readonly returned?: readonly [window: string, recordCount: number];
+  /** The last version that it has fetched because it is kept up to date (kept-spaces.ts). */
+  readonly version?: string | undefined;
   /** The space is being removed, and its storage may be incomplete. */
   readonly isErasing?: true;
 }

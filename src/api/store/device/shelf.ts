@@ -10,6 +10,8 @@ export interface Loaded {
   readonly isConnected: boolean;
   /** True once it has compared clocks with a member. */
   readonly isReady: boolean;
+  /** True while it is linked to a member, and has all that the member had then. */
+  readonly isCaughtUp: boolean;
   /** What it has returned to a recovery window. Undefined while another tab has the space open. */
   readonly returns?: Pick<Returns, 'lastWindow' | 'recordCount'> | undefined;
   /** Why it has failed, if it has. */
@@ -35,6 +37,8 @@ export interface Loaded {
     | undefined;
   /** Undefined if it has failed. It must not be too low at any time. */
   tally(): Tally | undefined;
+  /** Reports a new status, because the part has changed that it takes from its store. */
+  storeChanged(): void;
   /** Makes open documents write their buffered changes. */
   flush(): void;
   /** Resolves with the last tally. Never rejects. */

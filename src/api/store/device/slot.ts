@@ -1,5 +1,6 @@
 /** One named space of a device, loaded or not. Its loads, unloads and erasures run one after the other. */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { HISTORY_LOST } from '../../../core/cluster/space-grants.ts';
 import { failureOf } from '../../../runtime/node/failure.ts';
 import type { LostSpace, Tally } from '../../types/device.ts';
 import type { LocalSpace } from '../space/local-space.ts';
@@ -30,6 +31,8 @@ export class Slot<Space extends Loaded> {
   isDue = false;
   /** Set if a member may know that the space is lost. It then stays loaded until it has met one. */
   mustSync = false;
+  /** The version that a member has last reported, while the space is kept up to date. */
+  reportedVersion: string | undefined;
   /** Why the last load or erasure failed. */
   error: HearsayError | undefined;
   /** Monotonic. When it was last loaded, and the earliest time for the background to try again. */
@@ -45,6 +48,9 @@ export class Slot<Space extends Loaded> {
   /** Undefined for a new space, so that one which starts without a right is not reported as lost. */
   #state: Tally['state'] | undefined;
   #returned: Entry['returned'];
+  /** The last of those versions that the copy has, and the one that it will have once it has caught up. */
+  #version: string | undefined;
+  #fetchedVersion: string | undefined;
   #last: Promise<unknown> = Promise.resolve();
   #stepCount = 0;
   #doubtCount = 0;
@@ -61,6 +67,7 @@ export class Slot<Space extends Loaded> {
     this.#tally = entry === undefined || entry.isErasing ? NOTHING : entry.tally;
     this.#state = entry && (entry.tally?.state ?? 'held');
     this.#returned = Array.isArray(entry?.returned) ? entry.returned : undefined;
+    this.#version = entry?.version;
     this.rightsChanged();
   }
 
@@ -75,7 +82,8 @@ export class Slot<Space extends Loaded> {
   }
 
   get failure(): HearsayError | undefined {
-    return this.loaded?.error ?? this.error;
+    const { code, message } = HISTORY_LOST;
+    return this.loaded?.error ?? this.error ?? (this.tally?.isTurnedAway && new HearsayError(code, message));
   }
 
   /** The records that it has returned to this recovery window. Undefined if it has yet to return them. */
@@ -89,6 +97,17 @@ export class Slot<Space extends Loaded> {
   get mustReturn(): boolean {
     const window = this.#parts.home.replica.returns?.openWindow ?? null;
     return window !== null && this.isPresent && this.returnedTo(window) === undefined;
+  }
+
+  /**
+   * Whether it must sync because it is kept up to date. A version that is reported while it is loaded counts only for the next
+   * load, because its link may have caught up before that change.
+   */
+  get isStale(): boolean {
+    if (this.reportedVersion === undefined || (this.tally?.state ?? 'held') !== 'held') return false;
+    return (
+      (this.loaded === undefined ? this.reportedVersion : (this.#fetchedVersion ?? this.#version)) !== this.#version
+    );
   }
 
   get isBusy(): boolean {
@@ -150,6 +169,13 @@ export class Slot<Space extends Loaded> {
     return result;
   }
 
+  /** Whether it has caught up since it is kept up to date, in this run or an earlier one. */
+  get isFetched(): boolean {
+    return (
+      (this.tally?.state ?? 'held') === 'held' && (this.#version !== undefined || this.loaded?.isCaughtUp === true)
+    );
+  }
+
   async load(): Promise<Space> {
     if (this.loaded !== undefined && this.loaded.tally() === undefined) await this.unload();
     if (this.loaded !== undefined) return this.loaded;
@@ -157,6 +183,7 @@ export class Slot<Space extends Loaded> {
     const { home, shelf } = this.#parts;
     const wasListed = this.#entry !== undefined;
     this.loadedMs = performance.now();
+    this.#fetchedVersion = this.reportedVersion;
     try {
       home.checkOpen();
       await this.#save(this.mayHaveShares ? { hasShares: true } : {});
@@ -183,7 +210,10 @@ export class Slot<Space extends Loaded> {
     const state = (this.#state = tally?.state ?? before);
     const { lastWindow = null, recordCount = 0 } = this.loaded?.returns ?? {};
     if (lastWindow !== null) this.#returned = [lastWindow, recordCount];
-    if (this.loaded?.isReady === true || (state !== undefined && state !== 'held')) this.mustSync = false;
+    if (this.loaded?.isCaughtUp === true) this.#version = this.#fetchedVersion ?? this.#version;
+    // A link that has ended says nothing about the rights since.
+    const hasMet = this.loaded?.isReady === true && this.loaded.isConnected;
+    if (hasMet || (state !== undefined && state !== 'held')) this.mustSync = false;
     if (before !== undefined && state !== before && state !== 'held') {
       const lost: LostSpace = { name: this.name, reason: state === 'lost' ? 'NotPermitted' : 'SpaceDeleted' };
       queueMicrotask(() => home.emitter.emitSafely('spaceLost', lost));
@@ -209,7 +239,14 @@ export class Slot<Space extends Loaded> {
     // A closing space takes in no more writes, so its tally lacks those that were found meanwhile.
     else if (this.#doubtCount !== doubtCount) this.doubt();
     else if (tally.state !== 'held' && totalOf(tally) === 0) return this.erase();
-    else await this.#save({ tally, rights, ...shares, ...(this.#returned && { returned: this.#returned }) });
+    else
+      await this.#save({
+        tally,
+        rights,
+        version: this.#version,
+        ...shares,
+        ...(this.#returned && { returned: this.#returned }),
+      });
     this.rightsChanged();
   }
 
@@ -230,7 +267,7 @@ export class Slot<Space extends Loaded> {
 
   async #forget(): Promise<void> {
     this.isPresent = this.isDue = this.mustSync = false;
-    this.error = this.#state = this.#returned = undefined;
+    this.error = this.#state = this.#returned = this.#version = this.reportedVersion = undefined;
     this.#tally = this.#lastTally = NOTHING;
     await this.#save(undefined);
   }

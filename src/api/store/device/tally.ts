@@ -44,7 +44,8 @@ export class Tallier {
       return this.#last;
     this.#countedAt = forgetCount;
     try {
-      return (this.#last = { state, unsent, ...handedBackIn(replica.engine.store, state) });
+      const turnedAway = node.delivery.isTurnedAway && { isTurnedAway: true as const };
+      return (this.#last = { state, unsent, ...handedBackIn(replica.engine.store, state), ...turnedAway });
     } catch {
       // The storage reports its own failure.
       return (this.#last = undefined);

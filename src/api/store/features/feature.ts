@@ -59,6 +59,14 @@ export type AskMember = (request: FileRequest, bytes?: Uint8Array) => Promise<Fi
 /** Returns a function that opens authenticated connections, with the leaf's current token. */
 export type LeafDial = (self: () => SealSelf) => Promise<DialOnce>;
 
+/** A page's outbox (src/app/files/outbox.ts), for code that must not load `hearsay/files`. */
+export interface OutboxReader {
+  /** The name of the BroadcastChannel on which tabs announce its changes. */
+  readonly channel: string;
+  /** Creates no database. */
+  read(): Promise<readonly { readonly key: string; readonly state: string; readonly isReturning?: true }[]>;
+}
+
 /** What `hearsay/files`, a separate entry point, needs from a space. */
 export interface FilesFeature extends Feature {
   /** Members only: carries out a request on this node. */
@@ -71,6 +79,8 @@ export interface FilesFeature extends Feature {
   readonly dial?: LeafDial;
   /** The name of a page's store, if the browser keeps it. */
   readonly name?: string | false;
+  /** Set if `name` is. */
+  readonly outbox?: OutboxReader | undefined;
   /** SHA-256. It is used in Node, and in pages served over plain HTTP, which have no `crypto.subtle`. */
   readonly hash?: ((bytes: Uint8Array) => Uint8Array) | undefined;
   /** `hash` is faster than `crypto.subtle`, which copies each chunk and passes it to another thread. */

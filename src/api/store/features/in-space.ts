@@ -55,7 +55,11 @@ export async function leafSpaceOf(name: string | undefined, storage: Storage): P
     isRightLost: () => leaf.rights.isLost,
     signInChanged: () => leaf.signInChanged(),
     attachTo: (space) => {
-      space.attach({ status: () => ({ space: leaf.status }) });
+      const moved = (): boolean => {
+        leaf.moved();
+        return false;
+      };
+      space.attach({ status: () => ({ space: leaf.status }), moved });
       // A store without the space's name is a new copy, so this must read the key before the next line stores it.
       space.attach(hasSynced(space, storage.get(LEAF_SPACE_KEY) === undefined, () => leaf.rights.isLost));
       space.node.keep(LEAF_SPACE_KEY, encodeUtf8(name));

@@ -9,6 +9,7 @@ import {
   WINDOW_MS_MAX,
   windowIn,
 } from '../../../core/cluster/recovery-window.ts';
+import { TURNED_AWAY, type TurnedAway, turnedAwayIn } from '../../../core/cluster/turned-away.ts';
 import { hex } from '../../../core/protocol/terms.ts';
 import {
   concernsDevices,
@@ -21,6 +22,7 @@ import { isUser } from '../../../platform/auth/issuer.ts';
 import { check, checkInteger, checkOptions } from '../../../platform/system/checks.ts';
 import { now } from '../../../runtime/node/node.ts';
 import type { RecoveryOperator, RecoveryOptions, RecoveryStatus } from '../../types/recovery.ts';
+import type { StoreStatus } from '../../types/status.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import type { Feature } from './feature.ts';
 
@@ -43,7 +45,10 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
   let isOutdated = false;
   /** Undefined after a change. A repeated scrape of the metrics must read no stored data. */
   let shown: RecoveryWindow | null | undefined;
+  /** Undefined after a change, which includes the removal of an expired entry. */
+  let turnedAway: TurnedAway[] | undefined;
   replica.changeListeners.add((path) => {
+    if (path.startsWith(TURNED_AWAY)) turnedAway = undefined;
     if (path === WINDOW) shown = undefined;
     isOutdated ||= last !== undefined && concernsDevices(path);
   });
@@ -86,14 +91,17 @@ export function memberRecovery(space: LocalSpace, randomBytes: (count: number) =
     },
   };
 
-  const status = (): { recovery?: RecoveryStatus } => {
+  const status = (): Pick<StoreStatus, 'recovery' | 'turnedAway'> => {
     // A store that is closing may have released its storage.
     if (node.state !== 'open') return {};
     const window = shown === undefined ? (shown = windowIn(replica.engine)) : shown;
-    if (window === null) return {};
+    turnedAway ??= turnedAwayIn(replica.engine, Date.now());
+    const listed = turnedAway.length > 0 && { turnedAway };
+    if (window === null) return { ...listed };
     const { openedAtMs, closesAtMs, users } = window;
     const progress = progressIn(window);
-    return { recovery: { isOpen: isWindowOpen(window, Date.now()), openedAtMs, closesAtMs, users, ...progress } };
+    const isOpen = isWindowOpen(window, Date.now());
+    return { recovery: { isOpen, openedAtMs, closesAtMs, users, ...progress }, ...listed };
   };
   return { operator, status };
 }

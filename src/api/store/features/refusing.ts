@@ -26,7 +26,7 @@ const rejectSpaces = async (): Promise<never> => refuseSpaces();
 
 export const LEAF_SPACES: SpacesFeature = {
   open: rejectSpaces,
-  device: { list: rejectSpaces, drop: rejectSpaces, saved: rejectSpaces },
+  device: { list: rejectSpaces, keepUpToDate: rejectSpaces, drop: rejectSpaces, saved: rejectSpaces },
   operator: {
     copies: null,
     enable: rejectSpaces,

@@ -2,6 +2,7 @@
  * One loaded copy of a named space on a member: a `LocalSpace` with a storage inside the member's. The state machine of the
  * member's spaces starts it, connects it through channels, and ends it.
  */
+import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { findMissingFiles } from '../../../runtime/files/missing.ts';
 import { backupOf } from '../../../runtime/backup/backup.ts';
@@ -35,6 +36,9 @@ import { closedError, type SharedCopy, SpaceHandle } from './space-handle.ts';
 import { SpaceReadiness } from './space-readiness.ts';
 import { attachTrash, type TrashParts } from './trash.ts';
 import type { StoreHost } from '../space/store-host.ts';
+
+/** How long a copy that lacks a leaf's events waits for the other holders. */
+const CATCH_UP_MS = 2_000;
 
 /** What all copies of a member have in common. */
 export interface CopySetting {
@@ -273,6 +277,13 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
 
   refresh(wait: SpacesWait): Promise<unknown> {
     return this.space.refresh('', { ...wait, isPrefix: true, r: 'quorum' });
+  }
+
+  async hasEvents(events: Clock, signal: AbortSignal | undefined): Promise<boolean> {
+    const { engine } = this.space.replica;
+    if (engine.clock.contains(events)) return true;
+    await this.space.synced({ timeoutMs: CATCH_UP_MS, signal }).catch(() => {});
+    return engine.clock.contains(events);
   }
 
   /** Loading the copy has corrected its directory row already. */

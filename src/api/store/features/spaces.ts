@@ -13,6 +13,8 @@ import type { Storage } from '../../../platform/storage/contract.ts';
 import type { ObservedSpaces } from '../../../platform/telemetry/metrics/observed.ts';
 import { check, checkNames, isCount, isText } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
+import { CHANGES_QUERY } from '../../../core/protocol/space-changes.ts';
+import { changesServer } from '../../../runtime/spaces/leaves/changes-server.ts';
 import { doubtServer } from '../../../runtime/spaces/leaves/doubt-server.ts';
 import { lostSpacesServer } from '../../../runtime/spaces/leaves/lost-spaces-server.ts';
 import type { FeedLimits } from '../../../runtime/feed/member.ts';
@@ -155,9 +157,11 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
   const leaves = new SpaceLeafServer(node, member, config);
   const lost = lostSpacesServer(node, member, config);
   const doubts = doubtServer(node, member.rights, config);
+  const changes = changesServer(node, member, config);
   const forChannels = new Map<string | undefined, typeof lost>([
     [`?${LOST_QUERY}`, lost],
     [`?${DOUBT_QUERY}`, doubts],
+    [`?${CHANGES_QUERY}`, changes],
   ]);
   const observe = (): ObservedSpaces | undefined => {
     if (member.copies === null || node.state !== 'open') return undefined;
@@ -205,6 +209,7 @@ export function memberSpaces(space: LocalSpace, parts: SpacesParts): MemberSpace
       member.rights.close();
       lost.close();
       doubts.close();
+      changes.close();
       return member.running.stop();
     },
   };

@@ -42,6 +42,7 @@ import {
   TRASHED,
   TRASHED_SUFFIX,
 } from '../../../../crdts/rows/row-layout.ts';
+import { hasOutlivedDelete } from '../../../../crdts/rows/seed-marker.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { removeRecord, rivals } from '../../../../crdts/types/register.ts';
 import { isOn, turnOn } from '../../../../crdts/types/toggle.ts';
@@ -51,10 +52,12 @@ import type { Horizon } from '../../../core/replica/members/horizon.ts';
 import { reissueAt } from '../../../core/replica/rules/correcting/correction-notes.ts';
 import { awaitsIndex } from '../../../core/replica/rules/judging/reader.ts';
 import { except } from '../../../core/replica/rules/correcting/values.ts';
-import { Catalog, type DescribedCollection } from '../../../core/schema/catalog.ts';
+import { type Belongings, belongingsAt } from '../../../core/schema/belongings.ts';
+import { type CascadeStep, planCascade, stepsOf } from '../../../core/schema/cascade.ts';
+import { Catalog, type DescribedCollection, type Referrer } from '../../../core/schema/catalog.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import { soon } from '../../../platform/system/timers.ts';
-import { belongingsOf, storedChildren } from '../../http/data/rows/cascade.ts';
+import { clearingOf, storedChildren } from '../../http/data/rows/cascade.ts';
 import { registerAt } from '../../http/data/rows/lookups.ts';
 import { keyOf, type RowName } from '../../http/data/rows/relations.ts';
 import type { LocalSpace } from '../space/local-space.ts';
@@ -79,6 +82,8 @@ const PAUSE_MS_PER_NOTE = 2;
 const nextTurn = (): Promise<void> => new Promise((resolve) => soon(resolve));
 
 const mapOf = (row: RowName): Path => typed(keyPrefix(keyOf(row)), 'map');
+
+const belongingsOf = (row: RowName): Belongings<Path> => belongingsAt(keyOf(row), row.collection.description);
 
 export class Purge {
   /** The least time between two runs. Each reads all notes, so a series of deletes must not start one for each. */
@@ -266,7 +271,8 @@ export class Purge {
   }
 
   #hasId(row: RowName): boolean {
-    return registerAt(this.#space.host, keyOf(row), ID) !== undefined;
+    const { host } = this.#space;
+    return registerAt(host, keyOf(row), ID) !== undefined && !hasOutlivedDelete(host, mapOf(row));
   }
 
   #forget(map: Path): undefined {
@@ -326,16 +332,13 @@ export class Purge {
 
   /** Returns true once no reference to `parent` is left among the events `seen`. It adds the children that get a flag to `flagged`. */
   #removeSomeBelow(parent: RowName, seen: Seen, flagged: RowName[]): boolean {
+    const cascade = planCascade<Referrer>(parent, (each) => this.#catalog.referrersOf(each), 'root');
     try {
-      for (const referrer of this.#catalog.referrersOf(parent.collection)) {
-        const { storedName, reference } = referrer.field.description;
-        for (const child of storedChildren(this.#space.host, this.#catalog, referrer, parent.id)) {
-          if (this.#rowsLeft <= 0) return false;
-          if (reference?.onDelete === 'clear') this.#clear(child, storedName);
-          else if (!this.#hasSeenReference(seen.events, child, storedName)) continue;
-          else if (this.#isReferredTo(child)) flagged.push(this.#erase(child, seen, true));
-          else this.#erase(child, seen, false);
-        }
+      for (const step of stepsOf(cascade, (referrer, id) => this.#seenChildren(seen.events, referrer, id))) {
+        if (this.#rowsLeft <= 0) return false;
+        if (step.referrer.onDelete === 'clear') this.#clear(step);
+        else if (this.#isReferredTo(step)) flagged.push(this.#erase(step, seen, true));
+        else this.#erase(step, seen, false);
       }
       return true;
     } catch (error) {
@@ -344,9 +347,15 @@ export class Purge {
     }
   }
 
-  #hasSeenReference(events: Clock, row: RowName, storedName: string): boolean {
-    const [value] = rivals(this.#space.host.entries(mapOf(row) + suffixOf(storedName, 'register')), Date.now());
-    return value !== undefined && !this.#isLate(events, value);
+  /** Unlike a delete, a purge spares a child whose cascading reference is not among `events`. Its device hands it back. */
+  *#seenChildren(events: Clock, referrer: Referrer, parentId: string): Generator<string, void> {
+    const suffix = suffixOf(referrer.field.description.storedName, 'register');
+    const isSeen = (id: string): boolean => {
+      const [value] = rivals(this.#space.host.entries(mapOf({ collection: referrer.child, id }) + suffix), Date.now());
+      return value !== undefined && !this.#isLate(events, value);
+    };
+    for (const id of storedChildren(this.#space.host, this.#catalog, referrer, parentId))
+      if (referrer.onDelete === 'clear' || isSeen(id)) yield id;
   }
 
   /** A value that a refusal has brought back is as old as its original. */
@@ -376,8 +385,8 @@ export class Purge {
       .some((referrer) => storedChildren(this.#space.host, this.#catalog, referrer, id).next().done !== true);
   }
 
-  #clear(row: RowName, storedName: string): void {
-    this.#write([removeRecord(mapOf(row) + suffixOf(storedName, 'register'))]);
+  #clear(step: CascadeStep<Referrer>): void {
+    this.#write([clearingOf(step)]);
     this.#rowsLeft--;
   }
 

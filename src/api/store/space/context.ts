@@ -2,6 +2,7 @@
  * What a space shares with its handles and views. Entry points such as `hearsay/live` and `hearsay/files` get one of those,
  * and find the rest here.
  */
+import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
@@ -26,6 +27,8 @@ export interface Observer {
   pathsChanged(paths: readonly Path[] | null): void;
   /** Called in a follower tab when reads stop showing these edits, although the store may not have applied them. */
   withdrawn?(edits: readonly Edit[]): void;
+  /** Called when the unsent or the unwritten work may have changed, although no record has. */
+  moved?(): void;
   /** Called when the store has been destroyed and reads as empty. */
   destroyed?(): void;
 }
@@ -63,6 +66,8 @@ export interface LeafBookkeeping {
   forget(key: Key, instead?: Uint8Array): Promise<void>;
   /** Deletes and adds stored refusals. For refusals.ts. */
   changeRefusals(removed: readonly string[], added: readonly StoredRefusal[]): Promise<void>;
+  /** See `Delivery.unsentDots`. Returns undefined unless the space is open in this tab or process. */
+  unsentDots?(): Clock | undefined;
   /** In a follower tab: returns the unanswered write that reads show under this provisional dot. */
   pendingWriteOf?(dot: Dot): Write | undefined;
   /** For a follower tab of 0.2.0. See undo-lineage.ts. */
@@ -80,7 +85,7 @@ export interface IndexedSpace {
 export class SpaceContext {
   readonly notes: LeafBookkeeping;
   readonly skipped = new Skipped();
-  readonly unwritten = new Unwritten();
+  readonly unwritten = new Unwritten(() => this.observer?.moved?.());
   /** The `SpaceApi` that lives as long as the space. Its type cannot be named here, because space-api.ts depends on this file. */
   space: object | undefined;
   features: SpaceFeatures = {};

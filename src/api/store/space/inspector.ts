@@ -86,6 +86,8 @@ export interface InspectorHost {
   isDoubtful(): boolean;
   /** Resolves when this node and every connected member have each other's data. Throws `Timeout`. */
   synced(options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined }): Promise<void>;
+  /** See `ReplicaCore.poll`. Absent for a read-only store. */
+  poll?(about: 'clocks' | 'suspects'): () => boolean;
 }
 
 export interface SlowOptions {
@@ -117,6 +119,8 @@ const REPAIR_MS = 60_000;
 /** How long to wait for the contents of files that other members may be sending. */
 const CONTENTS_MS = 5_000;
 const DOUBT_POLL_MS = 50;
+/** How long a report waits for the answers of the members at quiet links, and how often it looks. */
+const POLL_MS = { most: 1_000, step: 5 } as const;
 const BELOW_RECORDS =
   'the data file itself is corrupt and cannot be repaired in place; start the node with an empty directory to fetch everything from members';
 const IN_DOUBT =
@@ -142,14 +146,22 @@ export class Inspector {
    */
   async explain(key: string, options: ExplainOptions = {}): Promise<Explanation> {
     checkPage(options);
-    return this.#inParts(options, (part, budget) =>
-      explain(this.#host.subject(), key, { ...options, ...part }, budget),
+    return this.#polled('clocks', () =>
+      this.#inParts(options, (part, budget) => explain(this.#host.subject(), key, { ...options, ...part }, budget)),
     );
+  }
+
+  /** In a large cluster, most members are heard only every 25 s. A report about them asks them first. */
+  async #polled<Report>(about: 'clocks' | 'suspects', report: () => Report | Promise<Report>): Promise<Report> {
+    const haveAnswered = this.#host.poll?.(about) ?? (() => true);
+    for (const endMs = performance.now() + POLL_MS.most; !haveAnswered() && performance.now() < endMs; )
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS.step));
+    return report();
   }
 
   /** Lists the members that each connected member cannot reach. The list is empty on a leaf. */
   async topology(): Promise<Topology> {
-    return topology(this.#host.subject());
+    return this.#polled('suspects', () => topology(this.#host.subject()));
   }
 
   /** Lists the tombstones of deletes and resets, and what each is waiting for before it can be garbage-collected. */
@@ -196,8 +208,8 @@ export class Inspector {
    */
   async compare(from: string, to: string, options: PageOptions = {}): Promise<Comparison> {
     checkPage(options);
-    const page = await this.#inParts(options, (part, budget) =>
-      compare(this.#host.subject(), { from, to }, part, budget),
+    const page = await this.#polled('clocks', () =>
+      this.#inParts(options, (part, budget) => compare(this.#host.subject(), { from, to }, part, budget)),
     );
     return { ...page, items: joined(page.items) };
   }

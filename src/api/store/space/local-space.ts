@@ -22,6 +22,7 @@ import { Node, now } from '../../../runtime/node/node.ts';
 import { checkScope } from '../../../runtime/node/scope.ts';
 import type { Replication } from '../../../runtime/node/write.ts';
 import type { Config } from '../../../runtime/options/options.ts';
+import { RELEASE } from '../../../runtime/options/release.ts';
 import { Emitter } from '../emitter.ts';
 import type { Feature } from '../features/feature.ts';
 import type { Platform } from '../platform.ts';
@@ -31,6 +32,7 @@ import type { Copies } from '../../types/data.ts';
 import type { ExportOptions, RefreshOptions, SyncedOptions } from './calls.ts';
 import { Closing } from './closing.ts';
 import { type LeafBookkeeping, SpaceContext } from './context.ts';
+import { copiesAmong, dotsUnder, storedCopies } from './copies.ts';
 import type { Inspector } from './inspector.ts';
 import { type LeafMemory, Readiness } from './readiness.ts';
 import { Sessions } from './sessions.ts';
@@ -167,6 +169,7 @@ export class LocalSpace implements SpaceBackend {
         adoptLineages(node, notes);
         await node.flush();
       },
+      unsentDots: () => node.delivery.unsentDots(),
     };
   }
 
@@ -180,6 +183,11 @@ export class LocalSpace implements SpaceBackend {
       repair: () => node.change((replica, at) => replica.repair(at)),
       isDoubtful: () => node.isDoubtful,
       synced: (options) => this.synced(options),
+      poll: (about) => {
+        const haveAnswered = this.replica.poll(about);
+        node.run(() => {});
+        return haveAnswered;
+      },
     });
   }
 
@@ -244,17 +252,14 @@ export class LocalSpace implements SpaceBackend {
   }
 
   copies(key: string): Copies {
-    const start = keyPrefix(key);
-    const dots = [];
-    for (const [, { entries }] of this.replica.engine.records(start, endOfPrefix(start)))
-      for (const entry of entries) dots.push(entry);
+    const { engine } = this.replica;
+    const { delivery } = this.node;
+    const dots = dotsUnder(engine, key);
     const members = this.node.memberIds();
-    const holders = new Set(this.node.holdersOf(dots));
-    return {
-      events: dots.length,
-      holders: [...holders].sort(),
-      missing: [...members].filter((id) => !holders.has(id)).sort(),
-    };
+    const holders = delivery.isUninformed
+      ? storedCopies(engine, key, dots, delivery.unsentDots()).holders.filter((id) => members.has(id))
+      : this.node.holdersOf(dots);
+    return copiesAmong(members, holders, dots);
   }
 
   async reclaimStock(holder: string, options: ReclaimOptions): Promise<Reclaimed> {
@@ -335,6 +340,8 @@ export class LocalSpace implements SpaceBackend {
     this.checkOpen();
     this.emitter.emitSafely('flushing');
     const synced = this.readiness.synced(options);
+    // The members at quiet links are asked now.
+    this.node.run(() => {});
     this.#moved();
     await synced;
     this.emitter.emitSafely('caughtUp');
@@ -354,6 +361,7 @@ export class LocalSpace implements SpaceBackend {
   #moved(): void {
     const isWatched = this.emitter.count('status') > 0;
     this.host.stocks.moved();
+    this.context.observer?.moved?.();
     let isChanged = this.readiness.moved(isWatched);
     for (const feature of this.#features) if (feature.moved?.(isWatched)) isChanged = true;
     if (isChanged) this.emitStatus();
@@ -472,6 +480,7 @@ function replicaOptionsOf({ config, storage, platform, founding, space, grant }:
     random: Math.random,
     randomBytes,
     now: now(),
+    release: space === undefined ? RELEASE : undefined,
     name,
     isNameGiven,
     role,
@@ -488,7 +497,8 @@ function replicaOptionsOf({ config, storage, platform, founding, space, grant }:
 }
 
 /** Returns the status of a store whose links have closed since it had this one. Losing only leaves does not cut it off. */
-export function withoutLinks<Status extends Pick<StoreStatus, 'links' | 'sync'>>(status: Status): Status {
+export function withoutLinks<Status extends Pick<StoreStatus, 'links' | 'sync' | 'catchUp'>>(status: Status): Status {
   const hadMember = status.links.some(({ role }) => role === 'member');
-  return { ...status, links: [], sync: hadMember ? 'cut off' : status.sync };
+  const catchUp = status.catchUp && { catchUp: { ...status.catchUp, state: 'offline' } };
+  return { ...status, links: [], sync: hadMember ? 'cut off' : status.sync, ...catchUp };
 }

@@ -10,7 +10,6 @@ import {
   refusedDotsOf,
   type StoredRefusal,
   stateIn,
-  UNLISTED,
   versionIn,
 } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { LAST_WITHHELD } from '../../../core/replica/outcomes/withholding.ts';
@@ -98,27 +97,10 @@ export class Refusals {
     return (this.#current.list ??= [...refusalsIn(this.#store as OrderedStore)]);
   }
 
-  /** The records that the app does not see. Throws if the store has failed or is moving to another tab. */
-  get unlisted(): StoredRefusal[] {
-    return this.unlistedFrom(UNLISTED);
-  }
-
-  /** Those of `unlisted` that are named by hexadecimal digits. That leaves out the copies of moved rows, which are large. */
-  get notes(): StoredRefusal[] {
-    return this.unlistedFrom(UNLISTED, `${UNLISTED}g`);
-  }
-
-  /** Returns the unlisted records in a range of ids. Default: those that begin with `start`. Throws like `unlisted`. */
-  unlistedFrom(start: string, end = `${start}~`): StoredRefusal[] {
+  /** Returns the records whose ids are at least `start` and less than `end`. Throws if the store has failed or is moving to another tab. */
+  between(start: string, end: string): StoredRefusal[] {
     const store = this.#store;
     return store === undefined ? [] : [...refusalsIn(store, start, end)];
-  }
-
-  /** Returns one unlisted record. */
-  unlistedWith(id: string): StoredRefusal | undefined {
-    const store = this.#store;
-    const [found] = store === undefined ? [] : refusalsIn(store, id, `${id}\0`);
-    return found;
   }
 
   /** Deletes the records with these ids, and stores `added`. Resolves when that is durable. Throws `StorageClosed`. */

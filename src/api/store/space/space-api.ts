@@ -204,7 +204,8 @@ export class SpaceApi extends Handles<Write, WritingHost> {
 
   /**
    * Reports which members have durably stored the data under `key`, according to what they last advertised. A leaf hears
-   * only from those that it is connected to.
+   * only from those that it is connected to. In a follower tab, and after a restart until a member is reached, it answers
+   * from what it has stored of their reports. To mark the rows of a collection, use `unsentRows`.
    */
   copies(key: string): Copies {
     return this.#backend.copies(key);

@@ -5,18 +5,34 @@
 export class Unwritten {
   /** Called after `count` has changed, in a microtask. */
   changed = (): void => {};
-  readonly #held = new Set<{ readonly write: (() => void) | undefined }>();
+  readonly #held = new Set<{ readonly write: (() => void) | undefined; readonly key: string | undefined }>();
+  readonly #moved: () => void;
+
+  /** `moved` is called like `changed`. */
+  constructor(moved: () => void) {
+    this.#moved = moved;
+  }
 
   get count(): number {
     return this.#held.size;
   }
 
+  /** The keys of the documents and files that the items belong to, with repeats. */
+  get keys(): string[] {
+    return [...this.#held].flatMap(({ key }) => key ?? []);
+  }
+
   /** Counts one item until the result is called. `write` hands the item to the store at once, and must not throw. */
-  hold(write?: () => void): () => void {
-    const item = { write };
+  hold(write?: () => void, key?: string): () => void {
+    const item = { write, key };
     this.#held.add(item);
+    this.#announce();
+    return () => void (this.#held.delete(item) && this.#announce());
+  }
+
+  #announce(): void {
     queueMicrotask(this.changed);
-    return () => void (this.#held.delete(item) && queueMicrotask(this.changed));
+    queueMicrotask(this.#moved);
   }
 
   /** Hands over all items that can be written now. */

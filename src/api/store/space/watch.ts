@@ -6,6 +6,7 @@
  * item, so a slow app uses no more memory than the feed's buffer. It also reads only between batches of writes, never
  * while one is open. Everything in the page is then durable after a single commit.
  */
+import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { readStored } from '../../../../crdts/errors/corruption.ts';
 import { isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
@@ -67,7 +68,7 @@ const DONE = { done: true, value: undefined } as const;
  * A running watch. It ends when you leave the loop, abort `signal` or close the store. Iteration throws `StorageFailed`
  * if the store fails.
  */
-export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
+export class Watch extends Opaque implements AsyncIterableIterator<WatchItem, undefined> {
   /** Internal: the prefixes of the keys that the reader may have. */
   held: Prefixes;
   readonly #prefix: string;
@@ -87,6 +88,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
 
   /** Throws `InvalidClock`, `InvalidOption`, `PathTooLong`. */
   constructor(host: WatchHost, prefix: string, { since, signal, bufferMax = WATCH_BUFFER_DEFAULT }: WatchOptions) {
+    super();
     check('prefix', prefix, typeof prefix === 'string', 'a string');
     check('since', since, since === undefined || typeof since === 'string', 'the clock of a watch item');
     check('bufferMax', bufferMax, isCount(bufferMax, 1, WATCH_BUFFER_MAX), 'an integer from 1 to 1,000,000');

@@ -24,7 +24,7 @@ import { type IndexEntry, MARKS_MAX } from '../../../core/replica/data/index-set
 import type { Column } from '../schema/column.ts';
 import type { Reference } from '../schema/definition.ts';
 import { type Finder, isSelected } from '../queries/query.ts';
-import { dependsOnEmpty, type QueryPlan } from '../queries/query-plan.ts';
+import { dependsOnEmpty, listedIds, type QueryPlan } from '../queries/query-plan.ts';
 import { isCascading } from '../relations/relations.ts';
 import { type ValidRow, valueIn } from '../queries/row-list.ts';
 import type { AnyRow, StoredRow } from '../reading/rows.ts';
@@ -114,7 +114,7 @@ export class Indexes {
 
   /** Returns undefined if the query names no ids, has no search, and fits no index. */
   finderOf(plan: QueryPlan, wanted: 'rows' | 'ids'): Finder | undefined {
-    const ids = plan.conditions.find(({ name, values }) => name === 'id' && values !== undefined)?.values;
+    const ids = listedIds(plan);
     if (ids !== undefined) return this.#finderById(plan, ids);
     const fit = this.#layout && bestFit(this.#layout.indexes, plan, wanted);
     if (fit === undefined && plan.search === undefined) return undefined;

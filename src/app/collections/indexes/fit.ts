@@ -47,14 +47,16 @@ export interface Fit extends Index {
 export function bestFit(indexes: readonly Index[], plan: QueryPlan, wanted: 'rows' | 'ids'): Fit | undefined {
   const canStop = (fit: Fit): boolean => fit.coversOrder && Number.isFinite(plan.limit);
   const savesRows = (fit: Fit): boolean => (wanted === 'ids' ? fit.coversFilter : canStop(fit));
-  const meritsOf = (fit: Fit): number[] => [
-    +isSelective(fit),
-    +(savesRows(fit) && fit.coversFilter),
-    fit.fixedCount,
-    Math.sign(fit.bounds.length),
-    +savesRows(fit),
-    fit.sortedCount,
-  ];
+  // The first merit in which two indexes differ decides, and the greater number wins.
+  const meritsOf = (fit: Fit): number[] =>
+    Object.values({
+      readsFewRows: +isSelective(fit),
+      readsOnlyMatches: +(savesRows(fit) && fit.coversFilter),
+      fixedFields: fit.fixedCount,
+      hasRange: Math.sign(fit.bounds.length),
+      skipsRows: +savesRows(fit),
+      sortedFields: fit.sortedCount,
+    });
   return indexes
     .flatMap((index) => fitOf(index, plan) ?? [])
     .filter((fit) => fit.fixedCount > 0 || fit.bounds.length > 0 || (savesRows(fit) && isWorthwhile(fit, wanted)))

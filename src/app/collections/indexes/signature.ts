@@ -8,6 +8,7 @@
  * Standard Schema does not describe a validator, so the signature takes what it can see: the validator's properties,
  * and the source text of its functions. It cannot see what a function refers to. That is what `indexVersion` is for.
  */
+import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { inForm } from '../schema/conversion.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { isValid } from '../schema/validation.ts';
@@ -47,16 +48,6 @@ export const withWords = (signature: string): string => `${signature},${WORDS_VE
 
 /** Like `withWords`, as release 0.4.0 does it. */
 export const withEarlierWords = (signature: string): string => `${signature},2`;
-
-/** FNV-1a with a final mix. The result has 32 bits. */
-export function hashOf(text: string, seed = 0): number {
-  let hash = 0x811c9dc5 ^ seed;
-  for (let i = 0; i < text.length; i++) {
-    hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
-    hash ^= hash >>> 15;
-  }
-  return hash >>> 0;
-}
 
 function describeValidator(column: Column): string {
   const { isClearable, ...plain } = column;

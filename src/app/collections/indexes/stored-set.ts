@@ -19,7 +19,7 @@ import {
   unpackWords,
   type WordList,
 } from '../../../core/replica/data/index-sets.ts';
-import { hashOf } from './signature.ts';
+import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 
 export interface Head {
   /** See signature.ts. */

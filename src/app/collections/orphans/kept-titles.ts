@@ -2,21 +2,19 @@
  * Keeps on a leaf the titles of the rows that it has written or referred to. A refusal often comes with the delete that has
  * caused it, and the store then no longer knows what the user called the row (src/app/accounts/explain.ts).
  *
- * The titles are stored as one unlisted refusal per collection, so they outlive a restart, and go with the space. Only
- * collections with the option `title` have any. A title that the user may no longer read is removed while the collection is in use.
+ * The titles are one item of the local state per collection. Only collections with the option `title` have any. A title that
+ * the user may no longer read is removed while the collection is in use.
  *
  * Known limit: if two tabs add titles at the same moment, those of one may be lost.
  */
 import { hasCode } from '../../../../crdts/errors/error.ts';
-import { NO_BYTES } from '../../../../crdts/records/record.ts';
 import { suffixOf } from '../../../../crdts/rows/row-layout.ts';
-import { decodeValue, encodeValue, registerValue } from '../../../../crdts/types/register.ts';
-import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
-import { UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { registerValue } from '../../../../crdts/types/register.ts';
+import { LocalState } from '../../../api/store/space/local-state.ts';
+import { refusalsOf } from '../../../api/store/space/refusals.ts';
 import { onRights, rightsOf } from '../../live/rights.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../../live/source.ts';
-import { hashOf } from '../indexes/signature.ts';
 import type { Table } from '../reading/table.ts';
 
 /** Each new title rewrites all of its collection, so these keep that to some kilobytes. The oldest titles are dropped. */
@@ -27,10 +25,9 @@ const forgotten = new FinalizationRegistry<() => void>((stop) => stop());
 
 export class KeptTitles {
   readonly #table: Table;
-  readonly #refusals: Refusals;
-  readonly #id: string;
+  readonly #state: LocalState<'titles'>;
   readonly #isKeeping: boolean;
-  /** By the id of the row, oldest first. A follower tab reads its note only once the leader has it. */
+  /** By the id of the row, oldest first. A follower tab reads a title only once the leader has it. */
   readonly #unstored = new Map<string, string>();
   #isDue = false;
 
@@ -38,9 +35,9 @@ export class KeptTitles {
     const { definition, hub } = table;
     this.#table = table;
     const mayKeep = definition.title !== undefined && hub.source.isLeaf;
-    this.#refusals = refusalsOf(mayKeep ? hostOf(hub.source.store).context : undefined);
-    this.#id = `${UNLISTED}titles-${hashOf(definition.name, 1)}-${hashOf(definition.name, 2)}`;
-    this.#isKeeping = this.#refusals.isOfLeaf;
+    const refusals = refusalsOf(mayKeep ? hostOf(hub.source.store).context : undefined);
+    this.#state = new LocalState(refusals, 'titles');
+    this.#isKeeping = refusals.isOfLeaf;
     if (!this.#isKeeping) return;
     KeptTitles.#followRights(hub.source.store, new WeakRef(this));
     this.#storeSoon();
@@ -92,9 +89,7 @@ export class KeptTitles {
   }
 
   #stored(): Map<string, string> {
-    const note = this.#refusals.unlistedWith(this.#id);
-    const isWhole = note?.key === `${this.#table.definition.name}/`;
-    return new Map(isWhole ? (decodeValue(note.value) as [string, string][]) : []);
+    return new Map(this.#state.get(`${this.#table.definition.name}/`)?.titles);
   }
 
   /** The titles of one turn are stored together, after its batch. */
@@ -110,13 +105,8 @@ export class KeptTitles {
     const [stored, added] = [this.#stored(), [...this.#unstored]];
     const mayRead = this.#mayRead();
     const titles = [...new Map([...stored, ...added])].filter(([id]) => mayRead(id)).slice(-TITLES_MAX);
-    if (titles.length !== stored.size || titles.some(([id, title]) => stored.get(id) !== title)) {
-      const key = `${this.#table.definition.name}/`;
-      const record = { id: this.#id, key, fields: [], type: 'register', slot: '', element: NO_BYTES } as const;
-      const verdict = { reason: '', atMs: Date.now(), batchSize: 1, batchCount: 1, missingCount: 0 };
-      // With `isDropped`, no other reader of notes decodes the value.
-      await this.#refusals.change([], [{ ...record, ...verdict, value: encodeValue(titles), isDropped: true }]);
-    }
+    if (titles.length !== stored.size || titles.some(([id, title]) => stored.get(id) !== title))
+      await this.#state.change([], [{ key: `${this.#table.definition.name}/`, titles }]);
     for (const [id, title] of added) if (this.#unstored.get(id) === title) this.#unstored.delete(id);
   }
 }

@@ -9,8 +9,8 @@
  * The copy is made at the move, because the refusal and the removal arrive in either order, in parts, and in another tab. Later
  * edits of the row are handed back by themselves.
  */
-import { asReturned, copyIn, isReturned, storedCopiesIn, storedCopy } from '../../../api/store/space/moved-copies.ts';
-import { type Refusals, refusalsOf, type StoredRefusal } from '../../../api/store/space/refusals.ts';
+import { copiesIn, copyIn, isReturned, type StoredCopy, storedCopy } from '../../../api/store/space/moved-copies.ts';
+import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
 import { idle } from '../../../platform/system/timers.ts';
 import { rightsOf } from '../../live/rights.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
@@ -57,20 +57,20 @@ export class MovedRows {
     const table = this.#table;
     const ids = [...this.#moved];
     this.#moved.clear();
-    const copies: StoredRefusal[] = [];
+    const copies: StoredCopy[] = [];
     let bytes = [...this.#sizes.values()].reduce((sum, each) => sum + each, 0);
     for (const id of ids.filter((each) => table.exists(each))) {
       const key = `${table.definition.name}/${id}`;
       const others = bytes - (this.#sizes.get(key) ?? 0);
       if (!this.#sizes.has(key) && (this.#sizes.size >= COPIES_MAX || bytes >= BYTES_MAX)) continue;
       const copy = copyOfRow({ table, id }, this.#partsOf, BYTES_MAX - others, WITH_DOCUMENTS_BYTES_MAX - others);
-      const stored = storedCopy(key, copy);
-      bytes = others + stored.value.length;
-      this.#sizes.set(key, stored.value.length);
-      copies.push(isReturned(this.#refusals, key) ? asReturned(stored) : stored);
+      const stored = storedCopy(key, copy, isReturned(this.#refusals, key));
+      bytes = others + stored.bytes.length;
+      this.#sizes.set(key, stored.bytes.length);
+      copies.push(stored);
     }
     this.#sweepLater();
-    if (copies.length > 0) await this.#refusals.change([], copies);
+    if (copies.length > 0) await copiesIn(this.#refusals).change([], copies);
   }
 
   #sweepLater(): void {
@@ -87,21 +87,21 @@ export class MovedRows {
 
   async #sweep(): Promise<void> {
     const { definition, hub } = this.#table;
-    const isOwn = ({ key }: StoredRefusal): boolean => key.slice(0, key.lastIndexOf('/')) === definition.name;
+    const isOwn = ({ key }: StoredCopy): boolean => key.slice(0, key.lastIndexOf('/')) === definition.name;
     await this.#undone.decide(SWEEP_MS);
-    const copies = storedCopiesIn(this.#refusals).filter(isOwn);
-    this.#sizes = new Map(copies.map(({ key, value }) => [key, value.length]));
+    const copies = copiesIn(this.#refusals).all().filter(isOwn);
+    this.#sizes = new Map(copies.map(({ key, bytes }) => [key, bytes.length]));
     if (copies.length + this.#undone.undecided.size === 0) return;
     this.#sweepLater();
     const { sync, leaf, local } = hub.source.store.status();
     const needed = new Set([...this.#refusals.list.map(({ key }) => key), ...this.#undone.undecided.keys()]);
-    const isOver = ({ key, atMs }: StoredRefusal): boolean =>
+    const isOver = ({ key, atMs }: StoredCopy): boolean =>
       sync === 'in sync' && leaf?.onlyHere === 0 && !needed.has(key) && Math.abs(Date.now() - atMs) >= SWEEP_MS;
     const readable = (local?.state ?? 'held') === 'held' ? (rightsOf(hub.source.store)?.read ?? ['']) : [];
-    const isForbidden = (copy: StoredRefusal): boolean =>
+    const isForbidden = (copy: StoredCopy): boolean =>
       !readable.includes('') &&
       copyIn(copy).records.some(({ key }) => !readable.some((prefix) => key.startsWith(prefix)));
-    const ended = copies.filter((copy) => isOver(copy) || isForbidden(copy)).map(({ id }) => id);
-    if (ended.length > 0) await this.#refusals.change(ended);
+    const ended = copies.filter((copy) => isOver(copy) || isForbidden(copy));
+    if (ended.length > 0) await copiesIn(this.#refusals).change(ended);
   }
 }

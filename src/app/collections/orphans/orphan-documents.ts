@@ -9,6 +9,7 @@
  *
  * A delete may also leave a document untouched, as `store.delete` of the row's key does. The chunks that were saved before it are
  * no lost work (saved-references.ts). On the first use of a collection, all that members have counts as saved.
+ * With a trash, only the undo of an insert or a script leaves saved chunks without a row. They are listed then, but never removed.
  */
 import { documentOf, isMarker, isRootMarker } from '../../../../crdts/documents/chunk-path.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
@@ -125,9 +126,11 @@ export class OrphanDocuments implements OrphanFinder {
     // A device that was offline may deliver its delete long after the chunk was saved.
     const wasSavedBefore = ({ entry }: Chunk): boolean =>
       this.#saved.events.has(entry.actor, entry.n) && tombstones.every(({ time }) => time >= entry.time);
-    if (!wasFound && !hasMetDelete && own.every(wasSavedBefore)) return undefined;
+    const hasTrash = table.definition.trash !== undefined;
+    if (!hasTrash && !wasFound && !hasMetDelete && own.every(wasSavedBefore)) return undefined;
     if (!isDeleted && !hasMetDelete && !isOverdue(table, own[0]!.entry)) return void this.undecided.add(key);
     const isShared = chunks.some(({ entry }) => !this.#own.has(entry.actor, entry.n) && this.#mayBeLeaf(entry.actor));
+    const isKept = hasTrash && !hasMetDelete && own.every(({ entry }) => this.#saved.events.has(entry.actor, entry.n));
     const { path, entry } = own.at(-1)!;
     const { fields } = parsePath(path);
     const place = { key, fields: fields.slice(0, -1), slot: fields.at(-1)!, element: NO_BYTES };
@@ -135,7 +138,7 @@ export class OrphanDocuments implements OrphanFinder {
       name: idOf(entry.time, entry),
       reason: ORPHAN_DOCUMENT_REASON,
       records: () => [{ ...place, type: 'document', value: encodeValue(NO_BYTES) }],
-      ...(!isShared && { removal: () => Array.from(new Set(all.map((each) => each.path)), removeRecord) }),
+      ...(!isShared && !isKept && { removal: () => Array.from(new Set(all.map((each) => each.path)), removeRecord) }),
     };
   }
 

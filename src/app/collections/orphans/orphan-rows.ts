@@ -4,8 +4,14 @@
  *
  * A row is removed only if this leaf has inserted it under a parent that is gone. A moved or restored row may hold other
  * users' work, so it stays stored, and only its reference is listed. The children of a stored orphan are not lost while
- * it is there, so they are not listed. Neither is a row that was saved before its parent was deleted (saved-references.ts), or
- * one that a trash hides.
+ * it is there, so they are not listed. Neither is a row that a trash hides.
+ *
+ * A row that was saved before its parent was deleted (saved-references.ts) goes with that parent, and is not listed. That holds only
+ * for a new row under a parent without a trash. The others are listed whenever the parent was erased, and are never removed:
+ *
+ * 1. Ann inserts a project, and goes offline.
+ * 2. Bob moves a task into it, or inserts one. That is saved.
+ * 3. Ann undoes her insert. That erases the project, also if it has a trash. Nobody has meant to delete the task.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
@@ -18,10 +24,10 @@ import type { Observed } from '../../../api/store/space/context.ts';
 import { type Refusals, refusalsOf } from '../../../api/store/space/refusals.ts';
 import { savedIdentity } from '../../../core/cluster/identity.ts';
 import { pathOfNode, recordOf } from '../../../core/cluster/node-record.ts';
-import { idOf } from '../../../core/cluster/notices.ts';
+import { dotOfId, idOf } from '../../../core/cluster/notices.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Reference } from '../schema/definition.ts';
-import type { Orphan, OrphanFinder } from './orphans.ts';
+import type { Note, Orphan, OrphanFinder } from './orphans.ts';
 import { decidesExistence, parentsOf } from '../relations/parents.ts';
 import {
   belongingsOf,
@@ -120,7 +126,8 @@ export class OrphanRows implements OrphanFinder {
         if (isSaved && !isLate) this.#noteIfLate(reference, parent, entry);
         continue;
       }
-      if (!isSaved || isLate || wasFound || this.#wasDeletedBefore(mapOf(reference.parent, parent), entry))
+      const mayGoWithParent = isSaved && !hasTrash(reference) && this.#isInsert(id, entry);
+      if (!mayGoWithParent || isLate || wasFound || this.#wasDeletedBefore(mapOf(reference.parent, parent), entry))
         orphan ??= this.#orphanOf(reference, id, entry);
     }
     return orphan;
@@ -164,24 +171,27 @@ export class OrphanRows implements OrphanFinder {
     return ofKind(ids, 'ghost').some(({ time }) => time < entry.time);
   }
 
+  #idsOf(id: string): readonly Entry[] {
+    return rivals(this.#table.hub.source.entries(this.#table.pathOf(id) + ID_SUFFIX), 0);
+  }
+
+  /** Whether the row's insert has written `entry`. On a leaf, the events of a batch share their timestamp. */
+  #isInsert(id: string, entry: Entry): boolean {
+    return isEntered(entry) && this.#idsOf(id).every(({ actor, time }) => actor === entry.actor && time === entry.time);
+  }
+
   /** `entry` is the value of the reference. Returns undefined if an undo has restored the row, because that has entered nothing. */
   #orphanOf(reference: Reference, id: string, entry: Entry): Orphan | undefined {
     const table = this.#table;
     const map = table.pathOf(id);
-    const ids = rivals(table.hub.source.entries(map + ID_SUFFIX), 0);
-    if (!isEntered(entry) && !ids.some(isEntered)) return undefined;
-    // On a leaf, the events of a batch share their timestamp.
-    const isInsert = isEntered(entry) && ids.every(({ actor, time }) => actor === entry.actor && time === entry.time);
+    if (!isEntered(entry) && !this.#idsOf(id).some(isEntered)) return undefined;
     const name = idOf(entry.time, entry);
-    if (!isInsert)
+    if (!this.#isInsert(id, entry))
       return { name, reason: HIDDEN_REASON, records: () => recordsUnder(table, map + suffixOfReference(reference)) };
+    const orphan = { name, reason: ORPHAN_REASON, records: () => recordsUnder(table, map) };
+    if (hasTrash(reference) && this.#saved.events.has(entry.actor, entry.n)) return orphan;
     const prefixes = [map, ...belongingsOf(table.definition, id)];
-    return {
-      name,
-      reason: ORPHAN_REASON,
-      records: () => recordsUnder(table, map),
-      removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)),
-    };
+    return { ...orphan, removal: (host) => prefixes.flatMap((prefix) => removalsUnder(host, prefix)) };
   }
 
   noteInSync(): void {
@@ -193,11 +203,18 @@ export class OrphanRows implements OrphanFinder {
     this.hasNews = false;
   }
 
-  /** What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that. */
-  staysListed(id: string): boolean {
-    return !this.#table.exists(id);
+  /**
+   * What was handed back stays listed if somebody else has removed the row. So does its note, since they may undo that.
+   * The saved rows of the story above do not stay. A script, such as `spaces move`, may have removed their parent just before them.
+   */
+  staysListed(id: string, { name, reason }: Note): boolean {
+    const isOfAnyDelete =
+      reason === HIDDEN_REASON || this.#table.definition.references.filter(isCascading).some(hasTrash);
+    return !this.#table.exists(id) && !(isOfAnyDelete && this.#saved.events.has(...dotOfId(name)));
   }
 }
+
+const hasTrash = ({ parent }: Reference): boolean => parent.trash !== undefined;
 
 /** A follower tab has no identity, so this reads the stored one. */
 export function ownEventsOf({ engine }: Observed): Clock {

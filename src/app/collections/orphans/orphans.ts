@@ -6,24 +6,24 @@
  *                                             ├──it is edited──▶ listed anew
  *                                             └──the parent returns──▶ no longer listed
  *
- * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. An unlisted
- * *note* among the stored refusals tells a dismissed orphan from one that was never listed. All of this is derived from
+ * Nothing is removed before the app has dismissed it, because the parent may only be late, as in an import. A *note* in
+ * the local state tells a dismissed orphan from one that was never listed. All of this is derived from
  * stored state, so any tab can do it, also after a restart.
  */
 import type { Host } from '../../../../crdts/handles/host.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import { hashOf } from '../../../../crdts/encoding/text-hashes.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import type { Observed } from '../../../api/store/space/context.ts';
+import { type LocalItems, LocalState } from '../../../api/store/space/local-state.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../../../api/store/space/refusals.ts';
 import { digits } from '../../../core/cluster/notices.ts';
-import { refusalsIn, UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { BLANK } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { idle, soon, type Timer } from '../../../platform/system/timers.ts';
 import { Cursor } from '../../live/hub.ts';
 import { hostOf } from '../../../../crdts/handles/host-owner.ts';
 import type { Source } from '../../live/source.ts';
 import { unrecorded } from '../../live/unrecorded.ts';
-import { hashOf } from '../indexes/signature.ts';
 import type { Table } from '../reading/table.ts';
 
 /** The work of one turn of the event loop. */
@@ -37,6 +37,8 @@ const UNDECIDED_MS = 5_000;
 
 export type OrphanRecord = Pick<StoredRefusal, 'key' | 'fields' | 'type' | 'element' | 'value'> &
   Partial<Pick<StoredRefusal, 'slot'>>;
+
+export type Note = LocalItems['orphan'];
 
 export interface Orphan {
   /** The start of the ids of its refusals, in the format of `idOf`. It is the same in every tab. */
@@ -64,7 +66,7 @@ export interface OrphanFinder {
   /** The ids for which `find` may return an orphan later, although no record changes. */
   readonly undecided?: ReadonlySet<string>;
   /** Whether an item stays although `find` no longer returns its orphan. */
-  staysListed(id: string): boolean;
+  staysListed(id: string, note: Note): boolean;
   /** True while it waits for `noteInSync`. */
   readonly hasNews?: boolean;
   /** Called when every suspect has been examined, members have all writes, and this leaf has all of theirs. */
@@ -75,6 +77,7 @@ export class Orphans {
   readonly #finder: OrphanFinder;
   readonly #source: Source;
   readonly #refusals: Refusals;
+  readonly #state: LocalState<'orphan'>;
   readonly #cursor: Cursor;
   readonly #suspects = new Set<string>();
   /** The orphans that wait for the verdicts. */
@@ -94,6 +97,7 @@ export class Orphans {
     this.#finder = finder;
     this.#source = table.hub.source;
     this.#refusals = refusalsOf(hostOf(this.#source.store).context);
+    this.#state = new LocalState(this.#refusals, 'orphan');
     this.#cursor = new Cursor(table.hub, table.prefix);
     followWeakly(this.#cursor, this.#wake);
     this.#schedule('soon');
@@ -139,7 +143,7 @@ export class Orphans {
     for (const id of mayList ? this.#waiting : []) this.#suspects.add(id);
     let left = TURN_SUSPECTS;
     for (const id of this.#suspects) {
-      this.#examine(observed, id, notes.get(id), mayList);
+      this.#examine(id, notes.get(id), mayList);
       this.#suspects.delete(id);
       if (--left === 0) break;
     }
@@ -168,9 +172,9 @@ export class Orphans {
   }
 
   /** Returns the notes by the id of their orphan. */
-  #notes(): Map<string, StoredRefusal> {
-    const notes = new Map<string, StoredRefusal>();
-    for (const note of this.#refusals.notes) {
+  #notes(): Map<string, Note> {
+    const notes = new Map<string, Note>();
+    for (const note of this.#state.all()) {
       const id = this.#finder.idOfNote(note.key, note.reason);
       if (id !== undefined) notes.set(id, note);
     }
@@ -188,7 +192,7 @@ export class Orphans {
     this.#schedule('soon');
   };
 
-  #examine({ engine }: Observed, id: string, note: StoredRefusal | undefined, mayList: boolean): void {
+  #examine(id: string, note: Note | undefined, mayList: boolean): void {
     const orphan = this.#finder.find(id, note !== undefined || this.#waiting.has(id));
     this.#waiting.delete(id);
     if (note === undefined) {
@@ -196,18 +200,22 @@ export class Orphans {
       if (!mayList) return void this.#waiting.add(id);
       return this.#list(id, orphan);
     }
-    const start = note.id.slice(UNLISTED.length);
-    const listed = Array.from(refusalsIn(engine.store, `${start}-`, `${start}.`), (each) => each.id);
-    if (orphan === undefined && listed.length > 0 && this.#finder.staysListed(id)) return;
-    if (orphan === undefined) return this.#change([note.id, ...listed], []);
-    const records = refusalsFor(orphan);
-    const current = records.at(-1)!;
-    if (current.id !== note.id || current.slot !== note.slot) this.#change([note.id, ...listed], records);
+    const listed = this.#refusals.between(`${note.name}-`, `${note.name}.`).map((each) => each.id);
+    const stored = [this.#state.idOf(note), ...listed];
+    if (orphan === undefined && listed.length > 0 && this.#finder.staysListed(id, note)) return;
+    if (orphan === undefined) return this.#change(stored, []);
+    const current = listingOf(orphan);
+    if (current.note.name !== note.name || current.note.digest !== note.digest)
+      this.#change(stored, this.#recordsOf(current));
     else if (listed.length === 0) this.#remove(orphan);
   }
 
+  #recordsOf({ refusals, note }: Listing): StoredRefusal[] {
+    return [...refusals, this.#state.recordOf(note)];
+  }
+
   #list(id: string, orphan: Orphan): void {
-    const stored = this.#refusals.change([], refusalsFor(orphan));
+    const stored = this.#refusals.change([], this.#recordsOf(listingOf(orphan)));
     this.#listing.add(id);
     const ended = (): void => {
       this.#listing.delete(id);
@@ -233,16 +241,16 @@ export class Orphans {
   }
 }
 
-/** Returns the orphan as one refused batch, and last its note. The note's `slot` changes with the values. */
-function refusalsFor(orphan: Orphan): StoredRefusal[] {
+/** An orphan as one refused batch, and its note. */
+type Listing = { readonly refusals: StoredRefusal[]; readonly note: Note };
+
+function listingOf(orphan: Orphan): Listing {
   const { name, reason } = orphan;
-  const records = orphan.records().map((record) => ({ slot: '', ...record }));
-  const slot = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
-  const verdict = { reason, atMs: Date.now(), batchSize: records.length, batchCount: 1, missingCount: 0 };
-  return [
-    ...records.map((record, at) => ({ ...record, ...verdict, id: `${name}-${digits(at, 6)}`, isDropped: false })),
-    { ...records[0]!, ...verdict, id: UNLISTED + name, slot, value: NO_BYTES, isDropped: true },
-  ];
+  const records = orphan.records();
+  const digest = String(hashOf(records.map(({ fields, element, value }) => [fields, element, value].join()).join('/')));
+  const batch = { ...BLANK, reason, atMs: Date.now(), batchSize: records.length, isDropped: false };
+  const refusals = records.map((record, at) => ({ ...batch, ...record, id: `${name}-${digits(at, 6)}` }));
+  return { refusals, note: { key: records[0]!.key, name, reason, digest } };
 }
 
 const forgotten = new FinalizationRegistry<() => void>((stop) => stop());

@@ -2,33 +2,33 @@
  * Lists a move that an undo or redo has made, if a purge has erased its row. Without rules nobody else does: no member refuses
  * it, and a restored value does not count as an edit of a deleted row.
  *
- * The leaf stores the item as an unlisted refusal at the move. Once in sync, it lists the item if the row is gone although its
+ * The leaf stores the item in its local state at the move. Once in sync, it lists the item if the row is gone although its
  * parent is not. So the item also appears if another device erases the row itself within seconds of the move.
  */
 import { endOfName, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
-import { NO_BYTES } from '../../../../crdts/records/record.ts';
+import { digestOf } from '../../../../crdts/encoding/text-hashes.ts';
 import { ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
-import { digestOf, lacksRow } from '../../../api/store/space/moved-copies.ts';
+import { type LocalItems, LocalState } from '../../../api/store/space/local-state.ts';
 import type { Refusals, StoredRefusal } from '../../../api/store/space/refusals.ts';
 import { digits } from '../../../core/cluster/notices.ts';
-import { ROW_DELETED, UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
+import { lacksRow } from '../../../core/replica/outcomes/stored-refusals.ts';
 import type { Table } from '../reading/table.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { hasId, isCascading, parentIdOf, suffixOfReference } from '../relations/relations.ts';
 import type { Reference } from '../schema/definition.ts';
 import { isAbsent } from './orphan-files.ts';
 
-const START = `${UNLISTED}undone-`;
+type Item = LocalItems['undone'];
 
 /** The store has failed, or is moving to another tab. It reports that itself. */
 const ignore = (): void => {};
 
 export class UndoneMoves {
   /** The stored items, by the key of their row. */
-  undecided = new Map<string, StoredRefusal>();
+  undecided = new Map<string, Item>();
   readonly #table: Table;
   readonly #refusals: Refusals;
+  readonly #state: LocalState<'undone'>;
   readonly #references: readonly Reference[];
   #stop: (() => void) | undefined;
 
@@ -36,6 +36,7 @@ export class UndoneMoves {
   constructor(table: Table, refusals: Refusals, onMove: (id: string) => void) {
     this.#table = table;
     this.#refusals = refusals;
+    this.#state = new LocalState(refusals, 'undone');
     this.#references = table.definition.references.filter(isCascading);
     table.hub.revertListeners.add((paths) => {
       const moves = paths.flatMap((path) => this.#moveAt(path));
@@ -54,32 +55,21 @@ export class UndoneMoves {
 
   async #note(moves: readonly { id: string; reference: Reference }[]): Promise<void> {
     const { definition, hub } = this.#table;
-    const items = moves.flatMap(({ id, reference }): StoredRefusal[] => {
+    const items = moves.flatMap(({ id, reference }): Item[] => {
       const parent = parentIdOf(parentsOf(hub).records, reference, id);
       if (parent === undefined || !this.#table.exists(id)) return [];
-      const key = `${definition.name}/${id}`;
-      const place = {
-        key,
-        fields: [reference.column.storedName],
-        type: 'register',
-        slot: '',
-        element: NO_BYTES,
-      } as const;
-      const verdict = { reason: ROW_DELETED, atMs: Date.now(), batchSize: 1, batchCount: 1, missingCount: 0 };
-      return [{ id: START + digestOf(key), ...place, ...verdict, value: encodeValue(parent), isDropped: false }];
+      return [{ key: `${definition.name}/${id}`, field: reference.column.storedName, parent, atMs: Date.now() }];
     });
     for (const item of items) this.undecided.set(item.key, item);
     this.#follow();
-    await this.#refusals.change([], items);
+    await this.#state.change([], items);
   }
 
   /** Lists or removes the items that have a verdict. A move counts as saved once it is `savedMs` old, and the leaf is in sync. */
   async decide(savedMs: number): Promise<void> {
     const { definition, hub } = this.#table;
     if (hub.source.isClosed) return;
-    const items = this.#refusals
-      .unlistedFrom(START)
-      .filter(({ key }) => key.slice(0, key.lastIndexOf('/')) === definition.name);
+    const items = this.#state.all().filter(({ key }) => key.slice(0, key.lastIndexOf('/')) === definition.name);
     this.undecided = new Map(items.map((item) => [item.key, item]));
     this.#follow();
     if (items.length === 0) return;
@@ -91,31 +81,30 @@ export class UndoneMoves {
       (item) => listed.has(item.key) || lost.has(item) || (isInSync && Math.abs(Date.now() - item.atMs) >= savedMs),
     );
     // The id is the same in every tab.
-    const asListed = (item: StoredRefusal): StoredRefusal => ({
-      ...item,
+    const asListed = (item: Item): StoredRefusal => ({
+      ...this.#state.recordOf(item),
       id: `${digits(item.atMs * 1_000)}-${digestOf(item.key)}-${digits(0)}`,
     });
     await this.#end(ended, [...lost].map(asListed));
   }
 
-  #referenceOf({ fields }: StoredRefusal): Reference | undefined {
-    return this.#references.find(({ column }) => column.storedName === fields[0]);
+  #referenceOf(field: string | undefined): Reference | undefined {
+    return this.#references.find(({ column }) => column.storedName === field);
   }
 
   #isLostMove(refusal: StoredRefusal): boolean {
-    return lacksRow(refusal.reason) && this.#referenceOf(refusal) !== undefined;
+    return lacksRow(refusal) && this.#referenceOf(refusal.fields[0]) !== undefined;
   }
 
-  #isErased(item: StoredRefusal): boolean {
+  #isErased(item: Item): boolean {
     const { definition, hub } = this.#table;
-    const parent = this.#referenceOf(item)?.parent;
+    const parent = this.#referenceOf(item.field)?.parent;
     if (parent === undefined || !isAbsent(this.#table, item.key.slice(definition.name.length + 1))) return false;
-    return hasId(parentsOf(hub).records, parent, decodeValue(item.value) as string);
+    return hasId(parentsOf(hub).records, parent, item.parent);
   }
 
-  async #end(items: readonly StoredRefusal[], listed: readonly StoredRefusal[] = []): Promise<void> {
-    const ids = items.map(({ id }) => id);
-    if (ids.length > 0) await this.#refusals.change(ids, listed);
+  async #end(items: readonly Item[], listed: readonly StoredRefusal[] = []): Promise<void> {
+    if (items.length > 0) await this.#refusals.change(items.map(this.#state.idOf), listed);
   }
 
   readonly #wake = (): void => void this.decide(Number.POSITIVE_INFINITY).catch(ignore);

@@ -1,15 +1,17 @@
 /** The filters that `where` takes besides plain values. conditions.ts gives them their meaning. */
+import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 
 type Operator = 'oneOf' | 'not' | 'isEmpty' | 'startsWith' | 'has';
 
 /** The result of `oneOf`, `not`, `isEmpty`, `startsWith` or `has`. It is a class, so that no stored value can pass for one. */
-export class Filter<Name extends Operator = Operator, Operand = unknown> {
+export class Filter<Name extends Operator = Operator, Operand = unknown> extends Opaque {
   readonly operator: Name;
   readonly #operand: Operand;
 
   /** Internal. */
   constructor(operator: Name, operand: Operand) {
+    super();
     this.operator = operator;
     this.#operand = operand;
   }

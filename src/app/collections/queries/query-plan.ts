@@ -171,6 +171,10 @@ export const withCondition = (plan: QueryPlan, condition: Condition): QueryPlan 
   matches: (row) => condition.test(row[condition.name]) && plan.matches(row),
 });
 
+/** Returns the ids that the plan's filter allows, if it lists them. */
+export const listedIds = ({ conditions }: QueryPlan): readonly unknown[] | undefined =>
+  conditions.find(({ name, values }) => name === 'id' && values !== undefined)?.values;
+
 /** True if the plan's filter accepts an empty value of this field, or if it has none for the field and sorts by it. */
 export function dependsOnEmpty({ conditions, sorts }: QueryPlan, name: string): boolean {
   const own = conditions.filter((each) => each.name === name);

@@ -5,7 +5,7 @@
  * The table keeps the rows that were asked for by id, and all rows once `all` was called. A row that an indexed query
  * has read is only *lent*: it stays for as long as a query or the app refers to it.
  */
-import { endOfName, keyPrefix, keysPrefix, nameAt, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { endOfName, keysPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { liveEntries } from '../../../../crdts/records/record.ts';
 import type { RowRecords } from '../../../../crdts/rows/row-access.ts';
 import { ID_SUFFIX, isId } from '../../../../crdts/rows/row-layout.ts';
@@ -16,7 +16,7 @@ import type { Definition } from '../schema/definition.ts';
 import { Leftovers } from '../writing/leftovers.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { Readings } from './readings.ts';
-import { missingFor } from '../relations/relations.ts';
+import { canHave, mapOf, missingFor } from '../relations/relations.ts';
 import { rowAt, rowsUnder } from './row-records.ts';
 import { type AnyRow, type IsMissing, ORPHANED, RowReader, type StoredRow, warnOfProblem } from './rows.ts';
 
@@ -71,16 +71,12 @@ export class Table {
 
   /** Returns the path of a row's map. Throws `PathTooLong`. */
   pathOf(id: string): Path {
-    return typed(keyPrefix(`${this.definition.name}/${id}`), 'map');
+    return mapOf(this.definition, id);
   }
 
   /** False for a value that cannot be the id of a row, such as text that is too long for a key. */
   canHave(id: unknown): boolean {
-    try {
-      return isId(id) && this.pathOf(id) !== '';
-    } catch {
-      return false;
-    }
+    return canHave(this.definition, id);
   }
 
   /** Returns undefined for a path that belongs to no row. A key with a further slash may belong to a nested collection. */

@@ -12,7 +12,7 @@
  * row from one that has not arrived, and a row that arrives or returns brings its children back.
  */
 import { hasCode } from '../../../../crdts/errors/error.ts';
-import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { keyPrefix, keysPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
 import { type Entry, liveEntries } from '../../../../crdts/records/record.ts';
 import {
   ID_SUFFIX,
@@ -23,6 +23,8 @@ import {
   TRASHED_SUFFIX,
 } from '../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
+import { belongingKeysAt } from '../../../core/schema/belongings.ts';
+import { type Cascade, planCascade, type Walk } from '../../../core/schema/cascade.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import type { IsMissing } from '../reading/rows.ts';
 
@@ -58,7 +60,7 @@ export const HIDDEN_REASON = 'It was put under something that is deleted, and is
 export const ORPHAN_FILE_REASON = 'What it was attached to was deleted, or was never saved.';
 export const PURGED_REASON = 'It was removed from the trash for good, and cannot be restored.';
 
-export const isOrphanReason = (reason: string): boolean => reason === ORPHAN_REASON || reason === HIDDEN_REASON;
+export const isOrphanReason = (reason: string): boolean => [ORPHAN_REASON, HIDDEN_REASON].includes(reason);
 
 /** The issue of a reference that would close a cycle. */
 export const CYCLIC = 'a row cannot be below itself';
@@ -66,16 +68,24 @@ export const CYCLIC = 'a row cannot be below itself';
 /** Throws `PathTooLong`. */
 export const mapOf = ({ name }: Definition, id: string): Path => typed(keyPrefix(`${name}/${id}`), 'map');
 
-/** Returns the paths under which a row has its documents and files. */
-export function belongingsOf(
-  { name, documents, files }: Pick<Definition, 'name' | 'documents' | 'files'>,
-  id: string,
-): Path[] {
-  const fits = (key: string): boolean => keysPrefix(key).length < PATH_BYTES_MAX;
-  const keysOf = (names: readonly string[], end: string): string[] =>
-    names.map((each) => `${name}/${id}/${each}${end}`).filter(fits);
-  return [...keysOf(documents, '').map(keyPrefix), ...keysOf(files, '/').map(keysPrefix)];
+/** False for a value that cannot be the id of a row, such as text that is too long for a key. */
+export function canHave(definition: Definition, id: unknown): id is string {
+  try {
+    return isId(id) && mapOf(definition, id) !== '';
+  } catch {
+    return false;
+  }
 }
+
+/** Returns the paths under which a row has its documents and files. */
+export function belongingsOf(definition: Pick<Definition, 'name' | 'documents' | 'files'>, id: string): Path[] {
+  const { documents, files } = belongingKeysAt(`${definition.name}/${id}`, definition);
+  return [...documents.map(keyPrefix), ...files.map(keysPrefix)];
+}
+
+/** Plans the delete of a row, over the collections that are defined so far. */
+export const cascadeFrom = (collection: Definition, id: string, walk: Walk): Cascade<Reference> =>
+  planCascade<Reference>({ collection, id }, ({ referrers }) => referrers, walk);
 
 /** The path of a reference, relative to the map of its row. */
 export const suffixOfReference = ({ column }: Reference): Path => suffixOf(column.storedName, 'register');

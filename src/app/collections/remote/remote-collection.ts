@@ -11,18 +11,20 @@
  *
  * This file imports only types from the client, so a page that uses a store loads no client code.
  */
+import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { Positions } from '../../../../crdts/lists/positions.ts';
-import { editOf, type FieldEdit, ID, isId, isRecordEdit, refuseTakes } from '../../../../crdts/rows/row-layout.ts';
+import { editOf, type FieldEdit, isId, isRecordEdit, refuseTakes } from '../../../../crdts/rows/row-layout.ts';
 import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts';
 import type { ReadOptions, WriteOptions } from '../../../api/client/places.ts';
 import type { RemoteRows, RowWritten } from '../../../api/client/rows.ts';
 import type { Written } from '../../../api/types/responses.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
-import { checkedIds } from '../writing/trash.ts';
+import { hasDependents } from '../writing/row-delete.ts';
+import { checkedIds, checkHasTrash, notInTrash } from '../writing/trash.ts';
 import { sendInGroups } from '../../../api/text/purge-groups.ts';
 import type { Definition } from '../schema/definition.ts';
-import { idToInsert, insertEdits, invalidRow, updateEdits } from '../writing/edits.ts';
+import { idToInsert, insertEdits, invalidId, updateEdits } from '../writing/edits.ts';
 import type { Fields, Input, NumberName, Patch, Row, UniqueName } from '../schema/fields.ts';
 import { type Include, type Including, type Nothing, plansOfInclude, type RowWith } from '../queries/include.ts';
 import { afterIn, followersOf, type Placed, type Placement, unknownRow, unordered } from '../writing/order.ts';
@@ -37,7 +39,7 @@ import {
   type QueryOptions,
   whereIn,
 } from '../queries/query-plan.ts';
-import { canHave } from './remote-parents.ts';
+import { canHave } from '../relations/relations.ts';
 import { RemoteRelations } from './remote-relations.ts';
 import { RemoteTable } from './remote-table.ts';
 import { snapshotOfOptions, snapshotOfRow } from './snapshot.ts';
@@ -86,13 +88,14 @@ export const remotePositions: { writer: Positions | undefined } = { writer: unde
 const MISSING: RowWritten = Object.freeze({ dots: Object.freeze([]), isMissing: true });
 
 /** The methods are bound, so they can be destructured. They reject like those of `Collection`, and with `ClientError`. */
-export class RemoteCollection<F extends Fields> {
+export class RemoteCollection<F extends Fields> extends Opaque {
   readonly definition: Definition<F>;
   readonly #rows: RemoteRows;
   readonly #table: RemoteTable;
 
   /** Internal: use `collection`. */
   constructor(rows: RemoteRows, definition: Definition<F>) {
+    super();
     this.definition = definition;
     this.#rows = rows;
     this.#table = tableOf(rows, definition);
@@ -179,7 +182,7 @@ export class RemoteCollection<F extends Fields> {
 
   /** Returns the rows in the trash, the latest delete first, as `Collection.trashed` does. Throws `InvalidOption`. */
   readonly trashed = async (options?: ListOptions): Promise<readonly TrashedRow<Row<F>>[]> => {
-    this.#checkHasTrash();
+    checkHasTrash(this.definition);
     const found = await this.#table.trashed(this.#rows, options);
     found.sort((a, b) => b.trashedMs - a.trashedMs || compareRaw(a.row.id, b.row.id));
     return Object.freeze(found) as readonly TrashedRow<Row<F>>[];
@@ -261,9 +264,9 @@ export class RemoteCollection<F extends Fields> {
 
   /** Returns the delete of a row as an operation for `client.batch`. It writes nothing. Throws `InvalidRow` for an invalid id, and `InvalidOption` if the delete needs `toCascade`. */
   readonly toDelete = (id: string): RowOperation => {
-    if (!isId(id)) throw invalidRow(this.definition, [{ field: ID, message: 'expected text without a slash' }]);
+    if (!isId(id)) throw invalidId(this.definition);
     if (this.#hasTrash) return this.#operation('trash', id);
-    if (this.#hasDependents)
+    if (hasDependents(this.definition))
       throw invalidOption(`A row of ${this.definition.name} may have children, documents or files. Use toCascade().`);
     return this.#operation('delete', id);
   };
@@ -319,7 +322,7 @@ export class RemoteCollection<F extends Fields> {
   readonly delete = async (id: string, options: WriteOptions = {}): Promise<Written> => {
     if (!isId(id)) return { dots: [] };
     if (this.#hasTrash) return this.#rows.batch([this.toDelete(id)], options);
-    if (!this.#hasDependents) return this.#rows.delete(this.#table.keyOf(id), options);
+    if (!hasDependents(this.definition)) return this.#rows.delete(this.#table.keyOf(id), options);
     return this.#inOneSession(options, async (rows, copied) =>
       rows.batch(await this.#relations(waitOf(copied), rows).cascade(this.definition, id), copied),
     );
@@ -327,20 +330,19 @@ export class RemoteCollection<F extends Fields> {
 
   /** Takes a row out of the trash, as `Collection.restore` does. Throws `NotFound` if it was purged, and `InvalidOption`. */
   readonly restore = async (id: string, options: WriteOptions = {}): Promise<Written> => {
-    this.#checkHasTrash();
-    const text = `The trash of ${this.definition.name} has no row ${id}. It may have been purged.`;
+    checkHasTrash(this.definition);
     try {
       if (canHave(this.definition, id)) return await this.#rows.batch([this.#operation('restore', id)], options);
     } catch (error) {
       // The node's message is about an operation of a batch.
       if (!hasCode(error, ['NotFound'])) throw error;
     }
-    throw new HearsayError('NotFound', text, { id });
+    throw notInTrash(this.definition, id);
   };
 
   /** Deletes a row of the trash for good, as `Collection.purge` does. It does nothing to any other row. Throws `InvalidOption`. */
   readonly purge = async (id: string, options: WriteOptions = {}): Promise<Written> => {
-    this.#checkHasTrash();
+    checkHasTrash(this.definition);
     if (!canHave(this.definition, id)) return { dots: [] };
     return this.#purge([id], options);
   };
@@ -353,7 +355,7 @@ export class RemoteCollection<F extends Fields> {
     ids: readonly string[],
     options: Omit<WriteOptions, 'operationId'> = {},
   ): Promise<Written[]> => {
-    this.#checkHasTrash();
+    checkHasTrash(this.definition);
     const possible = checkedIds(ids).filter((id) => canHave(this.definition, id));
     const shared = snapshotOfOptions(options);
     return sendInGroups(possible, (group) => this.#purge(group, shared));
@@ -383,16 +385,6 @@ export class RemoteCollection<F extends Fields> {
 
   get #hasTrash(): boolean {
     return this.definition.trash !== undefined;
-  }
-
-  /** trash.ts has the same check, but importing it would load the code of a store. */
-  #checkHasTrash(): void {
-    if (!this.#hasTrash) throw invalidOption(`${this.definition.name} has no trash. Define it with the option trash.`);
-  }
-
-  get #hasDependents(): boolean {
-    const { referrers, documents, files } = this.definition;
-    return referrers.length + documents.length + files.length > 0;
   }
 
   #relations(options: ListOptions | undefined, rows = this.#rows): RemoteRelations {

@@ -4,7 +4,7 @@ import type { ReadOptions } from '../../../api/client/places.ts';
 import type { ListedRow, RemoteRows } from '../../../api/client/rows.ts';
 import { withOwnSignal } from '../../../platform/system/abort.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
-import { isCascading, mapOf, missingFor } from '../relations/relations.ts';
+import { canHave, isCascading, missingFor } from '../relations/relations.ts';
 import type { IsMissing } from '../reading/rows.ts';
 
 type Parent = readonly [definition: Definition, id: string];
@@ -29,15 +29,6 @@ export interface ParentTests {
 
 export const storedParent = ({ fields }: ListedRow, { column }: Reference): unknown =>
   fields.find(({ field, type }) => field === column.storedName && type === 'register')?.value;
-
-/** False for a value that cannot be the id of a row, such as text that is too long for a key. */
-export function canHave(definition: Definition, id: unknown): id is string {
-  try {
-    return isId(id) && mapOf(definition, id) !== '';
-  } catch {
-    return false;
-  }
-}
 
 /** `idsOf` returns the values of a reference that the result will be asked about. It takes one request per level of parents. */
 export async function missingParents(

@@ -8,14 +8,15 @@ import type { FieldEdit } from '../../../../crdts/rows/row-layout.ts';
 import type { BatchOperation, RowOperation } from '../../../api/client/batch.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
 import type { RemoteRows } from '../../../api/client/rows.ts';
+import { belongingKeysAt } from '../../../core/schema/belongings.ts';
 import { equality } from '../queries/conditions.ts';
 import type { Column, Definition, Reference } from '../schema/definition.ts';
 import { invalidRow, registerOf } from '../writing/edits.ts';
 import { isSame } from '../schema/equality.ts';
 import type { IncludePlan } from '../queries/include.ts';
 import { planOf, type QueryPlan, withCondition } from '../queries/query-plan.ts';
-import { CYCLIC, isCascading } from '../relations/relations.ts';
-import { canHave, missingParents, storedParent } from './remote-parents.ts';
+import { canHave, cascadeFrom, CYCLIC, isCascading } from '../relations/relations.ts';
+import { missingParents, storedParent } from './remote-parents.ts';
 import { RemoteTable } from './remote-table.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import { compareRaw } from '../queries/sorting.ts';
@@ -74,8 +75,8 @@ export class RemoteRelations {
       const byId = new Map<unknown, AnyRow>((await this.attach(found, inner)).map((row) => [row.id, row]));
       return rows.map((row) => byId.get(row[name]));
     }
-    const ofAll = childrenPlan(plan, reference, rows);
     const groups = new Map<unknown, AnyRow[]>(rows.map(({ id }) => [id, []]));
+    const ofAll = childrenPlan(plan, reference, groups.keys());
     const add = ({ row }: { row: AnyRow }): unknown => groups.get(row[name])!.push(row);
     if (kind === 'childCount') await ifReadable(table.forEach(this.#rows, ofAll, this.#options, add));
     else (await ifReadable(table.query(this.#rows, ofAll, this.#options)))?.forEach(add);
@@ -202,62 +203,54 @@ export class RemoteRelations {
 
   /** Returns the operations that delete a row with what belongs to it. Throws `BatchTooLarge`. */
   async cascade(root: Definition, rootId: string): Promise<BatchOperation[]> {
-    const deleted = new Set([`${root.name}/${rootId}`]);
-    const deletes: BatchOperation[] = [];
-    const clears: BatchOperation[] = [];
-    const operations = (): BatchOperation[] => {
-      const all = [...clears.filter(({ key }) => !deleted.has(key)), ...deletes];
-      if (Math.max(all.length, deleted.size) <= OPERATIONS_MAX) return all;
-      throw overLimit(
-        'BatchTooLarge',
-        'The number of keys that the delete changes',
-        OPERATIONS_MAX,
-        'delete children first',
-      );
-    };
-    // The children of a row that is not here may be waiting for it.
     const { exists } = await this.#tableOf(root).target(this.#rows, rootId, this.#options);
-    const levels = [{ definition: root, ids: [rootId] }];
-    for (const { definition, ids } of levels) {
-      for (const id of ids) {
-        deletes.push({ id, key: `${definition.name}/${id}`, type: 'row', op: 'delete' });
-        for await (const key of this.#belongingsOf(definition, id, exists))
-          if (deletes.push({ key, op: 'delete' }) > OPERATIONS_MAX) operations();
-      }
-      for (const reference of exists ? definition.referrers : []) {
-        const { child, column, onDelete } = reference;
-        const plan = childrenPlan(
-          planOf(child, {}),
-          reference,
-          ids.map((id) => ({ id })),
-        );
-        const next: string[] = [];
-        const visit = ({ id, row }: { id: string; row: AnyRow }): void => {
-          const key = `${child.name}/${id}`;
-          const value = row[column.name] as string;
-          if (onDelete === 'clear')
-            clears.push({ key, fields: [column.storedName], type: 'register', op: 'delete', value });
-          else if (deleted.size < deleted.add(key).size) next.push(id);
-        };
-        await ifReadable(new RemoteTable(child, 'stored').forEach(this.#rows, plan, this.#options, visit));
-        if (next.length > 0) levels.push({ definition: child, ids: next });
-        operations();
-      }
+    const { searches, deleted, cleared } = cascadeFrom(root, rootId, exists ? 'groups' : 'none');
+    for (const { referrer, parentIds, add } of searches) {
+      const { child, column } = referrer;
+      const plan = childrenPlan(planOf(child, {}), referrer, parentIds);
+      // Only the reference is decoded, so a child with another invalid field is found too.
+      const table = new RemoteTable(child, 'stored', new Map([[column.name, column]]));
+      await ifReadable(
+        table.forEach(this.#rows, plan, this.#options, ({ id, row }) => add(id, row[column.name] as string)),
+      );
+      checkSize(Math.max(deleted.size, cleared().length));
     }
-    return operations();
-  }
-
-  /** The documents and files of a row that is gone already are left to the leaf that hands them back. */
-  async *#belongingsOf({ name, documents, files }: Definition, id: string, exists: boolean): AsyncGenerator<string> {
-    if (!exists) return;
-    for (const document of documents) yield `${name}/${id}/${document}`;
-    for (const folder of files) yield* this.#rows.keys(`${name}/${id}/${folder}/`, this.#options);
+    const operations = cleared().map(
+      ({ key, referrer, parentId }): BatchOperation => ({
+        key,
+        fields: [referrer.column.storedName],
+        type: 'register',
+        op: 'delete',
+        value: parentId,
+      }),
+    );
+    const push = (operation: BatchOperation): void => checkSize(operations.push(operation));
+    for (const [key, { collection, id }] of deleted) {
+      push({ id, key, type: 'row', op: 'delete' });
+      // The documents and files of a row that is gone already are left to the leaf that hands them back.
+      if (!exists) break;
+      const { documents, files } = belongingKeysAt(key, collection);
+      for (const document of documents) push({ key: document, op: 'delete' });
+      for (const folder of files)
+        for await (const file of this.#rows.keys(folder, this.#options)) push({ key: file, op: 'delete' });
+    }
+    return operations;
   }
 }
 
+function checkSize(count: number): void {
+  if (count <= OPERATIONS_MAX) return;
+  throw overLimit(
+    'BatchTooLarge',
+    'The number of keys that the delete changes',
+    OPERATIONS_MAX,
+    'delete children first',
+  );
+}
+
 /** Returns the plan for all children of the parents, without a limit. */
-function childrenPlan(plan: QueryPlan, { column }: Reference, parents: readonly AnyRow[]): QueryPlan {
-  const ids = new Set<unknown>(parents.map(({ id }) => id));
+function childrenPlan(plan: QueryPlan, { column }: Reference, parentIds: Iterable<unknown>): QueryPlan {
+  const ids = new Set(parentIds);
   const condition = { name: column.name, test: (value: unknown) => ids.has(value), values: [...ids] };
   return { ...withCondition(plan, condition), limit: Number.POSITIVE_INFINITY };
 }

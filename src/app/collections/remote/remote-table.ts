@@ -3,7 +3,7 @@
  *
  * A query reads the rows that the node's indexes propose, or else all rows. Either way it decodes and tests them here, so the result is the same.
  */
-import { elementPath, keyPrefix, type Path, typed } from '../../../../crdts/encoding/path.ts';
+import { elementPath, type Path } from '../../../../crdts/encoding/path.ts';
 import { ID, isId, ORDER, suffixOf, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../crdts/encoding/value.ts';
 import type { ReadOptions } from '../../../api/client/places.ts';
@@ -16,9 +16,10 @@ import { type Target, withCleared } from '../writing/edits.ts';
 import { type Found, RemoteFinder } from '../indexes/remote-finder.ts';
 import { lastPlan, type Placed } from '../writing/order.ts';
 import { isSelected } from '../queries/query.ts';
-import { planOf, type QueryPlan } from '../queries/query-plan.ts';
+import { listedIds, planOf, type QueryPlan } from '../queries/query-plan.ts';
 import { Readings } from '../reading/readings.ts';
-import { canHave, hasId, missingParents, type ParentTests, storedParent } from './remote-parents.ts';
+import { canHave, mapOf } from '../relations/relations.ts';
+import { hasId, missingParents, type ParentTests, storedParent } from './remote-parents.ts';
 import { rowOfValues, type ValidRow } from '../queries/row-list.ts';
 import {
   type AnyRow,
@@ -46,6 +47,7 @@ const NONE_MISSING: ParentTests = { isMissing: () => false, isInTrash: () => fal
 
 export class RemoteTable {
   readonly #definition: Definition;
+  readonly #shape: Pick<Definition, 'columns' | 'trash'>;
   readonly #prefix: string;
   /** The fields that decide what a row shows. Others, such as a document in the row, are not fetched. */
   readonly #fields: readonly string[];
@@ -55,12 +57,13 @@ export class RemoteTable {
   readonly #shows: 'shown' | 'stored';
   #isQuiet = false;
 
-  /** With 'stored', it also returns orphans and the rows that a trash hides, and references as they are stored. */
-  constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown') {
+  /** With 'stored', it also returns orphans and the rows that a trash hides, and references as they are stored. It reads only `columns`. */
+  constructor(definition: Definition, shows: 'shown' | 'stored' = 'shown', columns = definition.columns) {
     this.#shows = shows;
     this.#definition = definition;
+    this.#shape = { columns, trash: definition.trash };
     this.#prefix = `${definition.name}/`;
-    const storedNames = Array.from(definition.columns.values(), ({ storedName }) => storedName);
+    const storedNames = Array.from(columns.values(), ({ storedName }) => storedName);
     // Without its mark, a trashed row decodes like any other.
     const marks = definition.trash !== undefined && shows === 'shown' ? [TRASHED] : [];
     this.#fields = [ID, ORDER, ...marks, ...storedNames];
@@ -73,7 +76,7 @@ export class RemoteTable {
 
   /** Throws `PathTooLong`. */
   pathOf(id: string): Path {
-    return typed(keyPrefix(this.keyOf(id)), 'map');
+    return mapOf(this.#definition, id);
   }
 
   async get(rows: RemoteRows, id: string, options?: ReadOptions): Promise<AnyRow | undefined> {
@@ -157,7 +160,7 @@ export class RemoteTable {
     count: number,
     options: ReadOptions,
   ): Promise<Found | undefined> {
-    const ids = plan.conditions.find(({ name, values }) => name === 'id' && values !== undefined)?.values;
+    const ids = listedIds(plan);
     if (ids === undefined) return this.#finder.find(rows, plan, wanted, count, options);
     // This fails like any other query if the collection may not be read.
     await rows.pages(this.#prefix, { ...withOwnSignal(options), limit: 1, fields: [ID] }).next();
@@ -290,7 +293,7 @@ export class RemoteTable {
 
   async #decoded(rows: RemoteRows, page: readonly ListedRow[], options: ReadOptions | undefined): Promise<StoredRow[]> {
     const { isMissing, isInTrash } = await this.#missingFor(rows, page, options);
-    const reader = new RowReader(this.#definition, this.#readings, isMissing, isInTrash);
+    const reader = new RowReader(this.#shape, this.#readings, isMissing, isInTrash);
     return page.flatMap((listed) => this.#decode(reader, listed) ?? []);
   }
 

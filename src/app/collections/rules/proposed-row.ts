@@ -6,6 +6,7 @@ import { keyPrefix, nameAt, parsePath, type Path, typed, typeOf } from '../../..
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
+import { hasOutlivedDelete } from '../../../../crdts/rows/seed-marker.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { byPrecedence, decodeValue } from '../../../../crdts/types/register.ts';
 import type { SpaceReader, PathEntries } from '../../../core/replica/rules/judging/reader.ts';
@@ -67,6 +68,7 @@ export class ProposedRow {
   readonly #key: string;
   readonly #map: Path;
   #before: RowState | null | undefined;
+  #existsAfter: boolean | undefined;
 
   constructor(decoder: RowDecoder, reader: SpaceReader, prefix: string, id: string) {
     this.prefix = prefix;
@@ -91,7 +93,7 @@ export class ProposedRow {
   }
 
   get existsAfter(): boolean {
-    return this.#existsIn(this.#reader.after);
+    return (this.#existsAfter ??= this.#existsIn(this.#reader.after));
   }
 
   /** The change of the record that makes the row exist. */
@@ -190,7 +192,7 @@ export class ProposedRow {
 
   #existsIn({ records }: SpaceReader): boolean {
     const path = this.#map + ID_SUFFIX;
-    return isPresent(path, records.entries(path), records.nowMs());
+    return isPresent(path, records.entries(path), records.nowMs()) && !hasOutlivedDelete(records, this.#map);
   }
 
   #nameOf(path: Path): string {

@@ -17,7 +17,7 @@
  *
  * `restore` is asked first about a row that returns (src/core/replica/rules/judging/restores.ts). It can only allow more.
  *
- * relation-rules.ts adds what references and unique fields need, and trash-rules.ts what a trash does.
+ * relation-rules.ts adds what references and unique fields need, trash-rules.ts what a trash does, and seed-rules.ts what seeds do.
  *
  * Known limit: a member judges against its own copy. Batches that two members accept at the same time are both kept.
  */
@@ -34,6 +34,7 @@ import { keepIndexes } from '../indexes/member-indexes.ts';
 import { describeCollection } from '../schema-description/describe.ts';
 import { isRemoval, type ProposedRow, proposedRows, RowDecoder, type RowState } from './proposed-row.ts';
 import { checkNotMoved, checkParents, checkUnique, discardsWithRestore, followsParent } from './relation-rules.ts';
+import { acceptsLateSeed } from './seed-rules.ts';
 import { checkPurge, isTrashRemains, onlyMarks, trashActionsOf } from './trash-rules.ts';
 import { NO_ROW_REASON } from '../../../core/replica/outcomes/stored-refusals.ts';
 import { PURGED_REASON } from '../relations/relations.ts';
@@ -178,11 +179,11 @@ class RowChecker {
         addToGroup(carried, row.prefix, row);
         continue;
       }
-      yield questionAbout(row, () => this.#checkOrDiscard(row));
+      yield questionAbout([row], () => this.#checkOrDiscard(row));
       if (row.changed.includes(ORDER) && row.existsAfter) placedPrefixes.add(row.prefix);
     }
     for (const [prefix, group] of carried)
-      if (!placedPrefixes.has(prefix)) yield questionAbout(group[0] as ProposedRow, () => this.#checkAny(group));
+      if (!placedPrefixes.has(prefix)) yield questionAbout(group, () => this.#checkAny(group));
   }
 
   #checkAny(rows: readonly ProposedRow[]): unknown {
@@ -195,6 +196,7 @@ class RowChecker {
   }
 
   #checkOrDiscard(row: ProposedRow): unknown {
+    if (acceptsLateSeed(row, this.#batch, (after) => this.#ask('insert', row, { after }) === true)) return true;
     const answer = this.#check(row);
     return (isRefusal(answer) && discardsWithRestore(row, this.#batch)) || answer;
   }
@@ -202,10 +204,7 @@ class RowChecker {
   #check(row: ProposedRow): unknown {
     const { name } = this.#definition;
     const { before, existsAfter, idChange } = row;
-    if (
-      !existsAfter &&
-      !row.changes.every((change) => isRemoval(change) || isTake(change) || isTrashRemains(row, change))
-    ) {
+    if (writesToNoRow(row)) {
       if (trashActionsOf(row).includes('restore')) return PURGED_REASON;
       const reason = `${name} ${NO_ROW_REASON}`;
       // Apps show the reason for a collection's update, or for a row's document or file, to their users.
@@ -291,10 +290,16 @@ const isTake = ({ path }: Change): boolean => stockRecordAt(path)?.line?.sign ==
 
 const isRefusal = (answer: unknown): boolean => answer === false || typeof answer === 'string';
 
-const questionAbout = ({ changes }: ProposedRow, ask: () => unknown): Question => ({
-  path: (changes[0] as Change).path,
-  ask,
-});
+const writesToNoRow = (row: ProposedRow): boolean =>
+  !row.existsAfter &&
+  !row.changes.every((change) => isRemoval(change) || isTake(change) || isTrashRemains(row, change));
+
+/** A refusal names the first row, and has the reason of the last. */
+function questionAbout(rows: readonly ProposedRow[], ask: () => unknown): Question {
+  const last = rows.at(-1)!;
+  const lacksRow = (): boolean => writesToNoRow(last) && !trashActionsOf(last).includes('restore');
+  return { path: rows[0]!.changes[0]!.path, ask, lacksRow };
+}
 
 /** The issues of a written field. A set may keep the invalid elements that it had. */
 function newIssues({ name, type }: Column, before: RowState, after: RowState): Issue[] {

@@ -14,6 +14,7 @@
  */
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import { nameAt, parsePath } from '../../../../crdts/encoding/path.ts';
+import { MARKER_KEY_END } from '../../../../crdts/rows/seed-marker.ts';
 import type { AppClaims } from '../../../core/cluster/grants.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
 import type { SpaceReader } from '../../../core/replica/rules/judging/reader.ts';
@@ -184,12 +185,18 @@ class SchemaJudge implements BatchRule {
     const key = nameAt(change.path, 0);
     const kind = this.#keysAt(key)?.kind ?? this.#rowKeyAt(key)?.kind;
     if (kind === undefined) return `The schema has no entry for the key ${JSON.stringify(key)}.`;
-    if (isRemoval(change)) return true;
+    if (isRemoval(change) || (kind === 'undeclared' && this.#isSeedMarker(change))) return true;
     if (kind === 'undeclared' && batch.restoreOf?.(change.path)?.isExact !== true)
       return `The collection declares no document or files for the key ${JSON.stringify(key)}.`;
     if (kind === 'document' && !isOfDocument(change)) return `The key ${JSON.stringify(key)} takes only a document.`;
     if (kind === 'files' && !isOfFile(change, batch)) return `The key ${JSON.stringify(key)} takes only a file.`;
     return true;
+  }
+
+  #isSeedMarker({ path }: Change): boolean {
+    const { key, fields, type } = parsePath(path);
+    if (type !== 'register' || fields.length > 0 || !key.endsWith(MARKER_KEY_END)) return false;
+    return this.#rowKeyAt(key.slice(0, -MARKER_KEY_END.length))?.kind === 'row';
   }
 
   #checkValue(write: ProposedWrite, { token, reader }: ProposedBatch): unknown {

@@ -11,6 +11,7 @@
  *
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.
  */
+import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { ID, isId } from '../../../../crdts/rows/row-layout.ts';
 import type { KeySet } from '../../../core/feed/change.ts';
@@ -87,7 +88,7 @@ interface Origin {
   readonly prefix: string;
 }
 
-export class Definition<F extends Fields = Fields> {
+export class Definition<F extends Fields = Fields> extends Opaque {
   /** The keys of the rows start with this name and a slash. */
   readonly name: string;
   readonly fields: F;
@@ -120,6 +121,7 @@ export class Definition<F extends Fields = Fields> {
 
   /** Internal: use `defineCollection`. */
   constructor(name: string, fields: F, options: DefinitionOptions<Fields>, origin?: Origin) {
+    super();
     const { isOrdered = false, indexes = [], indexVersion, search = [], documents = [], files = [] } = options;
     if (typeof name !== 'string' || name === '') throw invalid('A collection needs a name.');
     if (typeof fields !== 'object' || fields === null || '~standard' in fields)

@@ -2,15 +2,14 @@
  * Compares the values that validators take and return. Unlike `share` of live values, it compares class instances by
  * content: a transform returns a new `URL` each time, and a form library copies the values that it is given.
  */
-import { isSameArray } from '../../live/sharing.ts';
+import { isPlain, isSameArray } from '../../live/sharing.ts';
 import { keyOfQuery } from '../queries/query-key.ts';
+
+export { isPlain };
 
 export type Parts = { readonly [name: string]: unknown };
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
-
-export const isPlain = (value: unknown): value is Parts =>
-  isObject(value) && [Object.prototype, null].includes(Object.getPrototypeOf(value));
 
 /** Like comparing the keys, but faster. */
 export function isSame(a: unknown, b: unknown): boolean {

@@ -4,6 +4,7 @@
  *
  * No two entries overlap, so a key belongs to at most one. Like a definition, a schema belongs to no store.
  */
+import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import type { Definition } from './definition.ts';
 import { invalidOption } from '../queries/sorting.ts';
 
@@ -37,7 +38,7 @@ export interface Area {
   readonly start: string;
 }
 
-export class Schema<E extends SchemaEntries = SchemaEntries> {
+export class Schema<E extends SchemaEntries = SchemaEntries> extends Opaque {
   readonly entries: E;
   /** The entries that are collections, by their names in the schema. */
   readonly collections: CollectionsOf<E>;
@@ -49,6 +50,7 @@ export class Schema<E extends SchemaEntries = SchemaEntries> {
 
   /** Internal: use `defineSchema`. */
   constructor(entries: E, spaces: string | undefined) {
+    super();
     const all = Object.entries(entries);
     this.areas = all.map(([name, entry]) => areaOf(name, entry));
     this.entries = Object.freeze({ ...entries });

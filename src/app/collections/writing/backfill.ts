@@ -30,7 +30,7 @@ import type { Column, Definition } from '../schema/definition.ts';
 import { invalidRow } from './edits.ts';
 import { fieldsIn } from '../reading/field-values.ts';
 import type { Editable, Fields, Flat, RegisterName, Row } from '../schema/fields.ts';
-import { inputFor } from './inputs.ts';
+import { inputFor, isEmptiedByDelete } from './inputs.ts';
 import { removeLeftoversOfDeletes } from './leftovers.ts';
 import { type Parts, partsOf } from '../parts.ts';
 import { isRemote } from '../remote/remote-collection.ts';
@@ -117,9 +117,7 @@ function fillableColumn(definition: Definition, name: string): Column {
     throw invalidOption(
       `The ${column.type} ${name} cannot be backfilled: a second run could not tell whether users have emptied it. Use update() once, on one member.`,
     );
-  const issues: Issue[] = [];
-  const isEmptiedByDelete = inputFor(column, undefined, undefined, issues) === undefined && issues.length === 0;
-  if (isEmptiedByDelete && !column.isClearable)
+  if (isEmptiedByDelete(column))
     throw invalidOption(
       `A backfill would refill the optional field ${name} where users have cleared it. Declare it with clearable(), or give it a default.`,
     );

@@ -86,12 +86,15 @@ const NO_READINGS = new Readings();
 export const invalidRow = ({ name }: Definition, issues: readonly Issue[]): HearsayError =>
   new HearsayError('InvalidRow', `Invalid row for ${name}: ${describe(issues)}.`, { collection: name, issues });
 
+export const invalidId = (definition: Definition): HearsayError =>
+  invalidRow(definition, [{ field: ID, message: 'expected text without a slash' }]);
+
 /** Returns the id that `values` has, or a new one. Throws `InvalidRow`. */
 export function idToInsert(definition: Definition, values: unknown): { id: string; isProvided: boolean } {
   const provided = (values as { readonly id?: unknown } | null)?.id;
   const id = provided ?? newId();
   if (isId(id)) return { id, isProvided: id === provided };
-  throw invalidRow(definition, [{ field: ID, message: 'expected text without a slash' }]);
+  throw invalidId(definition);
 }
 
 /** Returns the edits that create the fields of a row. Throws `InvalidRow`, and the errors of a set's `add`. */

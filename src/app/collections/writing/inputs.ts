@@ -241,3 +241,9 @@ function keepsUnchanged(output: unknown, provided: unknown, shown: unknown): boo
   const [before, after] = [shown, output].map((items) => new Set(items.map((item) => keyOf(item))));
   return provided.map((item) => keyOf(item)).every((key) => !before?.has(key) || after?.has(key));
 }
+
+/** True for a register that an update empties with a tombstone, which loses against any concurrent value. */
+export function isEmptiedByDelete(column: Column): boolean {
+  const issues: Issue[] = [];
+  return !column.isClearable && inputFor(column, undefined, undefined, issues) === undefined && issues.length === 0;
+}

@@ -1,5 +1,5 @@
 /**
- * Deletes a row, with what belongs to it.
+ * Deletes a row, with what belongs to it. src/core/schema/cascade.ts plans that.
  *
  * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
  * that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
@@ -9,7 +9,7 @@ import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
-import { EDITED_SUFFIX, ID_SUFFIX, suffixOf } from '../../../../crdts/rows/row-layout.ts';
+import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { removeRecord, writeTombstone } from '../../../../crdts/types/register.ts';
 import { isProvisional } from '../../../api/store/space/provisional.ts';
 import type { WritingHost } from '../../../api/store/space/store-host.ts';
@@ -21,7 +21,7 @@ import type { Write } from '../../../runtime/node/write.ts';
 import type { Definition } from '../schema/definition.ts';
 import { parentsOf } from '../relations/parents.ts';
 import { type Parts, partsOf } from '../parts.ts';
-import { belongingsOf, isBelow, isCascading } from '../relations/relations.ts';
+import { belongingsOf, cascadeFrom, isBelow, isCascading, mapOf, suffixOfReference } from '../relations/relations.ts';
 import type { Table } from '../reading/table.ts';
 
 /** True if other keys may belong to a row. */
@@ -33,14 +33,25 @@ export function deleteRow(host: WritingHost, parts: Parts, id: string): Write {
   const { definition, hub } = parts.table;
   if (!hasDependents(definition)) return deleteMap(host, parts.table.pathOf(id), hub.source.isLeaf);
   return host.batch(() => {
-    const { deleted, cleared } = cascadeOf(parts, id);
+    const { searches, deleted, cleared, size } = cascadeFrom(definition, id, parts.table.exists(id) ? 'rows' : 'none');
+    for (const { referrer, parentIds, add } of searches) {
+      for (const child of partsOf(hub, referrer.child).indexes.lookupOf(referrer.column).idsWith(parentIds))
+        add(child, parentIds[0]!);
+      // The batch is refused for its size, so the rest does not matter.
+      if (size() > BATCH_OPERATIONS_MAX) break;
+    }
+    const rows = [...deleted.values()];
     // If a child's move is refused, the child may never have belonged to the row, and an undo of the delete would be refused too.
-    const [, ...children] = deleted.values();
-    const dependsOn = [...movesOutOf(parts, id), ...children.flatMap((child) => child.parts.moves.of(child.id))];
+    const dependsOn = [
+      ...movesOutOf(parts, id),
+      ...rows.slice(1).flatMap((row) => partsOf(hub, row.collection).moves.of(row.id)),
+    ];
     // A clearing does not mark its row as edited. It leaves nothing behind if it meets the delete of that row.
-    void host.write(cleared.map(removeRecord));
-    for (const [at, row] of [...deleted.values()].entries())
-      eraseRow(host, row.parts.table, row.id, at === 0 ? dependsOn : []);
+    void host.write(
+      cleared().map((row) => removeRecord(mapOf(row.collection, row.id) + suffixOfReference(row.referrer))),
+    );
+    for (const [at, row] of rows.entries())
+      eraseRow(host, partsOf(hub, row.collection).table, row.id, at === 0 ? dependsOn : []);
   });
 }
 
@@ -66,31 +77,6 @@ export function movesOutOf({ table: { definition, hub } }: Parts, id: string): D
     }
   }
   return dots;
-}
-
-interface Cascade {
-  /** By the path of the row's map. */
-  readonly deleted: ReadonlyMap<Path, { readonly parts: Parts; readonly id: string }>;
-  readonly cleared: readonly Path[];
-}
-
-function cascadeOf(root: Parts, rootId: string): Cascade {
-  const deleted = new Map([[root.table.pathOf(rootId), { parts: root, id: rootId }]]);
-  const cleared: { readonly map: Path; readonly suffix: Path }[] = [];
-  // The children of a row that is not here may be waiting for it.
-  for (const { parts, id } of root.table.exists(rootId) ? deleted.values() : []) {
-    for (const { child, column, onDelete } of parts.table.definition.referrers) {
-      const others = partsOf(root.table.hub, child);
-      for (const other of others.indexes.lookupOf(column).idsWith([id])) {
-        const map = others.table.pathOf(other);
-        if (onDelete === 'cascade') deleted.set(map, { parts: others, id: other });
-        else cleared.push({ map, suffix: suffixOf(column.storedName, 'register') });
-      }
-    }
-    // The batch is refused for its size, so the rest does not matter.
-    if (deleted.size + cleared.length > BATCH_OPERATIONS_MAX) break;
-  }
-  return { deleted, cleared: cleared.filter(({ map }) => !deleted.has(map)).map(({ map, suffix }) => map + suffix) };
 }
 
 function deleteMap(host: WritingHost, map: Path, isLeaf: boolean, dependsOn: readonly Dot[] = []): Write {

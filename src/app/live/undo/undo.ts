@@ -26,6 +26,7 @@
  *
  * Start with test/full/app/live/undo.test.ts. test/daily/app/live/undo-refusals.test.ts tests rule 3.
  */
+import { Opaque } from '../../../../crdts/handles/opaque.ts';
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
@@ -89,7 +90,7 @@ interface Reverting {
 type Records = ReadonlyMap<Path, readonly Entry[]>;
 
 /** The methods are bound, so they can be passed as event handlers. */
-export class UndoHistory {
+export class UndoHistory extends Opaque {
   readonly canUndo: Live<boolean>;
   readonly canRedo: Live<boolean>;
   readonly #source: Source;
@@ -115,6 +116,7 @@ export class UndoHistory {
 
   /** Internal: use `undoHistory`. */
   constructor(store: AppStore<Write>, options: UndoOptions, startFiles: () => void) {
+    super();
     check('options', options, typeof options === 'object' && options !== null, 'an object');
     checkNames(options, ['prefixes', 'groupMs', 'stepsMax', 'bytesMax']);
     const { prefixes = [''], groupMs = 500, stepsMax = 100, bytesMax = 16 * 2 ** 20 } = options;

@@ -85,6 +85,7 @@ export class Holding {
   #leaving: Prefixes | undefined;
   /** Links on which the member has sent everything that it had when it connected. */
   readonly #caughtUpLinks = new WeakSet<Link>();
+  readonly #onceCaughtUp = new WeakSet<Link>();
   /** Links whose member's clock has been searched for writes that may not be sent. */
   readonly #searched = new WeakSet<Link>();
   #isEvicting = false;
@@ -202,6 +203,17 @@ export class Holding {
   /** Records that everything the peer had when it connected is here. */
   caughtUp(link: Link): void {
     this.#caughtUpLinks.add(link);
+  }
+
+  /** See `ReplicaReports.caughtUpMs`. */
+  get caughtUpMs(): number | null {
+    let lastMs: number | null = null;
+    for (const link of this.#core.memberLinks) {
+      // The link counts from then on, although each later write puts the member ahead for a moment.
+      if (link.isReady && this.#hasCaughtUp(link)) this.#onceCaughtUp.add(link);
+      if (this.#onceCaughtUp.has(link)) lastMs = Math.max(lastMs ?? 0, link.lastReceivedMs);
+    }
+    return lastMs;
   }
 
   #hasCaughtUp(link: Link): boolean {

@@ -59,6 +59,7 @@ export class LeafQuorums {
     const reported = new Map(others.map((node) => [node, 0]));
     const question = { dots: decodeClock(dots), untilMs: now.monoMs + QUESTION_MS, reported };
     this.#questions.set(link, question);
+    for (const member of this.#parts.core.memberLinks) member.expect(question.dots);
     for (const node of others) this.#report(link, question, node);
     if (reported.size > 0) space?.demand();
   }

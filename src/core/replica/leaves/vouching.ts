@@ -11,6 +11,8 @@
  * since have got an earlier write, and not have advertised it yet.
  * ⚑ vouch-fence: a member closes the leaf's earlier links before it answers, because writes may still be in flight on
  * them, or held for the write rules. So the first member to get a write got it before answering.
+ * ⚑ write-off: while a recovery window is open, another device may still return saved events of that leaf. The write-off
+ * would make members drop them. So the leaf also lists those in `ask-stable`, and a member that lacks one waits for the window to close.
  *
  * Catching up may reveal more members. The poll starts again if the set of members changes or one of their links closes.
  */
@@ -53,12 +55,14 @@ export class Vouching {
   }
 
   /** Handles an `ask-stable` message. Returns false unless it is a leaf's request to vouch. */
-  asked(link: Link, dots: Uint8Array, nowMs: number): boolean {
+  asked(link: Link, dots: Uint8Array, nowMs: number, isWindowOpen: boolean): boolean {
     const { engine, identity } = this.#core;
     if (link.info?.role !== 'leaf') return false;
     const { node } = link.info;
     const record = this.#recordOf(node);
-    if (!record.overlaps(decodeClock(dots))) return false;
+    const asked = decodeClock(dots);
+    if (!record.overlaps(asked)) return false;
+    if (isWindowOpen && !engine.clock.contains(asked)) return true;
     this.#core.space?.demand();
     // The leaf has heard of a node that is unknown here. It may be a member that the leaf has written to.
     const unseen = link.peer.ahead.minus(engine.clock);
@@ -83,10 +87,11 @@ export class Vouching {
   /** One link to each other member. Null if one is not connected or lacks the record. */
   #linksHaving(record: Clock): Link[] | null {
     const { holders, identity, memberLinks } = this.#core;
+    for (const link of memberLinks) link.expect(record);
     const links: Link[] = [];
     for (const node of holders.listed()) {
       if (node === identity.node) continue;
-      const link = [...memberLinks].findLast((each) => each.isReady && each.info?.node === node);
+      const link = this.#core.linksTo(node).findLast((each) => each.isReady && memberLinks.has(each));
       if (!link?.peer.hasAll(record)) return null;
       links.push(link);
     }

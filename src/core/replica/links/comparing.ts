@@ -14,18 +14,22 @@
  * Each side sends its own `ask`. A link is *ready* once this side's `ask` has been answered and the peer's `ask` has
  * arrived.
  *
+ * A leaf saves a round trip by sending an *offer* right after its hello: its `ask`, and its clock or a short sketch of it. The
+ * member answers with `entries` and its first records, and its own `ask` is empty unless the sketch was too short.
+ *
  * Invariant: every dot that a peer has not been told about is either in `unadvertised` on that peer's link, or will be
  * covered by the answer to the peer's `ask`.
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
-import { type ClockDifference, readSketch } from '../../../../crdts/causality/clock-sketch.ts';
+import { type ClockDifference, readSketch, sketchOf } from '../../../../crdts/causality/clock-sketch.ts';
 import { hashBytes, isHashOf } from '../../../../crdts/causality/hashed-clock.ts';
 import { NO_BYTES } from '../../../../crdts/records/record.ts';
-import type { Ask, Entries, Hello } from '../../protocol/messages.ts';
+import type { Ask, Entries, Hello, Offer } from '../../protocol/messages.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { isInBuckets } from '../../repair/bucket-digest.ts';
 import { digestOf, entriesFor, SKETCH_CELLS_MAX, sketchFor } from '../../repair/digest.ts';
 import type { Core, Now } from '../../sync/core.ts';
+import { HELLO_NUMBER } from '../../sync/flow/send-queue.ts';
 import { type Link, readClock } from '../../sync/link.ts';
 import { decodeClock, encodeClock } from '../../sync/clocks/wire-clock.ts';
 import { isLeaf } from '../leaves/leaves.ts';
@@ -43,9 +47,38 @@ const RETRIES_MAX = 16;
 /** Nodes whose retries are remembered. Forgetting one costs it at most another retry. */
 const RETRYING_NODES_MAX = 10_000;
 
+/**
+ * The cells of a sketch that nobody has asked for. They take 600 bytes, and suffice if up to about 15 actors differ. A clock with more
+ * intervals is never offered whole: it might be sent in parts, whose acknowledgements would overtake the member's hello.
+ */
+const OFFERED_CELLS = 40;
+
+/** A clock in `entries`. `buckets` is null if `bytes` is a sketch. */
+interface Answer {
+  readonly buckets: Uint8Array | null;
+  readonly bytes: Uint8Array;
+}
+
+/** The decoded sketches of `entries`. One is undefined if that clock was not sent as a sketch. */
+interface Sketches {
+  readonly clock: ClockDifference | undefined;
+  readonly watermarks: ClockDifference | undefined;
+}
+
+/** What an `ask` requests. */
+interface Wanted {
+  readonly clock: boolean;
+  readonly watermarks: boolean;
+}
+
+const BOTH: Wanted = { clock: true, watermarks: true };
+const NEITHER: Wanted = { clock: false, watermarks: false };
+
 export interface ComparingParts {
   readonly core: Core;
   readonly reach: Reach;
+  /** See `ReplicaOptions.release`. */
+  readonly release: string | undefined;
   /** Called when the peer's clock is known. It must not be used earlier. */
   readonly compared: (link: Link) => void;
   /** Called when the peer's `ask` arrives after the local one has been answered. */
@@ -58,6 +91,8 @@ export class Comparing {
   readonly #core: Core;
   /** Per node: how many of its sketches in a row were too short. */
   readonly #retries = new Map<string, number>();
+  /** On a leaf, the links on which it has made an offer and awaits the hello. On a member, those on which an offer comes next. */
+  readonly #offers = new WeakSet<Link>();
 
   constructor(parts: ComparingParts) {
     this.#parts = parts;
@@ -69,68 +104,120 @@ export class Comparing {
     return { clockHash: hashBytes(this.#core.engine.clock), floorsHash: hashBytes(this.#parts.reach.watermarks()) };
   }
 
+  /** On a leaf: sends the `offer` that its hello has announced. */
+  offer(link: Link): void {
+    const offerOf = (clock: Clock): Answer =>
+      clock.intervalCount <= OFFERED_CELLS
+        ? { buckets: NO_BYTES, bytes: encodeClock(clock) }
+        : { buckets: null, bytes: sketchOf(clock, OFFERED_CELLS) };
+    const entries = this.#entriesOf(link, offerOf(this.#core.engine.clock), offerOf(this.#parts.reach.watermarks()));
+    this.#offers.add(link);
+    link.send({ type: 'offer', entries, ask: this.#askOf(link, BOTH, true) }, this.#core.batch());
+  }
+
   /** Starts the comparison after the peer's hello. */
   begin(link: Link, hello: Hello): void {
-    const { engine } = this.#core;
-    const isClockEqual = isHashOf(hello.clockHash, engine.clock);
-    const isWatermarksEqual = isHashOf(hello.floorsHash, engine.watermarks);
+    const { engine, role } = this.#core;
     // Assume that the peer's clock equals the current local clock. The answer corrects the buckets that differ.
     link.peer.replaceByMine();
-    if (isClockEqual && isWatermarksEqual) this.#compared(link);
-    else link.state = 'comparing';
-    const readsSketches = hello.readsSketches === true;
-    const retries = this.#retries.get(link.info?.node ?? '');
-    const ask: Ask = {
+    if (hello.offers && (role === 'leaf' ? this.#offers.delete(link) : hello.role === 'leaf')) {
+      if (role === 'member') this.#offers.add(link);
+      link.state = 'comparing';
+      return;
+    }
+    this.#offers.delete(link);
+    const wanted = {
+      clock: !isHashOf(hello.clockHash, engine.clock),
+      watermarks: !isHashOf(hello.floorsHash, engine.watermarks),
+    };
+    if (wanted.clock || wanted.watermarks) link.state = 'comparing';
+    else this.#compared(link);
+    link.send(this.#askOf(link, wanted, hello.readsSketches === true), this.#core.batch());
+  }
+
+  #askOf(link: Link, wanted: Wanted, readsSketches: boolean): Ask {
+    const { engine } = this.#core;
+    const { release } = this.#parts;
+    // A leaf makes its offer before it knows the member.
+    const retries = link.info === null ? Math.max(0, ...this.#retries.values()) : this.#retries.get(link.info.node);
+    return {
       type: 'ask',
       shard: engine.shard,
-      clock: isClockEqual ? null : digestOf(engine.clock, readsSketches),
-      floors: isWatermarksEqual ? null : digestOf(engine.watermarks, readsSketches),
-      ...(retries !== undefined && { retries }),
+      clock: wanted.clock ? digestOf(engine.clock, readsSketches) : null,
+      floors: wanted.watermarks ? digestOf(engine.watermarks, readsSketches) : null,
+      ...(retries ? { retries } : {}),
+      ...(release !== undefined && { release }),
     };
-    link.send(ask, this.#core.batch());
+  }
+
+  /** On a member: handles a leaf's offer. Throws `EntriesUnexpected`, or like `asked` and `answered`. */
+  offered(link: Link, { entries, ask }: Offer): void {
+    if (!this.#offers.delete(link)) throw unrequested();
+    // The leaf has not waited for this member's hello.
+    link.queue.roundTrip.skip(HELLO_NUMBER);
+    const sketches = this.#sketchesIn(entries);
+    this.#core.count(sketches === null ? 'link: offered clock too short' : 'link: offered clock read');
+    link.send(this.#askOf(link, sketches === null ? BOTH : NEITHER, true), this.#core.batch());
+    this.asked(link, ask);
+    if (sketches !== null) this.#apply(link, entries, sketches);
   }
 
   /** Handles the peer's `ask`. Throws `AskRepeated`. */
   asked(link: Link, ask: Ask): void {
     if (link.isAsked) throw new HearsayError('AskRepeated', 'The peer asked for clocks twice.');
     link.isAsked = true;
+    link.release = ask.release ?? null;
+    link.queue.roundTrip.confirmed(HELLO_NUMBER, link.lastReceivedMs);
     if (ask.clock !== null || ask.floors !== null) this.#answer(link, ask);
     // ⚑ asked-first: notify only after answering. The peer rejects requests from a node whose clock it does not know.
     if (link.isReady) this.#parts.asked(link);
   }
 
   #answer(link: Link, ask: Ask): void {
-    const { engine } = this.#core;
     const retries = Math.min(ask.retries ?? 0, RETRIES_MAX);
-    const clock = ask.clock && answerTo(ask.clock, engine.clock, retries);
+    const clock = ask.clock && answerTo(ask.clock, this.#core.engine.clock, retries);
     const watermarks = ask.floors && answerTo(ask.floors, this.#parts.reach.watermarks(), retries);
+    link.send(this.#entriesOf(link, clock, watermarks), this.#core.batch());
+  }
+
+  /** The result must be sent, because it counts as advertised. */
+  #entriesOf(link: Link, clock: Answer | null, watermarks: Answer | null): Entries {
     const sketches =
       (clock?.buckets === null ? CLOCK_SKETCH : 0) + (watermarks?.buckets === null ? WATERMARKS_SKETCH : 0);
     // The answer advertises everything: what differs explicitly, and the rest implicitly.
     if (clock !== null) link.unadvertised.clear();
     if (watermarks !== null) link.unadvertisedWatermarks.clear();
-    const entries: Entries = {
+    return {
       type: 'entries',
-      shard: engine.shard,
+      shard: this.#core.engine.shard,
       clockBuckets: clock?.buckets ?? null,
       clock: clock?.bytes ?? NO_BYTES,
       floorsBuckets: watermarks?.buckets ?? null,
       floors: watermarks?.bytes ?? NO_BYTES,
       ...(sketches !== 0 && { sketches }),
     };
-    link.send(entries, this.#core.batch());
   }
 
   /** Handles the peer's answer. Throws `EntriesUnexpected`, `Malformed` or `ClockTooLarge`. */
   answered(link: Link, entries: Entries): void {
-    if (link.state !== 'comparing') throw new HearsayError('EntriesUnexpected', 'The peer sent an unrequested clock.');
+    if (link.state !== 'comparing' || this.#offers.has(link)) throw unrequested();
+    const sketches = this.#sketchesIn(entries);
+    if (sketches === null) this.#retry(link);
+    else this.#apply(link, entries, sketches);
+  }
+
+  /** Returns null if a sketch is too short. */
+  #sketchesIn({ sketches = 0, ...entries }: Entries): Sketches | null {
     const { engine } = this.#core;
-    const { clockBuckets, sketches = 0 } = entries;
     const decoded = (bit: number, mine: Clock, bytes: Uint8Array): ClockDifference | null | undefined =>
       sketches & bit ? readSketch(mine, bytes, SKETCH_CELLS_MAX) : undefined;
     const clock = decoded(CLOCK_SKETCH, engine.clock, entries.clock);
     const watermarks = decoded(WATERMARKS_SKETCH, engine.watermarks, entries.floors);
-    if (clock === null || watermarks === null) return this.#retry(link);
+    return clock === null || watermarks === null ? null : { clock, watermarks };
+  }
+
+  #apply(link: Link, entries: Entries, { clock, watermarks }: Sketches): void {
+    const { clockBuckets } = entries;
     if (clock !== undefined) link.peer.differBy(clock);
     else if (clockBuckets !== null)
       link.peer.replace(link.clockLimits?.readWhole(link, entries.clock) ?? decodeClock(entries.clock), (actor) =>
@@ -140,7 +227,7 @@ export class Comparing {
     link.clockLimits?.checkGaps(link, this.#core.links.values());
     // Raising GC watermarks early costs at most a full round. A leaf's must wait until its own actors are known.
     if (isLeaf(link)) link.earlyWatermarks = watermarks?.entries ?? readClock(link, entries.floors);
-    else engine.raiseWatermarks(watermarks?.entries ?? decodeClock(entries.floors));
+    else this.#core.engine.raiseWatermarks(watermarks?.entries ?? decodeClock(entries.floors));
     this.#compared(link);
   }
 
@@ -180,12 +267,10 @@ export class Comparing {
   }
 }
 
-/** Returns the reply to a digest. `buckets` is null if `bytes` is a sketch. */
-function answerTo(
-  digest: Uint8Array,
-  clock: Clock,
-  retries: number,
-): { buckets: Uint8Array | null; bytes: Uint8Array } {
+const unrequested = (): HearsayError => new HearsayError('EntriesUnexpected', 'The peer sent an unrequested clock.');
+
+/** Returns the reply to a digest. */
+function answerTo(digest: Uint8Array, clock: Clock, retries: number): Answer {
   const sketch = sketchFor(clock, digest, retries);
   if (sketch !== null) return { buckets: null, bytes: sketch };
   const { buckets, entries } = entriesFor(clock, digest);

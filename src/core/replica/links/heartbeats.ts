@@ -1,9 +1,10 @@
 /**
  * Decides when a link carries a heartbeat, and when its peer has been silent for too long.
  *
- * Between members, each side sends one per heartbeat interval. Nobody waits for an idle leaf, so on a link with a leaf,
- * a side that waits for nothing *rests*: its heartbeat says that the next one may take up to `restMs`. The peer adds
- * that time to its limit of silence. A side rests only if the peer's hello says that it understands this.
+ * A member sends one per heartbeat interval to each member that it watches. Nobody waits for an idle leaf, and in a large
+ * cluster most members do not watch each other (quiet-links.ts). On those links, a side that waits for nothing *rests*: its
+ * heartbeat says that the next one may take up to `restMs`. The peer adds that time to its limit of silence. A side rests only
+ * if the peer's hello says that it understands this.
  *
  * A side that does wait sends ordinary heartbeats, and a resting peer answers each at once. A dead link is therefore
  * noticed within `silenceMs` of the first such heartbeat, whatever the peer has announced before.
@@ -11,7 +12,7 @@
  *     leaf    ─rest 25 s─────────write──no ack──beat──beat── … ──closes the link after 15 s
  *     member  ─────rest 25 s──✕
  */
-import { heartbeatDelayMs } from '../../cluster/detector.ts';
+import { type DetectorOptions, heartbeatDelayMs } from '../../cluster/detector.ts';
 import type { Beat } from '../../protocol/messages.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -23,12 +24,23 @@ const REST_MS_MAX = 25_000;
 /** The longest rest that is accepted from a peer. */
 const PEER_REST_MS_MAX = 120_000;
 
+/** The longest time between two heartbeats of a side that rests. */
+export const restMsOf = ({ heartbeatS }: DetectorOptions): number =>
+  Math.ceil(Math.min(REST_MS_MAX, REST_HEARTBEATS * (1_000 * heartbeatS)));
+
+/** On a member: what quiet-links.ts does with the heartbeats between members. */
+export interface MemberHeartbeats {
+  beatSent(link: Link, now: Now): void;
+  beatReceived(link: Link, now: Now): void;
+}
+
 export interface HeartbeatsParts {
   readonly core: Core;
   /** The members that are suspect or down. */
   readonly suspects: () => readonly string[];
   /** Whether a caller on this leaf waits for a quorum or a session. */
   readonly isWaiting: () => boolean;
+  readonly quietLinks: MemberHeartbeats | undefined;
 }
 
 export class Heartbeats {
@@ -47,7 +59,8 @@ export class Heartbeats {
     return heartbeat.expectedMs(lastReceivedMs) + this.#core.pace.silenceMs;
   }
 
-  #isBusy({ link, sender, receiver }: Peer, nowMs: number): boolean {
+  /** Whether this side waits for something on the link, and so must not rest. */
+  isBusy({ link, sender, receiver }: Peer, nowMs: number): boolean {
     if (
       !link.isReady ||
       link.heartbeat.isKeptActive(nowMs) ||
@@ -56,14 +69,16 @@ export class Heartbeats {
       receiver.hasRound
     )
       return true;
-    return this.#core.role === 'leaf' && (this.#parts.isWaiting() || !link.peer.ahead.isEmpty);
+    if (this.#core.role === 'leaf') return this.#parts.isWaiting() || !link.peer.ahead.isEmpty;
+    if (link.info?.role === 'leaf') return false;
+    return link.isWatched || link.heartbeat.awaitsAnswer(link.lastReceivedMs) || !link.lacking.isEmpty;
   }
 
   /** Ends a rest once the link has been busy for a heartbeat interval. A write that is acknowledged sooner costs none. */
   advance(peer: Peer, nowMs: number): void {
     const { heartbeat } = peer.link;
     if (!heartbeat.isResting) return;
-    if (this.#isBusy(peer, nowMs)) heartbeat.interruptRest(nowMs + this.#intervalMs);
+    if (this.isBusy(peer, nowMs)) heartbeat.interruptRest(nowMs + this.#intervalMs);
     else heartbeat.resumeRest();
   }
 
@@ -73,14 +88,16 @@ export class Heartbeats {
     if (now.monoMs >= peer.link.heartbeat.dueMs && peer.link.queue.bytesSent > 0) this.#beat(peer, now);
   }
 
-  #beat(peer: Peer, { monoMs, wallMs }: Now): void {
+  #beat(peer: Peer, now: Now): void {
+    const { monoMs, wallMs } = now;
     const { link } = peer;
     const { detector, engine, random, role } = this.#core;
-    const restMs = Math.ceil(Math.min(REST_MS_MAX, REST_HEARTBEATS * this.#intervalMs));
-    const isResting = link.heartbeat.mayRest && restMs > this.#intervalMs && !this.#isBusy(peer, monoMs);
+    const restMs = restMsOf(detector);
+    const isResting = link.heartbeat.mayRest && restMs > this.#intervalMs && !this.isBusy(peer, monoMs);
     const delayMs = isResting ? restMs * (1 - random() / 5) : heartbeatDelayMs(detector, random());
     link.heartbeat.sent(isResting, delayMs, link.lastReceivedMs, monoMs);
     link.beat(wallMs, link.info?.role === 'member' ? this.#parts.suspects() : [], isResting ? restMs : 0);
+    this.#parts.quietLinks?.beatSent(link, now);
     // Causal context is pruned only when the clock grows.
     if (role === 'leaf' && (this.#parts.isWaiting() || (isResting && engine.hasCausalContext))) this.askForClock(link);
   }
@@ -97,6 +114,7 @@ export class Heartbeats {
     const { link } = peer;
     if (!link.heartbeat.mayRest) return;
     link.heartbeat.received(Math.min(restMs, PEER_REST_MS_MAX));
+    if (link.info?.role === 'member') this.#parts.quietLinks?.beatReceived(link, now);
     if (restMs === 0 && link.heartbeat.isResting) this.#beat(peer, now);
   }
 }

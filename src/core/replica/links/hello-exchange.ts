@@ -1,6 +1,6 @@
 /**
  * Opens and closes links. Each node sends a `hello` as soon as the connection opens, and nothing else until the peer's
- * `hello` arrives. Depending on what the peer's `hello` says, the node accepts the link or closes it with a `bye`:
+ * `hello` arrives, except for a leaf's `offer` (comparing.ts). Depending on what the peer's `hello` says, the node accepts the link or closes it with a `bye`:
  *
  *     hello ─▶ incompatible: other version, cluster or shard, two leaves, or a removed node ─▶ bye
  *           ─▶ names a different node or role than the peer authenticated as ─▶ bye
@@ -122,6 +122,8 @@ export class HelloExchange {
     const { cluster, comparing, name, nonce, reach } = this.#parts;
     const introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone && !identity.isJoining);
     this.#introductions.set(link, introduction);
+    // Without a key, a new member holds a hello until it has a cluster, and allows no further message meanwhile (founding.ts).
+    const isOffering = role === 'leaf' && link.proven !== null;
     const hello: Hello = {
       type: 'hello',
       versionMin: VERSION_MIN,
@@ -150,7 +152,10 @@ export class HelloExchange {
         readsSpaces: true,
         relays: true,
         readsHorizon: true,
+        readsCompressedUploads: true,
       }),
+      ...(this.#restsWithMembers && { restsWithMembers: true }),
+      ...((role === 'member' || isOffering) && { offers: true }),
       ...(this.#parts.offersUploads(link) && { readsUploads: true }),
       ...(this.#parts.returns() && { returns: true }),
       ...(this.#parts.appliesRules(link) && { judges: true }),
@@ -160,6 +165,12 @@ export class HelloExchange {
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.send(hello, this.#core.batch());
+    if (isOffering) comparing.offer(link);
+  }
+
+  /** A space has few holders, and its channels have no heartbeats. */
+  get #restsWithMembers(): boolean {
+    return this.#core.role === 'member' && !this.#core.space;
   }
 
   #hasKeys(): boolean {
@@ -197,6 +208,7 @@ export class HelloExchange {
       keepsStocks: hello.keepsStocks === true,
       returns: hello.returns === true,
       readsHorizon: hello.readsHorizon === true,
+      readsCompressedUploads: hello.readsCompressedUploads === true,
     };
     const refused = this.#parts.leaves?.admit(link) ?? null;
     if (refused !== null) return this.hangUp(link, ...refused);
@@ -219,7 +231,8 @@ export class HelloExchange {
     });
     if (!this.#isKept(link, link.info, now))
       return this.hangUp(link, 'Duplicate', 'The two nodes already have a link.');
-    if (hello.rests === true && hello.role !== this.#core.role) link.heartbeat.allowRest();
+    if (hello.role === this.#core.role ? hello.restsWithMembers && this.#restsWithMembers : hello.rests)
+      link.heartbeat.allowRest();
     this.#parts.linkAccepted(link, hello);
   }
 

@@ -2,7 +2,8 @@
  * Runs the timers of a replica's links: token expiry, silence, heartbeats, advertisements and checks.
  *
  * Each link normally asks for a tick at the exact time that it needs. Finding that time takes a loop over the links, so
- * a crowd of links to leaves shares a fixed interval instead. Links to members always get exact times.
+ * a crowd of links to leaves shares a fixed interval instead. Links to members always get exact times. A quiet link without
+ * work notes its next time once, and the loops skip it until then (`Link.idleUntilMs`).
  */
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -44,7 +45,16 @@ export class LinkTimers {
     const { parking, awake } = this.#parts.links;
     this.#tickedMs = now.monoMs;
     parking?.tick(now, (peer) => this.#tickLink(peer, now));
-    for (const peer of [...awake]) this.#tickLink(peer, now);
+    for (const peer of [...awake]) if (now.monoMs >= peer.link.idleUntilMs) this.#tickLink(peer, now);
+  }
+
+  /** Call after a link has sent what it can. */
+  advanced(peer: Peer, { monoMs }: Now): void {
+    const { link, sender } = peer;
+    if (!link.isQuiet) return;
+    const { heartbeats } = this.#parts;
+    const isIdle = link.heartbeat.isResting && sender.answers?.isIdle !== false && !heartbeats.isBusy(peer, monoMs);
+    link.idleUntilMs = isIdle ? Math.min(link.heartbeat.dueMs, heartbeats.silentMs(link), link.checkMs) : 0;
   }
 
   #tickLink(peer: Peer, now: Now): void {
@@ -58,11 +68,13 @@ export class LinkTimers {
     if (link.heartbeat.isKeptActive(now.monoMs)) heartbeats.advance(peer, now.monoMs);
     heartbeats.tick(peer, now);
     if (!link.isReady || link.parking !== null) return;
-    if (this.#mayAdvertise(link, now)) comparing.tick(link, now);
+    if (this.#mayAdvertise(peer, now)) comparing.tick(link, now);
     contents.tick(peer, now);
   }
 
-  #mayAdvertise(link: Link, { monoMs }: Now): boolean {
+  #mayAdvertise({ link, receiver }: Peer, { monoMs }: Now): boolean {
+    // A round skips the dots that the peer gets from others meanwhile, so it needs to hear of them.
+    if (link.isQuiet) return link.isWatched || receiver.hasRound;
     return this.#parts.links.parking?.mayAdvertise(link, monoMs) ?? true;
   }
 
@@ -73,12 +85,17 @@ export class LinkTimers {
     const isSilent = core.isSilent();
     let next = parking?.nextMs() ?? Number.POSITIVE_INFINITY;
     if (usesSharedTimer || this.isAdvanceDue) next = Math.min(next, this.#tickedMs + SHARED_TICK_MS);
-    for (const { link, sender } of usesSharedTimer ? Array.from(members, ({ id }) => links.get(id) as Peer) : awake) {
+    for (const peer of usesSharedTimer ? Array.from(members, ({ id }) => links.get(id) as Peer) : awake) {
+      const { link, sender } = peer;
+      if (link.idleUntilMs > 0) {
+        next = Math.min(next, link.idleUntilMs);
+        continue;
+      }
       next = Math.min(next, link.queue.bytesSent > 0 ? link.heartbeat.dueMs : next, heartbeats.silentMs(link));
       if (!isSilent)
         next = Math.min(next, holding.isSendPostponed(link, now) ? holding.postponedUntilMs(link) : sender.nextMs());
       if (!link.isReady) continue;
-      next = Math.min(next, link.checkMs, this.#mayAdvertise(link, now) ? comparing.nextMs(link) : next);
+      next = Math.min(next, link.checkMs, this.#mayAdvertise(peer, now) ? comparing.nextMs(link) : next);
     }
     return next;
   }

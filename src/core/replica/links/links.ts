@@ -31,6 +31,8 @@ export class Links {
   /** The link whose message is being applied. */
   source: Link | null = null;
   readonly #peers = new Map<LinkId, Peer>();
+  /** The clocks of `members`. */
+  readonly #memberClocks = new Set<PeerClock>();
   /** The links to leaves by their actors, and the reverse. */
   readonly #byActor = new Map<Actor, Link>();
   readonly #actors = new Map<Link, Actor>();
@@ -48,10 +50,17 @@ export class Links {
     this.awake.add(peer);
   }
 
+  /** Call when the peer's hello says that it is a member. */
+  addMember(link: Link): void {
+    this.members.add(link);
+    this.#memberClocks.add(link.peer);
+  }
+
   delete(peer: Peer): void {
     this.#peers.delete(peer.link.id);
     this.all.delete(peer.link.id);
     this.members.delete(peer.link);
+    this.#memberClocks.delete(peer.link.peer);
     this.awake.delete(peer);
     this.parking?.closed(peer.link);
     this.#forgetActor(peer.link);
@@ -147,6 +156,7 @@ export class Links {
     for (const { link, sender } of this.awake) {
       link.peer.learned(actor, from, to);
       if (link !== this.source) link.unadvertised.add(actor, from, to);
+      this.#owedOn(link)?.add(actor, from, to);
       sender.learned(now);
     }
   }
@@ -157,8 +167,16 @@ export class Links {
     for (const { link, sender } of this.awake) {
       link.peer.learnedAll(gained);
       if (link !== this.source) link.unadvertised.addAll(gained);
+      this.#owedOn(link)?.addAll(gained);
       sender.learned(now);
     }
+  }
+
+  /** On a quiet link, a member owes the dots that enter the cluster here: its own, and those that a leaf is sending it. */
+  #owedOn(link: Link): Clock | null {
+    if (link.owed === null || this.source?.info?.role === 'member') return null;
+    link.rouse();
+    return link.owed;
   }
 
   watermarkRaised(actor: Actor, n: number): void {
@@ -168,7 +186,6 @@ export class Links {
 
   /** Whether this clock of a member belongs to an open link, and so is updated here. */
   updates(clock: PeerClock): boolean {
-    for (const { peer } of this.members) if (peer === clock) return true;
-    return false;
+    return this.#memberClocks.has(clock);
   }
 }

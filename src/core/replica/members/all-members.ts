@@ -3,6 +3,7 @@
  * them (quorum/levels.ts).
  */
 import type { Identity } from '../../cluster/identity.ts';
+import { MEMBERS_MAX } from '../../cluster/membership.ts';
 import type { Role } from '../../protocol/terms.ts';
 import { countOf } from '../../quorum/levels.ts';
 import type { Holders } from '../../sync/holders.ts';
@@ -12,9 +13,10 @@ export interface AllMembersParts extends Pick<Holders, 'isBehind' | 'isOneOfAll'
   readonly role: Role;
   /** Whether the membership table is complete (roster.ts). */
   readonly isKnown: () => boolean;
+  readonly isLinked: (node: string) => boolean;
 }
 
-export const allMembers = ({ identity, role, isKnown, isBehind, isOneOfAll }: AllMembersParts): Holders => ({
+export const allMembers = ({ identity, role, isKnown, isLinked, isBehind, isOneOfAll }: AllMembersParts): Holders => ({
   listed: () => identity.members(),
   copies: () => (isKnown() ? identity.members().size : null),
   ownCopies: () => (identity.members().has(identity.node) ? 1 : 0),
@@ -24,7 +26,10 @@ export const allMembers = ({ identity, role, isKnown, isBehind, isOneOfAll }: Al
     if (!isOwnEnough && !isKnown()) return null;
     const nodes = identity.members();
     const required = countOf(level, nodes.size) ?? Number.POSITIVE_INFINITY;
-    return { nodes, required, lacking: ({ size }) => required - size };
+    // Above the limit, a member dials the others only slowly, so the request fails at once unless enough are connected.
+    const counted =
+      required > MEMBERS_MAX ? [...nodes].filter((node) => node === identity.node || isLinked(node)) : nodes;
+    return { nodes: role === 'member' ? counted : nodes, required, lacking: ({ size }) => required - size };
   },
   isBehind,
   isOneOfAll,

@@ -5,6 +5,10 @@
  * The first sync of a used store leaves a gap in the clock for each overwritten write, until the round completes. A base
  * costs this member and every peer time in proportion to those gaps. So a joining member creates the next one only when
  * the gaps have doubled, or a watch or a feed has used the last one.
+ *
+ * ⚑ base-turns: all members see the clock pass its limit at the same write. If each of 100 members then created a base, their
+ * markers alone would pass the limit again, and every later write would cause 100 more. So in a large cluster they take turns in
+ * the order of their ids, and a member whose turn comes after another's marker has arrived does nothing.
  */
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Clock } from '../../../../crdts/causality/clock.ts';
@@ -12,6 +16,7 @@ import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { type Edit, isCorruptionError } from '../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
+import { WATCHED_ALL_MAX } from '../../cluster/neighbours.ts';
 import { SESSION_BYTES_MAX } from '../../quorum/session.ts';
 import { type Base, MARKERS, writeBase } from '../../sync/clocks/clock-bases.ts';
 import { type Core, jittered, type Now } from '../../sync/core.ts';
@@ -24,6 +29,8 @@ const BASE_INTERVALS = 12;
 const URGENT_FACTOR = 5;
 /** A session token names the gaps that a round will fill, in two bytes or more each. With more, no base makes it fit. */
 const FEW_GAPS_MAX = SESSION_BYTES_MAX / 2;
+/** A turn lasts this many sweeps. The markers of an overloaded cluster arrive late, and then several members act. */
+const TURN_SWEEPS = 3;
 /** Encoded bases per message. Older bases that do not fit are left out. */
 const BASES_BYTES_MAX = 32 * 1024;
 
@@ -34,6 +41,8 @@ export class BaseMaker {
   /** Markers alone must not cause further markers, or many members would never come to rest. */
   #hasChanged = true;
   #nextMs = Number.NEGATIVE_INFINITY;
+  /** In a large cluster: when this member's turn comes. Null unless a base has been due since the last marker. */
+  #turnMs: number | null = null;
   /** The last event of this replica's actor at the previous call. */
   #lastOwn: number;
 
@@ -52,6 +61,7 @@ export class BaseMaker {
 
   changed(path: Path): void {
     if (path !== MARKERS) this.#hasChanged = true;
+    else this.#turnMs = null;
   }
 
   /** Creates a base if one is due. Syncing a space writes no event, so there it needs a local write. */
@@ -75,6 +85,7 @@ export class BaseMaker {
     if (!isUrgent && ((beyondCount ?? 0) <= limit || monoMs < this.#nextMs)) return;
     if (this.#core.isSilent() || identity.isRemoved || (beyondCount === null && this.#isInFirstSync())) return;
     if (beyondCount !== null && this.#awaitsMoreGaps(beyondCount)) return;
+    if (!this.#hasTurn(monoMs)) return;
     // ⚑ marker: the second write replaces the first before any peer or disk sees it.
     const [marker] = this.#write(setRegister(MARKERS, 0, 0));
     bases.mark(marker as Dot);
@@ -83,6 +94,16 @@ export class BaseMaker {
     // Without jitter, all members would create a base for the same changes.
     this.#nextMs = monoMs + jittered(pace.sweepMs / 2, 0.5, random);
     this.#core.count('base: created');
+  }
+
+  /** ⚑ base-turns: the connected member with the lowest id has its turn at once. */
+  #hasTurn(nowMs: number): boolean {
+    const { identity, memberLinks, pace } = this.#core;
+    if (memberLinks.size <= WATCHED_ALL_MAX) return true;
+    this.#turnMs ??=
+      nowMs +
+      TURN_SWEEPS * pace.sweepMs * [...memberLinks].filter(({ info }) => (info?.node ?? '') < identity.node).length;
+    return nowMs >= this.#turnMs;
   }
 
   /** Whether a first sync has left many gaps, of which an unused base has more than half. */

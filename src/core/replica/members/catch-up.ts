@@ -19,6 +19,8 @@ export class CatchUp {
   readonly #roster: Roster;
   #progress: 'unsure' | 'caught up' | 'known' = 'unsure';
   #aloneAs: 'founder' | 'survivor' | null = null;
+  /** The member that was last found not to know this node. It is checked first, since it may be off for weeks. */
+  #unaware = '';
 
   constructor(core: Core, roster: Roster) {
     this.#core = core;
@@ -56,9 +58,11 @@ export class CatchUp {
     const { node } = core.identity;
     const run = core.identity.nodes().get(node)?.runs.at(-1);
     if (run === undefined) return false;
-    return [...core.holders.listed()].every(
-      (member) => member === node || core.clockOf(member)?.has(run.actor, 1) === true,
-    );
+    const members = core.holders.listed();
+    const isUnaware = (member: string): boolean => member !== node && core.clockOf(member)?.has(run.actor, 1) !== true;
+    if (members.has(this.#unaware) && isUnaware(this.#unaware)) return false;
+    this.#unaware = [...members].find(isUnaware) ?? '';
+    return this.#unaware === '';
   }
 
   /**

@@ -85,7 +85,10 @@ export class Contacts {
     return goal !== undefined && !link.toCome.overlaps(goal);
   }
 
-  #isSilent({ lastReceivedMs }: Link, { monoMs }: Now): boolean {
-    return monoMs - lastReceivedMs > SILENT_HEARTBEATS * 1_000 * Math.max(1, this.#core.detector.heartbeatS);
+  #isSilent({ heartbeat, lastReceivedMs }: Link, { monoMs }: Now): boolean {
+    return (
+      monoMs - heartbeat.expectedMs(lastReceivedMs) >
+      SILENT_HEARTBEATS * 1_000 * Math.max(1, this.#core.detector.heartbeatS)
+    );
   }
 }

@@ -66,7 +66,7 @@ export interface Other {
   readonly peer: Heard | null;
 }
 
-/** Writes younger than this count as in transit. Members renew what they have heard every 5 s, at each hop. */
+/** Writes younger than this count as in transit. Members renew what they have heard every 5 to 10 s, at each hop. */
 const TRANSIT_MS = 30_000;
 
 /** A longer absence is no weekend or holiday. */

@@ -21,6 +21,7 @@ import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import type { Key } from '../../../../crdts/ordered/store.ts';
+import { WATCHED_ALL_MAX } from '../../cluster/neighbours.ts';
 import type { PeerReport, SeenAs } from '../../protocol/terms.ts';
 import { readChecksummed, withChecksum } from '../../sync/checksummed.ts';
 import type { Core, Now } from '../../sync/core.ts';
@@ -36,6 +37,8 @@ const HORIZON: Key = 'h\0\0Hv';
 const SAVE_MS = 600_000;
 /** The rows are sent every `pace.checkMs` per this many of them, so a link's traffic does not grow with the cluster. */
 const ROWS_A_CHECK = 5;
+/** The rows that a peer's freshness depends on are sent at least this often in a large cluster: the own, and relayed ones. */
+const OWN_ROW_MS = 10_000;
 
 /** A peer's rows, which count once the local clock contains `lacking`. */
 interface Claim {
@@ -64,7 +67,10 @@ export class Horizon {
   /** The members whose link has ended in this run without a clean stop, and when they were last heard on it. */
   readonly #lost = new Map<string, number>();
   #sendMs = 0;
+  #sendOwnMs = 0;
   #isClosing = false;
+  /** The members that `#rows` was last compared with. The set is replaced when they change. */
+  #followed: ReadonlySet<string> | undefined;
 
   constructor(parts: HorizonParts) {
     this.#parts = parts;
@@ -95,7 +101,8 @@ export class Horizon {
 
   #least(field: 'heardMs' | 'ackMs'): number {
     if (!this.#followHolders() || this.#core.holders.copies() === null) return 0;
-    const leastMs = Math.min(this.#wallMs, ...Array.from(this.#rows.keys(), (node) => this.#rowOf(node)[field]));
+    let leastMs = this.#wallMs;
+    for (const row of this.#rows.values()) leastMs = Math.min(leastMs, this.#isFuture(row) ? 0 : row[field]);
     return leastMs >= this.#floorMs ? leastMs : 0;
   }
 
@@ -121,7 +128,7 @@ export class Horizon {
   }
 
   #linkTo(node: string): Link | undefined {
-    return [...this.#core.memberLinks].findLast(({ isReady, info }) => isReady && info?.node === node);
+    return this.#core.linksTo(node).findLast(({ isReady, info }) => isReady && info?.role === 'member');
   }
 
   /** By the peer's wall clock, unless that is ahead. */
@@ -136,6 +143,8 @@ export class Horizon {
     const listed = holders.listed();
     if (!listed.has(identity.node)) return false;
     this.#floorMs = Math.min(this.#floorMs, this.#wallMs);
+    if (space === undefined && listed === this.#followed) return true;
+    this.#followed = listed;
     const gone = [...this.#rows.keys()].filter((node) => !listed.has(node) || node === identity.node);
     if (gone.length === 0 && this.#rows.size === listed.size - 1) return true;
     if (gone.length > 0) this.#floorMs = this.#wallMs;
@@ -164,11 +173,22 @@ export class Horizon {
       this.#sight(node, { seenMs, seenAs: 'vanished' });
     }
     // A space's channels close when they are idle, so there the rows are sent only when one opens.
-    if (space === undefined && monoMs >= this.#sendMs) {
-      this.#sendMs = monoMs + pace.checkMs * Math.ceil(this.#rows.size / ROWS_A_CHECK);
-      this.#send([...memberLinks], 'running');
+    if (space === undefined && monoMs >= Math.min(this.#sendMs, this.#sendOwnMs)) {
+      const links = [...memberLinks].filter((link) => link.isEitherWatching);
+      this.#sendOwnMs = monoMs + (this.#rows.size > WATCHED_ALL_MAX ? OWN_ROW_MS : Number.POSITIVE_INFINITY);
+      if (monoMs < this.#sendMs) for (const link of links) this.#send([link], 'running', this.#relayedTo(link));
+      else {
+        this.#sendMs = monoMs + pace.checkMs * Math.ceil(this.#rows.size / ROWS_A_CHECK);
+        this.#send(links, 'running');
+      }
     }
     if (this.#differsBy(SAVE_MS)) this.save();
+  }
+
+  /** The members that are connected here, and that the peer cannot reach. */
+  #relayedTo(link: Link): string[] {
+    const unreachable = this.#core.forwarding.secondHop?.unreachableFrom(link, this.#rows.keys()) ?? [];
+    return unreachable.filter((node) => this.#linkTo(node) !== undefined);
   }
 
   /** Call before the links close, and `save` after that. */
@@ -177,12 +197,17 @@ export class Horizon {
     if (this.#core.space === undefined) this.#send([...this.#core.memberLinks], 'stopped');
   }
 
-  #send(links: readonly Link[], seenAs: SeenAs): void {
+  /** Sends the report of a quiet link: the clock, and only this member's own row. The others travel between neighbours. */
+  report(link: Link): void {
+    this.#send([link], 'running', []);
+  }
+
+  #send(links: readonly Link[], seenAs: SeenAs, nodes: Iterable<string> = this.#rows.keys()): void {
     const { engine, identity } = this.#core;
     const readers = links.filter(({ isReady, info }) => isReady && info?.readsHorizon === true);
     if (readers.length === 0 || this.#core.isSilent()) return;
     const own: Row = { heardMs: this.#wallMs, ackMs: this.heardMs, seenMs: this.#wallMs, seenAs };
-    const others = Array.from(this.#rows.keys(), (node) => [node, this.#rowOf(node)] as const);
+    const others = Array.from(nodes, (node) => [node, this.#rowOf(node)] as const);
     const rows = encodeRows(new Map([[identity.node, own], ...others.filter(([, row]) => row.seenMs > 0)]));
     for (const link of readers) {
       const told = link.takeUnadvertised(this.#parts.now().monoMs);

@@ -221,7 +221,10 @@ export class ClusterState {
 
   /** Checks for peers whose data has all arrived without a round. */
   #checkCaughtUpPeers(): void {
-    for (const link of [...this.#core.memberLinks]) if (link.isReady && link.peer.ahead.isEmpty) this.caughtUp(link);
+    for (const link of this.#core.memberLinks) {
+      // Every peer whose table counts leads to the same conclusions, so one is enough.
+      if (link.isReady && link.peer.ahead.isEmpty && this.#parts.roster.isIn(link)) return this.caughtUp(link);
+    }
   }
 
   /** Call when a member closes a link because this node was removed. */

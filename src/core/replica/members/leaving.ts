@@ -85,6 +85,7 @@ export class Leaving {
 
   #hasAll({ peer }: Link): boolean {
     const { actor, clock } = this.#core.engine;
+    if (this.#clockToHandOver === null) for (const link of this.#core.memberLinks) link.expect();
     this.#clockToHandOver ??= clock.clone();
     return peer.hasAll(this.#clockToHandOver) && (actor === null || peer.behind.max(actor) === 0);
   }

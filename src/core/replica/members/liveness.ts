@@ -9,12 +9,11 @@
  *     the membership table changed   → `watch`, `forget`
  *     time passes                    → `tick`; monitor.ts reports each change of state
  *
- * Members monitor each other, and leaves take no part. A leaf has few links, and nothing depends on its opinion. In a
- * large cluster, not all pairs of members are connected. There, a member monitors only those that it has been connected
- * to since it started, because silence from the others means nothing.
+ * Members monitor each other, and leaves take no part. A leaf has few links, and nothing depends on its opinion. Above
+ * `MEMBERS_MAX`, the table may list nodes that never existed. A member then monitors only those that it has been connected to.
  *
- * This file also keeps statistics per member for the status: bytes transferred, and when the clocks were last equal.
- * Its memory is bounded, because it ignores nodes that are not in the membership table.
+ * This file also keeps facts per member for the status: bytes transferred, failed links, its release, and when the clocks
+ * were last equal. Its memory is bounded, because it ignores nodes that are not in the membership table.
  */
 import type { LinkStatus, Now, PeerReport, SyncState } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
@@ -22,11 +21,10 @@ import { dotCountOf } from '../../../../crdts/causality/clock.ts';
 import type { Link } from '../../sync/link.ts';
 import type { PeerClock } from '../../sync/clocks/peer-clock.ts';
 import type { DetectorOptions, FailureDetector } from '../../cluster/detector.ts';
+import { MEMBERS_MAX } from '../../cluster/membership.ts';
+import { FailedLinks } from './failed-links.ts';
 import type { Monitor, MonitorParts } from './monitor.ts';
 import type { RoleHooks } from '../role.ts';
-
-/** The largest full mesh. In a larger cluster, this node never links to some members (src/runtime/mesh/neighbours.ts). */
-const FULL_MESH_MAX = 50;
 
 /** After this many missed heartbeats, a link is presumed dead and a newer one may replace it. */
 const SILENT_HEARTBEATS = 2.5;
@@ -35,8 +33,8 @@ export interface LivenessParts extends MonitorParts {
   readonly roleHooks: Pick<RoleHooks, 'horizon' | 'newMonitor'>;
   readonly options: DetectorOptions;
   readonly clockOf: (node: string) => PeerClock | undefined;
-  /** Returns the number of events that this replica has yet to send to the peer with that clock. */
-  readonly backlogOf: (clock: PeerClock) => number;
+  /** Returns the number of events that this replica has yet to send to the member, which has that clock. */
+  readonly backlogOf: (node: string, clock: PeerClock) => number;
 }
 
 /** What is known of one member in this run. */
@@ -46,6 +44,9 @@ interface MemberState {
   /** It has never connected, and dialling all its addresses failed. */
   isAbsent: boolean;
   equalMs: number | null;
+  readonly failedLinks: FailedLinks;
+  /** From its last link. */
+  release: string | null;
   /** Totals over closed links. */
   bytesSent: number;
   bytesReceived: number;
@@ -77,6 +78,10 @@ export class Liveness {
     return this.#monitor?.detector;
   }
 
+  get #silentMs(): number {
+    return SILENT_HEARTBEATS * 1_000 * this.#parts.options.heartbeatS;
+  }
+
   // ---------------------------------------------------------------- inputs
 
   /** A system record changed, or this node's own id did. */
@@ -95,13 +100,15 @@ export class Liveness {
     }
     const members = holders.listed();
     for (const node of this.#memberStates.keys()) if (!members.has(node) || node === this.#self) this.#forget(node);
-    const isWatchingAll = members.size <= FULL_MESH_MAX;
+    const isWatchingAll = members.size <= MEMBERS_MAX;
     for (const node of members) {
       if (node === this.#self) continue;
       const known = this.#memberStates.get(node) ?? {
         nonce: null,
         isAbsent: false,
         equalMs: null,
+        failedLinks: new FailedLinks(this.#silentMs),
+        release: null,
         bytesSent: 0,
         bytesReceived: 0,
       };
@@ -132,6 +139,8 @@ export class Liveness {
     this.#detector?.reconnected(node, now.monoMs, known.nonce !== null && known.nonce !== nonce);
     known.nonce = nonce;
     known.isAbsent = false;
+    known.release = link.release;
+    known.failedLinks.ready(link);
   }
 
   /** Call for each message other than a heartbeat. */
@@ -153,15 +162,23 @@ export class Liveness {
   }
 
   /** Call after handling a message. Records the time if the clocks are equal. */
-  taken({ isReady, info, peer }: Link, now: Now): void {
-    if (!isReady || info === null || !peer.isEqual) return;
+  taken(link: Link, now: Now): void {
+    const { isReady, info, peer } = link;
+    if (!isReady || info === null || !peer.ahead.isEmpty || !link.lacking.isEmpty) return;
     const known = this.#memberStates.get(info.node);
-    if (known !== undefined) known.equalMs = now.monoMs;
+    if (known === undefined) return;
+    known.equalMs = now.monoMs;
+    known.failedLinks.equal(link);
   }
 
-  closed({ info, queue, bytesReceived }: Link): void {
+  closed(link: Link, now: Now): void {
+    const { info, queue, bytesReceived } = link;
     const known = info === null ? undefined : this.#memberStates.get(info.node);
-    if (known === undefined) return;
+    if (known === undefined || info === null) return;
+    // A leaf's clock may have events that it cannot send, and then never equals the member's.
+    if (this.#watchedLinks.has(link) && link.toCome.isEmpty && this.#parts.backlogOf(info.node, link.peer) === 0)
+      known.failedLinks.equal(link);
+    known.failedLinks.closed(link, now.monoMs);
     known.bytesSent += queue.bytesSent;
     known.bytesReceived += bytesReceived;
   }
@@ -177,17 +194,18 @@ export class Liveness {
   }
 
   /** Whether the member is neither suspect nor down. Requests go to such members first. */
-  isTrusted(node: string, now: Now): boolean {
-    return (
-      this.#core.space?.isTrusted(node) ?? (this.#detector?.statusOf(node, now.monoMs)?.state ?? 'alive') === 'alive'
-    );
+  isTrusted(node: string): boolean {
+    return this.#core.space?.isTrusted(node) ?? (this.#detector?.stateOf(node) ?? 'alive') === 'alive';
   }
 
-  /** Whether the link may be dead: its peer is silent, or reports this node as silent. */
+  /**
+   * Whether the link may be dead: its peer is silent, or reports this node as silent. A rest counts too, because a peer does not
+   * dial again while its end of the link works.
+   */
   isDoubtful(link: Link, now: Now): boolean {
     const status = link.info === null ? undefined : this.#detector?.statusOf(link.info.node, now.monoMs);
     if (status && (status.state !== 'alive' || status.isDeaf)) return true;
-    return now.monoMs - link.lastReceivedMs > SILENT_HEARTBEATS * 1_000 * this.#parts.options.heartbeatS;
+    return now.monoMs - link.lastReceivedMs > this.#silentMs;
   }
 
   /** Whether the member has never connected in this run, and dialling all its addresses has failed. */
@@ -208,6 +226,7 @@ export class Liveness {
     if (known === undefined) return null;
     const status = this.#detector?.statusOf(node, now.monoMs);
     const own = links.filter((link) => link.node === node);
+    const open = own.flatMap(({ link }) => this.#core.links.get(link) ?? []);
     const clock = this.#parts.clockOf(node);
     const isEqual = own.some(({ state }) => state === 'equal');
     const sinceEqualMs = isEqual ? 0 : known.equalMs === null ? null : Math.max(0, now.monoMs - known.equalMs);
@@ -216,8 +235,11 @@ export class Liveness {
       phi: status?.phi ?? null,
       silenceS: status?.silenceS ?? null,
       reason: status?.reason ?? null,
+      heardBy: status?.hearing ?? [],
       link: own.at(-1)?.state ?? null,
-      eventsToSend: clock === undefined ? null : this.#parts.backlogOf(clock),
+      failedLinks: isEqual ? 0 : known.failedLinks.count(open, status?.isDeaf === true, now.monoMs),
+      release: known.release,
+      eventsToSend: clock === undefined ? null : this.#parts.backlogOf(node, clock),
       eventsToReceive: clock === undefined ? null : dotCountOf(clock.ahead),
       secondsSinceEqual: sinceEqualMs === null ? null : sinceEqualMs / 1_000,
       ...this.#parts.roleHooks.horizon?.reportOf(node),
@@ -226,7 +248,7 @@ export class Liveness {
     };
   }
 
-  sync(links: readonly LinkStatus[], now: Now): SyncState {
+  sync(links: readonly LinkStatus[]): SyncState {
     const ready = links.filter(({ role, state }) => role === 'member' && (state === 'equal' || state === 'syncing'));
     if (ready.length === 0)
       return this.#core.space?.unlinkedState() ?? (this.#memberStates.size === 0 ? 'in sync' : 'cut off');
@@ -235,8 +257,7 @@ export class Liveness {
     for (const [node, { isAbsent }] of this.#memberStates) {
       // Do not wait for a member that has been unreachable since this node started. Its disk may have been replaced.
       if (isAbsent || linked.has(node)) continue;
-      const status = this.#detector?.statusOf(node, now.monoMs);
-      if (status && status.state !== 'down') return 'catching up';
+      if ((this.#detector?.stateOf(node) ?? 'down') !== 'down') return 'catching up';
     }
     return 'in sync';
   }

@@ -1,12 +1,14 @@
 /**
  * Runs the failure detector (src/core/cluster/detector.ts) for liveness.ts. It passes on what arrives from members. Each
- * change of a member's state yields an effect and a log line, and *down* closes the member's silent links.
+ * change of a member's state yields an effect and a log line, and *down* closes the member's silent links. suspicion.ts
+ * tells the members that do not watch a suspect.
  */
 import { FailureDetector } from '../../cluster/detector.ts';
 import { readIds } from '../../protocol/ids.ts';
 import type { Effect, Now } from '../../protocol/terms.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
+import { Suspicion } from './suspicion.ts';
 
 export interface MonitorParts {
   readonly core: Core;
@@ -19,6 +21,7 @@ export class Monitor {
   readonly detector: FailureDetector;
   readonly #parts: MonitorParts;
   readonly #core: Core;
+  readonly #suspicion: Suspicion;
   readonly #isSwitchedOff: (node: string) => boolean;
 
   /** `isSwitchedOff` tells whether a member's absence needs no attention. */
@@ -27,6 +30,7 @@ export class Monitor {
     this.#parts = parts;
     this.#core = parts.core;
     this.detector = new FailureDetector(parts.core.identity.node, parts.core.detector);
+    this.#suspicion = new Suspicion(parts.core, this.detector);
   }
 
   recordActivity(link: Link, now: Now): void {
@@ -35,7 +39,7 @@ export class Monitor {
 
   heartbeat(node: string, suspects: Uint8Array, now: Now): void {
     this.detector.heartbeat(node, now.monoMs);
-    this.detector.suspectedBy(node, readIds(suspects), now.monoMs);
+    this.#suspicion.reported(this.detector.suspectedBy(node, readIds(suspects), now.monoMs), now);
   }
 
   tick(now: Now): void {
@@ -46,14 +50,16 @@ export class Monitor {
       this.#core.log(level, `member is ${state}`, { node, name, before, reason });
       this.#parts.effect({ type: 'liveness', node, state, reason });
       if (state === 'down') this.#endLinks(node, reason, now);
+      if (state === 'suspect') this.#suspicion.suspected(node);
     }
+    this.#suspicion.tick(now);
   }
 
   /** Closes only silent links. A link that has just opened is about to show that the member is up. */
   #endLinks(node: string, reason: string, { monoMs }: Now): void {
-    for (const link of [...this.#core.links.values()]) {
+    for (const link of this.#core.linksTo(node)) {
       const isSilent = monoMs - link.lastReceivedMs >= 1_000 * this.#core.detector.downAfterS;
-      if (isSilent && link.info?.node === node) this.#parts.hangUp(link, 'Down', reason);
+      if (isSilent) this.#parts.hangUp(link, 'Down', reason);
     }
   }
 }

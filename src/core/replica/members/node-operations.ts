@@ -62,7 +62,11 @@ export class NodeOperations implements ReplicaAdmin {
   // ---------------------------------------------------------------- failure detection
 
   isSuspect(node: string): boolean {
-    return !this.#parts.liveness.isTrusted(node, this.#parts.now);
+    return !this.#parts.liveness.isTrusted(node);
+  }
+
+  isWatched(node: string): boolean {
+    return this.#parts.links.to(node).every(({ isWatched }) => isWatched);
   }
 
   dialFailed(node: string, now: Now): void {

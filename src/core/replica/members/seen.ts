@@ -4,10 +4,11 @@
  * A session's token names the events seen here, so that the session can continue on another node without reading older
  * data (quorum/session.ts).
  */
-import { Clock } from '../../../../crdts/causality/clock.ts';
+import { Clock, clockOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import { notEverywhere } from '../../quorum/session.ts';
 import type { Core } from '../../sync/core.ts';
+import { expectOnAll } from '../../sync/link.ts';
 import type { Tombstones } from '../../sync/tombstones/tombstones.ts';
 
 /**
@@ -47,10 +48,14 @@ export function seenHere(core: Core, tombstones: Tombstones): Clock {
   return named;
 }
 
-/** Returns the ids of the members that have advertised these dots. Includes this node once they are in its clock. */
+/**
+ * Returns the ids of the members that have advertised these dots. Includes this node once they are in its clock. The members at
+ * quiet links are asked, so a later call knows more.
+ */
 export function holdersOf(core: Core, dots: readonly Dot[]): string[] {
   const { engine, identity } = core;
   const holders: string[] = [];
+  expectOnAll(core.memberLinks, () => clockOf(dots));
   for (const node of core.holders.listed()) {
     const clock = node === identity.node ? engine.clock : core.clockOf(node);
     if (clock !== undefined && dots.every(({ actor, n }) => clock.has(actor, n))) holders.push(node);

@@ -217,7 +217,13 @@ export class LostEdits {
     const added = edits.filter(({ isListed }) => !isListed).map((edit) => current.get(edit.id) ?? edit);
     const sizes = new Map<string, number>();
     for (const { id } of added) sizes.set(batchOf(id), (sizes.get(batchOf(id)) ?? 0) + 1);
-    const refusal = { reason: ROW_DELETED, atMs: this.#parts.now().wallMs, batchCount: 1, missingCount: 0 };
+    const refusal = {
+      reason: ROW_DELETED,
+      lacksRow: true,
+      atMs: this.#parts.now().wallMs,
+      batchCount: 1,
+      missingCount: 0,
+    };
     this.#refusals.change(
       [],
       added.map((edit) => ({ ...edit, ...refusal, batchSize: sizes.get(batchOf(edit.id)) as number })),

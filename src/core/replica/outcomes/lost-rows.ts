@@ -106,7 +106,8 @@ export function overLeftovers(host: RowHost, map: Path, edits: readonly Edit[]):
   ];
 }
 
-const beside = (edit: Edit): Edit => ({
+/** Makes the edit of a register keep the values that it has seen. */
+export const beside = (edit: Edit): Edit => ({
   ...edit,
   isBeside: true,
   decide(keep, dot) {

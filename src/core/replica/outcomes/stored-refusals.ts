@@ -2,7 +2,7 @@
  * The keys under which a leaf keeps its refused writes. refusal-inbox.ts writes them, and every tab reads them.
  *
  *     h r <id>    one refused record, with the verdict on its batch
- *     h r ~<id>   the same, for a write that may yet turn out to have failed (src/app/live/written-back.ts)
+ *     h r ~<id>   an item of the leaf's local state, in the same format (src/api/store/space/local-state.ts)
  *     h s         the `RefusalState`
  *     h s w       the latest events that were withheld for good (withholding.ts)
  *
@@ -39,6 +39,13 @@ export const NO_ROW_REASON = 'has no such row. It may have been deleted, or its 
 
 export interface StoredRefusal extends RefusedRecord, BatchRefusal {}
 
+/**
+ * True if a write was not saved because its row is gone. Members, rules and leader tabs of 0.5.0 or earlier give only the reason.
+ * Leaves of those releases search it too, so these two texts must not change.
+ */
+export const lacksRow = ({ lacksRow: isStated, reason }: Pick<BatchRefusal, 'lacksRow' | 'reason'>): boolean =>
+  isStated ?? (reason === ROW_DELETED || reason.includes(NO_ROW_REASON));
+
 export interface RefusalState {
   /** Counts the changes to the stored refusals. */
   version: number;
@@ -56,10 +63,13 @@ interface DotRun {
   to: number;
 }
 
-const CORRUPT: Omit<StoredRefusal, 'id'> = {
+/** A batch of one record, without content. */
+export const BLANK: Omit<StoredRefusal, 'id'> = {
   ...{ key: '', fields: [], type: 'register', slot: '', element: NO_BYTES, value: NO_BYTES, isDropped: true },
-  ...{ reason: 'A refused write is corrupt on this device.', atMs: 0, batchSize: 1, batchCount: 1, missingCount: 0 },
+  ...{ reason: '', atMs: 0, batchSize: 1, batchCount: 1, missingCount: 0 },
 };
+
+const CORRUPT = { ...BLANK, reason: 'A refused write is corrupt on this device.' };
 
 export function encodeRefusal(batchRefusal: BatchRefusal, record: RefusedRecord): Uint8Array {
   const writer = new Writer();

@@ -13,7 +13,7 @@
  *                     ─▶ write-off: the debt is completed on that link alone ─▶ the actors are disowned for good
  *
  * ⚑ write-off: only a member that vouches completes the debt. It has each of the leaf's events that any member has.
- * While a member is down, none vouches.
+ * While a member is down, none vouches. In a recovery window, neither does one that lacks a saved event of the debt.
  */
 import { fromByteString, Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
@@ -29,6 +29,7 @@ import type { Link } from '../../sync/link.ts';
 import { type History, WITHHELD_PATH } from '../../sync/upload/history.ts';
 import { encodeClock } from '../../sync/clocks/wire-clock.ts';
 import { noteWithheld } from './stored-refusals.ts';
+import { isOfSeed } from '../../../../crdts/rows/seed-marker.ts';
 import { isTransferPath } from '../../../../crdts/stocks/stock-path.ts';
 
 /** Followed by a dot. The value is a state byte, the path, and a row with that dot's entry. */
@@ -52,12 +53,16 @@ export const DELIVERED = 3;
 
 /** The least time between two requests to vouch. */
 const ASK_MS = 100;
+/** The same while the member waits for other devices to return saved events, which can take days. */
+const WINDOW_ASK_MS = 2_000;
 
 export class Withholding {
   readonly #core: Core;
   readonly #history: History | null;
   readonly #reconnect: () => void;
   #debt: Clock;
+  /** The part of the debt that was saved before the loss, so that other devices may have it. It is stored after the debt. */
+  readonly #saved: Clock;
   /** The members that have vouched since the last loss. */
   readonly #vouched = new Set<string | undefined>();
   /** The link on which the write-off runs. */
@@ -69,7 +74,9 @@ export class Withholding {
     this.#history = history;
     this.#reconnect = reconnect;
     const stored = core.engine.store.get(DEBT);
-    this.#debt = stored === undefined ? new Clock() : Clock.read(new Reader(stored));
+    const reader = stored && new Reader(stored);
+    this.#debt = reader ? Clock.read(reader) : new Clock();
+    this.#saved = reader?.done === false ? Clock.read(reader) : this.#debt.clone();
   }
 
   /** The dots among these that this leaf wrote and that are not known to be settled. */
@@ -93,8 +100,11 @@ export class Withholding {
   addDebt(): void {
     const { engine } = this.#core;
     const writer = new Writer();
-    this.#debt.addAll(this.#ownAmong(engine.clock));
+    const added = this.#ownAmong(engine.clock).minus(this.#debt);
+    this.#debt.addAll(added);
+    this.#saved.addAll(added.minus(this.#history?.confirmed.pending ?? new Clock()));
     this.#debt.write(writer);
+    this.#saved.write(writer);
     engine.store.put(DEBT, writer.finish());
     this.#vouched.clear();
   }
@@ -135,6 +145,7 @@ export class Withholding {
     if (link === this.#settling) {
       if ([...link.peer.behind.intersect(debt).actors()].some((actor) => identity.isOwn(actor))) return;
       debt.clear();
+      this.#saved.clear();
       engine.store.delete(DEBT);
       this.#vouched.clear();
       this.closed(link);
@@ -147,7 +158,10 @@ export class Withholding {
     } else if (nowMs >= this.#askMs) {
       const dots = this.#nodeRecord();
       if (!link.peer.hasAll(dots)) return;
-      this.#askMs = nowMs + ASK_MS;
+      // Another device may have returned a withheld write meanwhile.
+      if (link.window !== null) this.check(link, LACKING);
+      this.#askMs = nowMs + (link.window !== null && !link.peer.hasAll(this.#saved) ? WINDOW_ASK_MS : ASK_MS);
+      dots.addAll(this.#saved);
       link.send({ type: 'ask-stable', shard: engine.shard, dots: encodeClock(dots) }, this.#core.batch());
     }
   }
@@ -181,7 +195,9 @@ function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   if (next && (!isEntered(next) || next.kind === 'ghost')) return false;
   // An insert's default is nobody's work, so it is not listed. One that an undo has restored follows a tombstone.
   const isDefault = rankOf(entry.time) === DEFAULT && !engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n - 1 });
-  if (isDefault) engine.store.put(key, Uint8Array.of(DELIVERED));
+  // A seed is nobody's work either.
+  const records = { entries: (path: Path): readonly Entry[] => engine.storedRecord(path)?.entries ?? [] };
+  if (isDefault || isOfSeed(records, dot.path, entry)) engine.store.put(key, Uint8Array.of(DELIVERED));
   else putWithheld(engine.store, dot.path, entry, state);
   return true;
 }

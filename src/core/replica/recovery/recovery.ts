@@ -99,6 +99,10 @@ export class Recovery {
     return window !== null && isWindowOpen(window, nowMs) && writtenMs <= window.openedAtMs;
   }
 
+  isOpen(nowMs: number): boolean {
+    return this.mayBeOutdated(0, nowMs);
+  }
+
   /** Whether the hello on this link may offer uploads. */
   offersUploads({ proven }: Link): boolean {
     return proven === null || !this.#withoutUploads.has(proven.node);

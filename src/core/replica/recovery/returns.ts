@@ -65,6 +65,8 @@ export interface ReturnsParts {
 export class Returns implements Returning {
   /** Set by a device for its default space. Members report the device as returned once its named spaces are done too. */
   ofSpaces: (window: string) => SpaceReturns = () => ({ isDone: true, recordCount: 0 });
+  /** Set in a named space. It gets the events of others that members still lack after a return. */
+  onReturned: ((lost: Clock) => void) | undefined;
   readonly #parts: ReturnsParts;
   readonly #core: Core;
   #returned: Returned | null;
@@ -197,6 +199,7 @@ export class Returns implements Returning {
     let lost = dots;
     for (const link of memberLinks) if (link.isReady) lost = lackedBy(link, lost, engine.clock);
     for (const actor of identity.ownActors) removeActor(lost, actor);
+    this.onReturned?.(lost.clone());
     lost.removeAll(this.#parts.history.confirmed.replacedDots);
     // The links refer to the clock.
     this.#reconnect();

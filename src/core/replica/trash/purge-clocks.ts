@@ -27,6 +27,7 @@ import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.
 import { endOfKeys } from '../../../../crdts/ordered/stored-map.ts';
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { dotOfKey, keyOfDot, keyOfNumber } from '../../../../crdts/records/records.ts';
+import { hasOutlivedDelete } from '../../../../crdts/rows/seed-marker.ts';
 import { addValue, decodeValue, encodeValue, removeRecord, setRegister } from '../../../../crdts/types/register.ts';
 import type { PathRange } from '../../protocol/terms.ts';
 import type { Link } from '../../sync/link.ts';
@@ -97,6 +98,9 @@ export class PurgeClocks {
     if (link.info?.role === 'member') return;
     const erased = new Set([this.#lastErased.get(link), ...maps]);
     if (maps.length > 0) this.#lastErased.set(link, maps.at(-1)!);
+    // A purge leaves the id of a seed that it has not seen, and has erased the row all the same.
+    const records = { entries: (path: Path): readonly Entry[] => this.#engine.storedRecord(path)?.entries ?? [] };
+    for (const { map } of flags) if (hasOutlivedDelete(records, map)) erased.add(map);
     const first = flags.filter(({ map }) => erased.has(map));
     const repeated = flags.filter(({ map }) => !erased.has(map));
     const { clock } = this.#engine;

@@ -41,8 +41,11 @@ import { isBelow } from '../tombstones/watermarks.ts';
 /** Payload bytes of one record per message. It is well below `MESSAGE_BYTES_MAX` to leave room for the metadata. */
 const PORTION_BYTES_MAX = MESSAGE_BYTES_MAX / 4;
 
+/** Each push of a document repeats its chunks in flight (document-whole). So no push follows while such pushes hold more than this. */
+const DOCUMENT_BYTES_MAX = 512;
+
 /**
- * Bytes that may be unacknowledged, including those that have arrived. Their dots are tracked here until then. With a
+ * Bytes before compression that may be unacknowledged, including those that have arrived. Their dots are tracked here until then. With a
  * lower limit, sending would stall during a slow fsync on the peer. With many peers, each gets less.
  */
 const HELD_BYTES_MAX = 2 * 2 ** 20;
@@ -56,7 +59,11 @@ type Reason = 'push' | 'walk';
 /** A message with data that is not acknowledged yet. */
 interface InFlight {
   readonly number: number;
+  /** What it takes of the send window, and of `HELD_BYTES_MAX`. */
   readonly bytes: number;
+  readonly heldBytes: number;
+  /** Its size if it is a push with a document, and otherwise 0. */
+  documentBytes: number;
   hasArrived: boolean;
   readonly isPush: boolean;
   /**
@@ -77,6 +84,11 @@ export class Outbox {
   #bytes = 0;
   #heldBytes = 0;
   #acked = 0;
+  /** The pushes in flight, and when the latest was queued. */
+  #pushCount = 0;
+  #pushedMs = 0;
+  /** The bytes of the unacknowledged pushes that have a document. */
+  #documentBytes = 0;
 
   /** `onSent` is called with each record whose current state was sent. */
   constructor(core: Core, link: Link, onSent: (record: SentRecord, nowMs: number) => void) {
@@ -97,7 +109,15 @@ export class Outbox {
   }
 
   get hasPush(): boolean {
-    return this.#flight.some((message) => message.isPush);
+    return this.#pushCount > 0;
+  }
+
+  /** The time from which the next push may be sent. Infinity if it must wait for an acknowledgement. */
+  get pushMs(): number {
+    const { pushesMax, pushGapMs } = this.#link.queue.roundTrip;
+    if (!this.hasRoom || this.#pushCount >= pushesMax || this.#documentBytes > DOCUMENT_BYTES_MAX)
+      return Number.POSITIVE_INFINITY;
+    return this.hasPush ? this.#pushedMs + pushGapMs : 0;
   }
 
   /** The number of the last message that was acknowledged. */
@@ -203,7 +223,12 @@ export class Outbox {
       { type: 'records', shard: core.engine.shard, told, records: bytes, compressed },
       this.#dotsGivenBy(records),
       reason === 'push',
+      nowMs,
     );
+    if (reason === 'push' && sent.some(({ path }) => documentsAt(path) !== null)) {
+      (this.#flight.at(-1) as InFlight).documentBytes = bytes.length;
+      this.#documentBytes += bytes.length;
+    }
     for (const record of records) this.#onSent(record, nowMs);
   }
 
@@ -228,18 +253,33 @@ export class Outbox {
   }
 
   /** Sends a message that gives the peer these dots. */
-  sendDots(message: Message, dots: Clock, isPush: boolean): void {
+  sendDots(message: Message, dots: Clock, isPush: boolean, nowMs: number): void {
     this.dots.addAll(dots);
+    if (isPush) {
+      if (this.hasPush) this.#core.count('push: several in flight');
+      this.#pushCount++;
+      this.#pushedMs = nowMs;
+    }
     this.#enqueue(message, dots, isPush, null);
   }
 
   #enqueue(message: Message, dots: Clock, isPush: boolean, target: Clock | null): void {
     const queued = this.#link.send(message, this.#core.batch(), true);
     // A message sent in parts counts as one frame here, because parts have their own window.
-    const bytes = Math.min(queued.bytes, FRAME_BYTES_MAX);
+    const bytes = Math.min(queued.windowBytes, FRAME_BYTES_MAX);
+    const heldBytes = Math.min(queued.bytes, FRAME_BYTES_MAX);
     this.#bytes += bytes;
-    this.#heldBytes += bytes;
-    this.#flight.push({ number: queued.number, bytes, hasArrived: false, isPush, dots, target });
+    this.#heldBytes += heldBytes;
+    this.#flight.push({
+      number: queued.number,
+      bytes,
+      heldBytes,
+      documentBytes: 0,
+      hasArrived: false,
+      isPush,
+      dots,
+      target,
+    });
   }
 
   /** The peer has applied all messages up to `upTo`, but they are not durable yet. */
@@ -271,7 +311,9 @@ export class Outbox {
       if (message.number > upTo) break;
       count++;
       this.#land(message);
-      this.#heldBytes -= message.bytes;
+      if (message.isPush) this.#pushCount--;
+      this.#documentBytes -= message.documentBytes;
+      this.#heldBytes -= message.heldBytes;
       assert(this.#heldBytes >= 0, 'a message is acknowledged once');
     }
     const arrived = this.#flight.splice(0, count);

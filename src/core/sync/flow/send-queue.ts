@@ -19,6 +19,7 @@ import { encodeMessage } from '../../protocol/codec.ts';
 import { FRAME_BYTES_MAX, type Message, WINDOW_BYTES_MAX } from '../../protocol/messages.ts';
 import type { Effect, LinkId, PresenceUpdate } from '../../protocol/terms.ts';
 import { Pacer } from './pacer.ts';
+import { RoundTrip } from './round-trip.ts';
 import { encodeClock } from '../clocks/wire-clock.ts';
 
 /** Space reserved in a frame for the header of a part. */
@@ -59,7 +60,7 @@ interface Queued {
   /** Waits until this batch is durable. */
   readonly batch: number;
   readonly number: number;
-  /** Its `QueuedInfo.bytes` if the peer will acknowledge it, and otherwise 0. */
+  /** Its `QueuedInfo.windowBytes` if the peer will acknowledge it, and otherwise 0. */
   readonly dataBytes: number;
 }
 
@@ -74,14 +75,18 @@ interface Acknowledgement {
   readonly refused: boolean;
 }
 
-/**
- * A message that was queued: its number on this link, and its size before compression. The send window counts that
- * size, because the receiver's work and memory depend on it.
- */
+/** A message that was queued. */
 export interface QueuedInfo {
+  /** Its number on this link. */
   readonly number: number;
+  /** Its size before compression, on which the receiver's work and memory depend. */
   readonly bytes: number;
+  /** What it takes of the send window: the same, or on a distant link its size on the wire (round-trip.ts). */
+  readonly windowBytes: number;
 }
+
+/** The number of a link's first message. The peer's `ask` answers it. */
+export const HELLO_NUMBER = 1;
 
 export class SendQueue {
   bytesSent = 0;
@@ -89,6 +94,7 @@ export class SendQueue {
   sentNumber = 0;
   /** The value of `Link.taken` in the last acknowledgement that was sent. */
   acknowledgedBytes = 0;
+  readonly roundTrip = new RoundTrip();
 
   readonly #link: LinkId;
   readonly #effects: Effect[];
@@ -127,10 +133,11 @@ export class SendQueue {
     const number = ++this.#queuedCount;
     const bytes = encodeMessage(message, number);
     const saved =
-      message.type === 'records' && message.compressed ? message.records.length - message.compressed.length : 0;
+      'compressed' in message && message.compressed ? message.records.length - message.compressed.length : 0;
     const size = bytes.length + saved;
-    this.#enqueue({ bytes, ack: null, batch, number, dataBytes: isData ? size : 0 });
-    return { number, bytes: size };
+    const windowBytes = this.roundTrip.isDistant ? bytes.length : size;
+    this.#enqueue({ bytes, ack: null, batch, number, dataBytes: isData ? windowBytes : 0 });
+    return { number, bytes: size, windowBytes };
   }
 
   /** Queues an acknowledgement, with a copy of `told`. Returns false if it was merged into the previous one. */
@@ -243,6 +250,11 @@ export class SendQueue {
 
   // ---------------------------------------------------------------- sending
 
+  /** The hello may wait for the disk. Until it is sent, only a `bye` may bypass the queue. */
+  get isHelloSent(): boolean {
+    return this.sentNumber >= HELLO_NUMBER;
+  }
+
   /** See `Link.sendNow`. */
   sendNow(message: Message): void {
     if (!this.#isClosed) this.#send(encodeMessage(message));
@@ -282,6 +294,7 @@ export class SendQueue {
         }
       } else if (this.#cutBytes === 0 && bytes.length <= this.frameBytes) {
         if (dataBytes > 0) this.#pacer?.sent(number, dataBytes, nowMs);
+        if (dataBytes > 0 || number === HELLO_NUMBER) this.roundTrip.sent(number, nowMs);
         this.#send(bytes);
       } else if (!this.#sendInParts(bytes, nowMs)) break;
       sent++;
@@ -325,6 +338,7 @@ export class SendQueue {
   /** Records that the peer has received all messages up to `upTo`. */
   arrived(upTo: number, nowMs: number): void {
     this.#pacer?.arrived(upTo, nowMs);
+    this.roundTrip.confirmed(upTo, nowMs);
   }
 
   #send(bytes: Uint8Array): void {

@@ -11,14 +11,10 @@
  */
 import { SYSTEM } from '../../../../crdts/encoding/path.ts';
 import type { Entry, SentRecord } from '../../../../crdts/records/record.ts';
-import { compress, type Section } from '../../protocol/compression.ts';
+import { COMPRESSED_BYTES_MIN, COMPRESSED_SHARE_MAX, compress, type Section } from '../../protocol/compression.ts';
 import { FRAME_BYTES_MAX } from '../../protocol/messages.ts';
 import type { Link } from '../link.ts';
 
-/** A shorter message gains little. The frames of the slowest links hold about twice as much. */
-const COMPRESSED_BYTES_MIN = 512;
-/** A message is sent as it is unless compression leaves at most this share of it. */
-const SHARE_MAX = 7 / 8;
 /** After this many failures in a row, only one message in `ATTEMPT_INTERVAL` is tried. Trying all would slow the sender by a third. */
 const ATTEMPTS_IN_A_ROW = 4;
 const ATTEMPT_INTERVAL = 16;
@@ -50,7 +46,7 @@ export class RoundCompressor {
     this.#plainCounts.set(link, plainCount + 1);
     if (plainCount >= ATTEMPTS_IN_A_ROW && plainCount % ATTEMPT_INTERVAL !== 0) return undefined;
     const compressed = compress(bytes, sectionsOf(written, this.#hasRequestNotes()));
-    if (compressed.length > SHARE_MAX * bytes.length) return undefined;
+    if (compressed.length > COMPRESSED_SHARE_MAX * bytes.length) return undefined;
     this.#plainCounts.delete(link);
     this.#count('round: compressed');
     return compressed;

@@ -41,18 +41,19 @@ export class ReplicationBacklog {
     if (link.isReturning) return false;
     const { behind } = link.peer;
     if (behind.isEmpty) return true;
-    const lacking = noted === undefined ? behind : behind.intersect(noted);
+    const lacking = noted === undefined ? link.lacking : behind.intersect(noted);
     if (lacking.isEmpty || this.#core.role === 'member') return lacking.isEmpty;
     return this.#areNoneOurs(link, lacking);
   }
 
   /** The number of events in the backlog. Events that have not been examined yet are included. */
-  backlogOf(peer: PeerClock): number {
+  backlogOf(node: string, peer: PeerClock): number {
+    const link = this.#core.linksTo(node).find((each) => each.peer === peer);
+    if (link?.isQuiet) return dotCountOf(link.lacking);
     const notOurs = this.#notOurs.get(peer);
     if (notOurs === undefined) return dotCountOf(peer.behind);
     const backlog = peer.behind.minus(notOurs);
-    for (const link of this.#core.memberLinks)
-      if (link.peer === peer && link.deferred) backlog.removeAll(link.deferred);
+    if (link?.deferred) backlog.removeAll(link.deferred);
     return dotCountOf(backlog);
   }
 

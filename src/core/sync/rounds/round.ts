@@ -2,6 +2,7 @@
  * The sending side of an anti-entropy round. After a round, the peer's clock contains the local clock as it was when
  * the round began.
  *
+ * Dynamo and Riak compare Merkle trees to find the difference. Here the two clocks already name it.
  * The round notes the dots that the peer lacks (the *target*). It *walks* through them in the dot index, and sends
  * every record that holds one. The `complete` message then lets the peer add the target to its clock.
  *
@@ -197,6 +198,11 @@ export class Round {
     // The dot index lacks the confirmed entries that pending events have replaced.
     for (const { path, entry } of this.#confirmed?.replaced ?? [])
       if (target.has(entry.actor, entry.n) && link.wants(path)) this.#changed.add(path);
+  }
+
+  /** Whether only its acknowledgement is missing. The peer may answer a full round with `named` instead. */
+  get isSent(): boolean {
+    return this.#phase === 'completing' && this.#unlisted === null;
   }
 
   /** Undefined unless this round is a return. */

@@ -233,8 +233,8 @@ export class ActorHearing implements Hearing {
   }
 
   /**
-   * Reports newly heard actors to members that cannot hear them directly: in a partial mesh, or for a leaf attached
-   * here.
+   * Reports newly heard actors to members that cannot hear them directly: across a partial partition, or for a leaf
+   * attached here. Neighbours pass them on.
    */
   reportHeard(now: Now): void {
     if (this.#unreported.size === 0) return;
@@ -249,7 +249,7 @@ export class ActorHearing implements Hearing {
     const heard = writer.finish();
     const { shard } = this.#core.engine;
     for (const link of this.#core.links.values()) {
-      if (!link.isReady || link.info?.role !== 'member') continue;
+      if (!link.isReady || link.info?.role !== 'member' || !link.isEitherWatching) continue;
       link.send({ type: 'heard', shard, told: link.takeUnadvertised(now.monoMs), heard }, this.#core.batch());
     }
   }

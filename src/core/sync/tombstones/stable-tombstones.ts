@@ -46,7 +46,7 @@ export class StableTombstones implements Collector {
     const tombstones = this.#tombstones;
     if (isPageStart) this.#beginPage();
     if (isPassStart) this.#swept.clear();
-    const others = tombstones.others();
+    const others = part.length === 0 && this.blockedBy.length === 0 ? [] : tombstones.others();
     const blocking = others.filter(
       (other) => this.blockedBy.includes(other.node) || part.some((tombstone) => !isKnownTo([other], tombstone)),
     );
@@ -88,7 +88,7 @@ export class StableTombstones implements Collector {
   #askAbout(marks: readonly Dot[]): void {
     if (marks.length === 0) return;
     for (const link of this.#core.links.values()) {
-      if (!link.isReady || link.info?.role !== 'member') continue;
+      if (!link.isReady || link.info?.role !== 'member' || !link.isWatched) continue;
       const asked = this.#questions.get(link) ?? new Clock();
       this.#questions.set(link, asked);
       const dots = new Clock();

@@ -16,6 +16,8 @@
 import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
+import type { Entry } from '../../../../crdts/records/record.ts';
+import { compressUpload } from '../../protocol/compression.ts';
 import { MESSAGE_BYTES_MAX } from '../../protocol/messages.ts';
 import type { Core } from '../core.ts';
 import type { Link } from '../link.ts';
@@ -35,6 +37,8 @@ const STALL_MS = 20_000;
 /** The pause after a refusal is half the time without progress, within these bounds. */
 const RETRY_MS_MIN = 50;
 const RETRY_MS_MAX = 2_000;
+/** The time that a member needs to judge a full burst. Bursts that came faster would queue there, and hold up its other users. */
+const BURST_MS = 50;
 /** A batch has at most 8 MiB, but its records may forward large values of others. A round sends those in portions. */
 const BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 
@@ -78,8 +82,10 @@ export class Upload {
   #gap: Wait | null = null;
   /** The gap about which the member was asked, unless it has postponed the answer. */
   #askedGap: Wait | null = null;
-  /** The batches sent since nothing was in flight. */
+  /** The batches of the current *burst*: the messages that follow each other without a pause. */
   #burstCount = 0;
+  /** The next burst waits until this time, unless the last one is acknowledged before. */
+  #burstJudgedMs = 0;
 
   constructor(core: Core, link: Link, outbox: Outbox, uploads: Uploads, onSent: (path: Path) => void) {
     this.#core = core;
@@ -125,9 +131,10 @@ export class Upload {
     if (this.#isOff) return true;
     this.dueMs = Math.max(this.#retryMs, this.#turnMs(first, nowMs));
     if (nowMs < this.dueMs) return false;
-    this.dueMs = Infinity;
     // As with pushes, writes are collected while the last ones are in flight.
-    if (outbox.hasPush || !outbox.hasRoom) return false;
+    this.dueMs = outbox.hasPush ? Math.max(outbox.pushMs, this.#burstJudgedMs) : outbox.pushMs;
+    if (nowMs < this.dueMs) return false;
+    this.dueMs = Infinity;
     return this.#send(first, nowMs);
   }
 
@@ -296,8 +303,22 @@ export class Upload {
     this.#burstCount = (this.#outbox.isEmpty ? 0 : this.#burstCount) + writer.batches.length;
     // A member judges all that has arrived before it serves anyone else, and a window holds thousands of keystrokes.
     const isEnough = this.#link.info?.appliesRules === true && this.#burstCount >= BATCHES_MAX;
-    this.#outbox.sendDots({ ...head, ...packed }, dots, isLast || isEnough);
+    if (isEnough) this.#burstJudgedMs = nowMs + BURST_MS;
+    if (isLast || isEnough) this.#burstCount = 0;
+    const compressed = this.#mayCompress(writer.batches) ? compressUpload(packed.records) : undefined;
+    this.#outbox.sendDots({ ...head, ...packed, compressed }, dots, isLast || isEnough, nowMs);
     return true;
+  }
+
+  /**
+   * On a LAN, compressing takes longer than sending. Values of other writers stay plain, so that the message's size does not tell
+   * them what this user has written (src/core/protocol/compression.ts).
+   */
+  #mayCompress(batches: readonly Batch[]): boolean {
+    const { info, queue } = this.#link;
+    if (info?.readsCompressedUploads !== true || !queue.roundTrip.isDistant) return false;
+    const isOwn = ({ actor, kind }: Entry): boolean => kind !== 'live' || this.#core.identity.isOwn(actor);
+    return batches.every(({ records }) => records.every(({ entries }) => entries.every(isOwn)));
   }
 }
 

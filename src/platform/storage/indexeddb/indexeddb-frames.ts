@@ -474,7 +474,9 @@ function stalled(name: string, cause: unknown): HearsayError {
 /** `feature` names the browser API that is blocked or missing. */
 export function denied(name: string, feature: string, cause: unknown): HearsayError {
   const text = `Cannot open the store ${name}: ${feature} is not available to this page (${messageOf(cause)}). Allow cookies and site data for this site, add allow-same-origin to a sandboxed frame, or open the store with storage: 'memory'.`;
-  return new HearsayError('StorageFailed', text, { name, denied: feature }, cause);
+  // Edge runtimes load the browser build. Pages and their workers have a location.
+  const advice = globalThis.location ? '' : ' If this ran on a server, call open() only in the browser instead.';
+  return new HearsayError('StorageFailed', text + advice, { name, denied: feature }, cause);
 }
 
 function cleared(name: string): HearsayError {

@@ -14,7 +14,7 @@ import { type DirectoryLock, lockDirectory } from './lock.ts';
 
 export const DATA_FILE = 'data.mdb';
 export const LOCK_FILE = 'lock.mdb';
-/** The temporary directory of a restore that works inside its target. */
+/** The temporary directory of a restore, inside its target. */
 export const RESTORING_DIR = '.restoring';
 
 /**

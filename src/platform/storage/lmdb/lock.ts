@@ -195,10 +195,14 @@ function isAnswered(path: string): Promise<boolean> {
   });
 }
 
+const RUN_AGAIN =
+  'A framework may run a server module again, as after an edit. Open the store once: globalThis.store ??= open(options).';
+
 function locked(dir: string, pid?: number): HearsayError {
   const holder = pid === undefined ? 'a process' : pid === process.pid ? 'this process' : `process ${pid}`;
   const text =
     `The store in ${dir} is open for writing in ${holder}. ` +
-    'Close it there, use another directory, or read it with openReadOnly() (--dir on the command line).';
+    'Close it there, use another directory, or read it with openReadOnly() (--dir on the command line).' +
+    (pid === process.pid ? ` ${RUN_AGAIN}` : '');
   return new HearsayError('StorageLocked', text, pid === undefined ? { dir } : { dir, pid });
 }

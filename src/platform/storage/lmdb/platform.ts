@@ -3,6 +3,7 @@
  */
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
+import { importInstalled } from '../../system/modules.ts';
 import { WORD_BYTES } from '../integrity/lmdb-file.ts';
 import { MAPPED_BYTES_MAX } from '../storage-errors.ts';
 import type { LogPace } from '../wal/logged-storage.ts';
@@ -63,11 +64,23 @@ export const LMDB_VERSION = '3.5.9';
 function importOnce(): Promise<Lmdb> {
   const shared = globalThis as { [name: symbol]: Promise<Lmdb> | undefined };
   const name = Symbol.for(`hearsay.lmdb.${LMDB_VERSION}`);
-  return (shared[name] ??= (import('lmdb') as Promise<unknown> as Promise<Lmdb>).catch((error: unknown) => {
+  return (shared[name] ??= importLmdb().catch((error: unknown) => {
     // Another copy's lmdb may be intact.
     shared[name] = undefined;
     throw error;
   }));
+}
+
+/**
+ * A copy of lmdb in an app's bundle cannot find its binary, so the installed one is used then. SvelteKit bundles every package that
+ * has `svelte` as a peer, with its dependencies.
+ */
+async function importLmdb(): Promise<Lmdb> {
+  try {
+    return (await import('lmdb')) as unknown as Lmdb;
+  } catch (error) {
+    return importInstalled<Lmdb>('lmdb').catch(() => Promise.reject(error));
+  }
 }
 
 export const thisMachine: LmdbPlatform = {
@@ -87,7 +100,8 @@ export async function loadLmdb(platform: LmdbPlatform): Promise<Lmdb> {
     const facts = { os: platform.os, arch: process.arch };
     const text =
       `Cannot load lmdb on ${facts.os} ${facts.arch}: it has no prebuilt binary for this platform, or the binary was not installed. ` +
-      'Reinstall without --omit=optional, build it locally (npm rebuild lmdb), or use the memory storage.';
+      'Reinstall without --omit=optional, build it locally (npm rebuild lmdb), or use the memory storage. ' +
+      'A server bundle cannot contain that binary: keep lmdb external, and deploy it in node_modules.';
     throw new HearsayError('StorageUnavailable', text, facts, cause);
   }
 }

@@ -95,7 +95,7 @@ export const PEERS: readonly Metric[] = [
   ),
   gauge(
     'peer_silence_seconds',
-    'Time since this node last heard from the member.',
+    'Time since this node last heard from the member, without the rest of a quiet link.',
     perPeer(({ silenceS }) => silenceS),
     {
       unit: 'seconds',

@@ -22,7 +22,7 @@ export interface LeafConnectivity {
     readonly state: string;
     readonly refusal: { readonly code: string; readonly message: string } | null;
   };
-  readonly peers: { readonly targets: readonly MemberTarget[] };
+  readonly peers: { readonly targets: readonly MemberTarget[]; readonly isPaused?: true };
   readonly signIn?: {
     readonly isNeeded: boolean;
     readonly reason: string | null;
@@ -94,6 +94,8 @@ export class Members {
     if (this.#current?.connection.tokenId !== connectivity.signIn?.tokenId) this.#retire();
     // The member may be closing it. A request sent now would have an unknown outcome.
     if (connectivity.space?.refusal?.code === 'NotPermitted') this.#retire();
+    for (const connection of connectivity.peers.isPaused ? [...this.#connections] : [])
+      connection.close(new HearsayError('Unreachable', 'Sync is paused.'));
     for (const node of this.#failures.keys()) {
       if (!this.#isMember(node)) this.#failures.delete(node);
     }

@@ -3,8 +3,9 @@
  * dial succeeds only once a holder has answered, so the leaf's replica never sees any other connection.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
-import { NO_ACCESS, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
+import { NO_ACCESS } from '../../../core/cluster/space-grants.ts';
 import {
+  type AccessMessage,
   decodeAccess,
   decodeAnswer,
   decodeMembers,
@@ -28,7 +29,7 @@ const MALFORMED: Ending = ['Malformed', 'The member sent an invalid list of memb
 export interface Preamble {
   readonly request: SpaceRequest;
   /** The member has said what the leaf may do. Returns why the connection may not be used, or null. */
-  readonly allowed: (access: SpaceAccess) => Ending | null;
+  readonly allowed: (access: AccessMessage) => Ending | null;
   /** Returns why the connection may not be used, or null. It may cancel the dial. */
   readonly answered: (answer: SpaceAnswer, bytes: Uint8Array) => Ending | null;
   /** The connection is about to be passed on. */
@@ -61,13 +62,13 @@ export function spaceDial(dial: DialOnce, { begin, listed, ended }: SpaceDialPar
     const connected = (inner: Connection): void => {
       const preamble = begin();
       let outer: Connection | undefined;
-      let access: SpaceAccess | null = null;
+      let access: AccessMessage | null = null;
       waiting = inner;
       inner.onProgress = () => outer?.onProgress?.();
       inner.onClose = (...ending) => {
         // A member of an earlier release only refuses.
-        if (!isOver && access === null && ending[0] === 'NotPermitted') preamble.allowed(NO_ACCESS);
-        if (outer === undefined) return fail(ending);
+        const isBareRefusal = !isOver && access === null && ending[0] === 'NotPermitted';
+        if (outer === undefined) return fail((isBareRefusal && preamble.allowed(NO_ACCESS)) || ending);
         outer.onClose(...ending);
         ended(ending, preamble);
       };

@@ -6,10 +6,15 @@
  *     otherwise                  ─▶ everything; writes that turn out to be forbidden are withheld (holding.ts)
  *
  * A token that does not list the space takes nothing away, because `authorize` may grant it.
+ *
+ * ⚑ history-kept: a cluster that has lost history cannot make the leaf erase what that history had confirmed. After a
+ * restore, `authorize` may refuse a user only because their right was granted after the backup. So the leaf does not accept
+ * narrower rights at once. It dials again and lists its confirmed events (space-leaf.ts). If the holders have them all, the
+ * rights apply. Otherwise the leaf is *turned away*: it keeps its rights and its copy, does not sync, and goes on dialling.
  */
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { Grant } from '../../../core/cluster/grants.ts';
-import { grantIn, grantWith, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
+import { containsAccess, grantIn, grantWith, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { decodeAccess, encodeAccess } from '../../../core/protocol/space-preamble.ts';
 import type { Node } from '../../node/node.ts';
 
@@ -17,6 +22,10 @@ import type { Node } from '../../node/node.ts';
 const ACCESS_KEY = 'h\0\0m';
 
 const UNKNOWN = { read: [''], write: [''] };
+
+/** Only `authorize` takes away what it has granted. A member that sends this was started without it. */
+const isIgnored = (access: SpaceAccess, known: SpaceAccess | null): boolean =>
+  known?.isFromApp === true && !access.isFromApp && access.read.length === 0;
 
 export class KnownRights {
   /** The claims that `rightsOf` was last given. Undefined without a token. */
@@ -45,13 +54,25 @@ export class KnownRights {
     return this.claims !== undefined && this.rightsOf(this.claims).prefixes.length === 0;
   }
 
+  /** What a member has last allowed. Null if none has. */
+  get access(): SpaceAccess | null {
+    return this.#access;
+  }
+
+  /** Whether the leaf would lose a right that a member has given it. */
+  isNarrowedBy(access: SpaceAccess): boolean {
+    const { claims } = this;
+    const known = this.#access;
+    if (claims === undefined || known === null || isIgnored(access, known)) return false;
+    return grantIn(claims, this.#name) === null && !containsAccess(access, known);
+  }
+
   /** Stores and applies what a member has said. Returns whether the grant has changed. Throws like `Node.change`. */
   learn(access: SpaceAccess, node: Node): boolean {
     const { claims } = this;
     const known = this.#access;
     if (claims === undefined || JSON.stringify(known) === JSON.stringify(access)) return false;
-    // Only `authorize` takes away what it has granted. This member was started without it.
-    if (known?.isFromApp && !access.isFromApp && access.read.length === 0) return false;
+    if (isIgnored(access, known)) return false;
     const before = JSON.stringify(this.rightsOf(claims));
     this.#access = access;
     const grant = this.rightsOf(claims);

@@ -83,7 +83,7 @@ export function lostSpacesServer(node: Node, spaces: MemberSpaces, config: Confi
 }
 
 /** Returns the readable key prefixes of each space. Leaves out the names whose lookup failed. */
-async function readable(
+export async function readable(
   names: readonly string[],
   rightsIn: (name: string) => Promise<SpaceAccess>,
   isOver: () => boolean,

@@ -2,7 +2,7 @@
 import { isCurrent } from '../../../core/cluster/membership.ts';
 import { encodeMembers, MEMBERS_MAX } from '../../../core/protocol/space-preamble.ts';
 import type { Connection } from '../../../platform/transport/contract.ts';
-import { pairRank } from '../../mesh/neighbours.ts';
+import { pairRank } from '../../mesh/ranking.ts';
 import type { Node } from '../../node/node.ts';
 
 /** Per member. With `MEMBERS_MAX`, the list always fits a message. */

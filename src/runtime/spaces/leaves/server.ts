@@ -14,7 +14,7 @@
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { FairShare, userOf } from '../../../core/cluster/fair-share.ts';
-import { spaceNotCovered } from '../../../core/cluster/space-grants.ts';
+import { containsAccess, HISTORY_LOST, spaceNotCovered } from '../../../core/cluster/space-grants.ts';
 import { checkSpaceName } from '../../../core/cluster/space-name.ts';
 import type { ListedLink } from '../../mesh/arrivals.ts';
 import { FRAME_BYTES_MAX } from '../../../core/protocol/messages.ts';
@@ -38,6 +38,7 @@ import { provenOf, storeNodeOf } from '../../leaves/proven.ts';
 import type { AttachedLeaf } from '../contract.ts';
 import type { MemberSpaces } from '../member-spaces.ts';
 import { grantFrom } from '../rights/space-rights.ts';
+import { HistoryCheck } from './history-check.ts';
 import { MemberNews } from './member-news.ts';
 import { decodeVisitor, encodeVisitor, relay, type Visitor } from './relay.ts';
 
@@ -72,6 +73,7 @@ export class SpaceLeafServer {
   readonly #spaces: MemberSpaces;
   readonly #config: Config;
   readonly #admission: LeafAdmission;
+  readonly #history: HistoryCheck;
   /** The leaves that other members relay to this one. */
   readonly #tunnels: FairShare;
   /** The connections that are waiting or relayed. The others belong to the replicas of their spaces. */
@@ -84,6 +86,7 @@ export class SpaceLeafServer {
     this.#node = node;
     this.#spaces = spaces;
     this.#config = config;
+    this.#history = new HistoryCheck(node, spaces, config.logger);
     this.#tunnels = new FairShare(config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT);
     this.#admission = new LeafAdmission(node, config.keyring, config.logger, (connection) =>
       this.#admitted(connection),
@@ -138,9 +141,9 @@ export class SpaceLeafServer {
     };
   }
 
-  /** The rights come first, so that a leaf learns nothing about a space that its token does not cover. */
+  /** The rights come first, so that a leaf without any gets neither the data nor the holders of a space. */
   async #visitorOf(connection: Connection, request: SpaceRequest, signal: AbortSignal): Promise<Visitor> {
-    const { name: space, cluster, readsAccess } = request;
+    const { name: space, cluster, readsAccess, held } = request;
     checkSpaceName(space);
     const own = this.#node.cluster;
     // A leaf that met a member before it had a cluster has that member's id instead.
@@ -155,6 +158,13 @@ export class SpaceLeafServer {
     if (refusal !== undefined) throw refusal;
     const changed = (): void => connection.close('PrefixesChanged', "The leaf's rights have changed. Reconnect.");
     const access = await this.#spaces.rights.access(token, space, { signal, changed });
+    if (held !== undefined) {
+      const events = containsAccess(access, held.access) ? null : held.events;
+      if (await this.#history.isTurnedAway({ space, token, node: proven.node, events }, signal)) {
+        if (!signal.aborted) connection.send(encodeAccess({ ...access, isHistoryLost: true }));
+        throw new HearsayError(HISTORY_LOST.code, HISTORY_LOST.message);
+      }
+    }
     if (readsAccess && !signal.aborted) connection.send(encodeAccess(access));
     // A leaf of an earlier release goes by its token, and would sync nothing.
     if (!readsAccess && access.isFromApp) throw spaceNotCovered(space);
@@ -180,6 +190,8 @@ export class SpaceLeafServer {
       }
     } catch (error) {
       if (error instanceof HearsayError) return connection.close(error.code, error.message);
+      // The leaf has gone, which has aborted a wait.
+      if (error === null) return;
       this.#config.logger.error({ cause: error }, 'cannot serve a leaf of a space');
       connection.close('Refused', 'The member cannot serve the space. See its log.');
     }

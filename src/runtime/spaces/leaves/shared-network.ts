@@ -6,14 +6,15 @@
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { ASK_AGAIN, DOUBT_QUERY, type Loss, LOST_QUERY, NAMES_MAX } from '../../../core/protocol/lost-spaces.ts';
+import type { Connection } from '../../../platform/transport/contract.ts';
 import { openChannel } from '../../mesh/channel-dial.ts';
-import type { DialledLink, Mesh } from '../../mesh/mesh.ts';
+import type { Mesh } from '../../mesh/mesh.ts';
 import type { Network, NetworkOptions } from '../../mesh/network.ts';
 import { askLost } from './ask-lost.ts';
 import { ChannelNetwork } from './channel-network.ts';
 
 const ANSWER_MS = 60_000;
-/** The question about lost spaces depends only on the token. */
+/** These channels depend only on the token. */
 const NOBODY = '0'.repeat(32);
 
 export class SharedNetwork {
@@ -46,6 +47,11 @@ export class SharedNetwork {
     return new ChannelNetwork(options, { store: this.#store, mesh: this.#mesh, running: this.#spaces });
   }
 
+  /** Calls `listener` when the app pauses or resumes sync. It replaces an earlier one. */
+  onPause(listener: () => void): void {
+    this.#mesh.onPause = listener;
+  }
+
   /** Calls `listener` at once if the store has a link, and for a new link if its oldest one has ended since the last call. */
   onLinked(listener: () => void): () => void {
     this.#listeners.add(listener);
@@ -58,9 +64,8 @@ export class SharedNetwork {
    * so at most once. Returns a function that stops it, or undefined if no member can be asked.
    */
   onDoubt(listener: () => void): (() => void) | undefined {
-    const link = this.#asked;
-    if (link === undefined) return undefined;
-    const channel = openChannel(link, NOBODY, DOUBT_QUERY);
+    const channel = this.channel(DOUBT_QUERY);
+    if (channel === undefined) return undefined;
     channel.onClose = (code) => void ((code === ASK_AGAIN || code === 'Lost' || code === 'Closing') && listener());
     return () => {
       channel.onClose = () => {};
@@ -68,8 +73,10 @@ export class SharedNetwork {
     };
   }
 
-  get #asked(): DialledLink | undefined {
-    return [...this.#mesh.dialled].findLast(({ relays }) => relays);
+  /** Opens a channel that concerns no single space. Returns undefined if no connected member accepts channels. */
+  channel(query: string): Connection | undefined {
+    const link = [...this.#mesh.dialled].findLast(({ relays }) => relays);
+    return link && openChannel(link, NOBODY, query);
   }
 
   /**
@@ -79,9 +86,9 @@ export class SharedNetwork {
   async lostSpaces(names: readonly string[]): Promise<Map<string, Loss>> {
     const losses = new Map<string, Loss>();
     for (let at = 0; at < names.length; at += NAMES_MAX) {
-      const link = this.#asked;
-      if (link === undefined) throw new HearsayError('Unreachable', 'No member can say which spaces are lost.');
-      const answer = await askLost(openChannel(link, NOBODY, LOST_QUERY), names.slice(at, at + NAMES_MAX), ANSWER_MS);
+      const channel = this.channel(LOST_QUERY);
+      if (channel === undefined) throw new HearsayError('Unreachable', 'No member can say which spaces are lost.');
+      const answer = await askLost(channel, names.slice(at, at + NAMES_MAX), ANSWER_MS);
       for (const [name, loss] of answer) losses.set(name, loss);
     }
     return losses;

@@ -11,9 +11,15 @@
 
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import type { MemberEntry } from '../../../core/cluster/membership.ts';
-import { grantIn, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
+import { grantIn, HISTORY_LOST, type SpaceAccess } from '../../../core/cluster/space-grants.ts';
 import { spaceDeleted } from '../../../core/cluster/space-name.ts';
-import { decodeAnswer, LINKED_MAX, type SpaceAnswer } from '../../../core/protocol/space-preamble.ts';
+import {
+  type AccessMessage,
+  decodeAnswer,
+  type HeldCopy,
+  LINKED_MAX,
+  type SpaceAnswer,
+} from '../../../core/protocol/space-preamble.ts';
 import type { Replica } from '../../../core/replica/replica.ts';
 import { isSameList, mergeLists, Quorums } from '../../../core/spaces/holder-list.ts';
 import { SpaceReplica, spaceOptions } from '../../../core/spaces/space-replica.ts';
@@ -27,9 +33,13 @@ import { SpareMembers } from './spare-members.ts';
 
 /** The latest answer, so that the leaf knows the holders when it starts. */
 const ANSWER_KEY = 'h\0\0l';
+/** Present from when the leaf is turned away (known-rights.ts) until it syncs again or gives up its rights. */
+const TURNED_AWAY_KEY = 'h\0\0st';
 
 const BEHIND: Ending = ['HoldersDiffer', "The member has not learned of the space's latest holders yet."];
 const NEW_TOKEN: Ending = ['PrefixesChanged', 'This leaf has a new token.'];
+const ASK_AGAIN: Ending = ['PrefixesChanged', 'This leaf asks whether the cluster has its data.'];
+const TURNED_AWAY: Ending = [HISTORY_LOST.code, HISTORY_LOST.message];
 
 export interface SpaceStatus {
   readonly name: string;
@@ -40,7 +50,7 @@ export interface SpaceStatus {
    * - `deleted`: the space was deleted. The leaf has stopped dialling, and can still read and export its data.
    */
   readonly state: 'connecting' | 'connected' | 'refused' | 'deleted';
-  /** The latest refusal, such as `SpacesOff`, `NotPermitted` or `VersionMismatch`. Null while connected. */
+  /** The latest refusal, such as `SpacesOff`, `NotPermitted`, `HistoryLost` or `VersionMismatch`. Null while connected. */
   readonly refusal: { readonly code: string; readonly message: string } | null;
 }
 
@@ -57,6 +67,8 @@ export class SpaceLeaf {
   #refusal: SpaceStatus['refusal'] = null;
   /** Undefined if the space uses the connections of a store, which knows all members. */
   #spares: SpareMembers | undefined;
+  /** Whether requests list the leaf's confirmed events. */
+  #listsEvents = false;
   #parts!: NetworkOptions;
   #network!: Network;
   #replica!: SpaceReplica;
@@ -103,6 +115,10 @@ export class SpaceLeaf {
   network(parts: NetworkOptions, create: (parts: NetworkOptions) => Network): Network {
     this.#parts = parts;
     parts.node.change((replica) => (this.#replica = new SpaceReplica(replica as Replica)));
+    if (this.#storage.get(TURNED_AWAY_KEY) !== undefined) {
+      this.#listsEvents = parts.node.delivery.isTurnedAway = true;
+      this.#refusal = HISTORY_LOST;
+    }
     const wrapDial = (dial: DialOnce): DialOnce =>
       spaceDial(dial, {
         begin: () => this.#begin(),
@@ -126,6 +142,7 @@ export class SpaceLeaf {
     const { node, signIn } = this.#parts;
     const token = signIn?.token;
     const tokenId = this.rights.claims?.id;
+    const held = this.#heldCopy();
     const preamble: Preamble = {
       request: {
         name: this.#name,
@@ -133,8 +150,9 @@ export class SpaceLeaf {
         linked: [...this.#links.values()].slice(0, LINKED_MAX),
         readsAccess: true,
         readsMembers: this.#spares !== undefined,
+        held,
       },
-      allowed: (access) => (tokenId === this.rights.claims?.id ? this.#allowed(access) : NEW_TOKEN),
+      allowed: (access) => (tokenId === this.rights.claims?.id ? this.#onAccess(access, held) : NEW_TOKEN),
       answered: (answer, bytes) => (token === signIn?.token ? this.#answered(answer, bytes) : NEW_TOKEN),
       opened: (holder) => {
         this.#links.set(preamble, holder);
@@ -143,6 +161,46 @@ export class SpaceLeaf {
       },
     };
     return preamble;
+  }
+
+  #heldCopy(): HeldCopy | undefined {
+    const { access } = this.rights;
+    return this.#listsEvents && access !== null ? { access, events: this.#replica.confirmedEvents() } : undefined;
+  }
+
+  /** ⚑ history-kept: `held` is what the request has listed. A member of 0.5.0 or earlier ignores it, and is obeyed. */
+  #onAccess({ isHistoryLost, ...access }: AccessMessage, held: HeldCopy | undefined): Ending | null {
+    if (!this.rights.isNarrowedBy(access)) {
+      if (!isHistoryLost) return this.#allowed(access);
+      // This leaf would lose no right, as when its token now lists the space. So it connects without the check.
+      this.#listsEvents = false;
+      return ASK_AGAIN;
+    }
+    if (isHistoryLost) {
+      // The answer may be older than a link that another member has admitted.
+      if (this.#links.size === 0) this.#setTurnedAway(true);
+      return TURNED_AWAY;
+    }
+    this.#listsEvents = true;
+    // Another link may have confirmed more events since the request.
+    const isChecked = held !== undefined && held.events.contains(this.#replica.confirmedEvents());
+    return isChecked ? this.#allowed(access) : ASK_AGAIN;
+  }
+
+  #setTurnedAway(isTurnedAway: boolean): void {
+    const { node, changed } = this.#parts;
+    this.#listsEvents = isTurnedAway;
+    if (node.delivery.isTurnedAway === isTurnedAway) return;
+    node.delivery.isTurnedAway = isTurnedAway;
+    if (isTurnedAway) node.keep(TURNED_AWAY_KEY, Uint8Array.of(1));
+    else node.keepAll(() => this.#storage.delete(TURNED_AWAY_KEY));
+    changed();
+  }
+
+  /** Call after each turn of the node. Once clocks are compared, the leaf counts by itself what the member lacks. */
+  moved(): void {
+    const { node } = this.#parts;
+    if (node.delivery.isTurnedAway && node.state === 'open' && node.hasMember) this.#setTurnedAway(false);
   }
 
   /**
@@ -157,7 +215,9 @@ export class SpaceLeaf {
 
   #allowed(access: SpaceAccess): Ending | null {
     try {
+      const isNarrowed = this.rights.isNarrowedBy(access);
       if (this.rights.learn(access, this.#parts.node)) this.#parts.changed();
+      if (isNarrowed) this.#setTurnedAway(false);
       return null;
     } catch (error) {
       return ['Lost', (error as Error).message];
@@ -193,6 +253,7 @@ export class SpaceLeaf {
       this.#refusal = { code, message: error.message };
       config.logger.warn({ space: this.#name }, 'the space was deleted; this leaf no longer syncs');
       void this.#network.stop();
+      this.#setTurnedAway(false);
       this.#parts.node.keepAll(() => this.#replica.holdersChanged(now()));
       return changed(error);
     }

@@ -15,9 +15,9 @@ import { createHash } from 'node:crypto';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { AppClaims, Grant } from '../../../core/cluster/grants.ts';
-import { holdsAll } from '../../../core/cluster/prefixes.ts';
 import {
   accessOf,
+  containsAccess,
   grantIn,
   grantWith,
   NO_ACCESS,
@@ -269,10 +269,7 @@ export function grantFrom(token: Grant, space: string, access: SpaceAccess): Gra
 
 function isKept({ isGainIgnored }: Follow, before: SpaceAccess | undefined, after: SpaceAccess | undefined): boolean {
   if (before === undefined || after === undefined) return false;
-  return contains(after, before) && (isGainIgnored === true || contains(before, after));
+  return containsAccess(after, before) && (isGainIgnored === true || containsAccess(before, after));
 }
-
-const contains = (outer: SpaceAccess, inner: SpaceAccess): boolean =>
-  holdsAll(outer.read, inner.read) && holdsAll(outer.write, inner.write);
 
 const digestOf = (claims: AppClaims): string => createHash('sha256').update(JSON.stringify(claims)).digest('base64');

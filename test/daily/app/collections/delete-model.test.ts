@@ -164,7 +164,12 @@ async function playAll(group: readonly Story[], hasTrash: boolean, hasRules: boo
       hasTrash,
     });
     if (boards.some((own) => [...own[at]!.shown].join() !== [...shown].join())) violations.push('the replicas differ');
-    found.push(...violations.map((text) => `${textOf(story)} ${text}`));
+    const haveBothUndone = story.turns.every(([first, second]) => first?.startsWith('delete') && second === 'undo');
+    for (const text of violations) {
+      const row = /^the undo of the delete of (\w+) is refused$/.exec(text)?.[1];
+      if (haveBothUndone && shown.has(row ?? '')) excuse('F157');
+      else found.push(`${textOf(story)} ${text}`);
+    }
   }
 
   for (let isDone = false; !isDone; ) {

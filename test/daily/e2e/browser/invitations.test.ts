@@ -119,7 +119,7 @@ test.skipIf(!hasCaddy)('team: the operator invites the first user, who invites t
   await bob.click('Create link');
   const deviceLink = await bob.page.getByLabel('Sign-in link').inputValue();
   await Promise.all([ann.page.waitForEvent('load'), ann.page.goto(deviceLink)]);
-  await ann.enter('Your name', 'Bob');
+  await ann.click('Sign in as Bob');
   await ann.sees(ann.page.getByRole('alert'), 'Ann must sign out here first.');
   await ann.page.goto(site);
   await ann.hasStatus('Saved');

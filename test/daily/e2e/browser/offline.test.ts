@@ -141,8 +141,10 @@ describe.skipIf(command === undefined)('offline()', () => {
   });
 
   test('with opensFromCache, only a reload or a link with parameters asks the host for the page', async () => {
-    const { host, page, titleAt, deploy } = await visit();
+    const { host, page, control, titleAt, deploy } = await visit();
     expect(await deploy('four')).toBe('activated');
+    const blank = control.url();
+    await control.goto('about:blank');
     let requestCount = 0;
     host.version = 'five';
     // The new worker stays out of reach for now.
@@ -153,7 +155,11 @@ describe.skipIf(command === undefined)('offline()', () => {
     expect([await titleAt('/#/route'), requestCount]).toEqual(['app four', 0]);
     await page.reload();
     await page.waitForFunction(() => document.title === 'app five');
-    expect([await titleAt('/?code=1'), await titleAt('/#invite=1')]).toEqual(['app five', 'app five']);
+    for (const path of ['/?code=1', '/#invite=1']) {
+      await page.goto('about:blank');
+      expect(await titleAt(path)).toBe('app five');
+    }
+    await control.goto(blank);
     await eventually(async () => expect(await deploy('five')).toBe('activated'));
     host.quirk = gone;
     expect([await titleAt('/about'), await titleAt('/')]).toEqual(['about', 'app five']);

@@ -7,7 +7,7 @@ import { findBrowser } from '../../../support/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openMember } from '../../../support/files.ts';
 import { tasks } from '../../../support/react-app.tsx';
-import { reactSite } from '../../../support/react-site.ts';
+import { bundledSite } from '../../../support/bundled-site.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -16,7 +16,7 @@ afterEachTidy();
 declare const app: App;
 
 describe.skipIf(findBrowser() === undefined)('useQueryAcross', () => {
-  const site = reactSite('test/support/across-page.tsx', {});
+  const site = bundledSite('test/support/across-page.tsx', {});
 
   test('it follows a changing list, opens each space once, and lists those that it cannot open', async () => {
     const key = generateKey();

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { findBrowser } from '../../../support/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { repository } from '../../../support/package.ts';
-import { reactSite } from '../../../support/react-site.ts';
+import { bundledSite } from '../../../support/bundled-site.ts';
 import { afterEachTidy } from '../../../support/stores.ts';
 import type { App, Scene } from '../../../support/suspense-page.tsx';
 
@@ -20,7 +20,7 @@ const hasActivity = 'Activity' in createRequire(import.meta.url)(join(modules, '
 
 describe.skipIf(command === undefined)('StoreProvider', () => {
   const alias = { react: join(modules, 'react'), 'react-dom': join(modules, 'react-dom') };
-  const site = reactSite('test/support/suspense-page.tsx', { alias });
+  const site = bundledSite('test/support/suspense-page.tsx', { alias });
   let pageCount = 0;
 
   async function start(first: Scene | null) {

@@ -1,4 +1,5 @@
-/** A large store in Chromium, which tabs of every earlier release with a browser build have written and still have open. */
+/** Tabs of this build beside those of every earlier release with a browser build, in Chromium. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -20,15 +21,17 @@ declare const estimates: { count: number };
 type AnyTab = Pick<Tab, 'evaluate'>;
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
+/** These store the log in the old layout, which this build converts. */
 const RELEASES = ['0.1.0b', '0.1.0c', '0.2.0', '0.3.0-early'] as const;
 const command = findBrowser();
 
 async function scriptOf(version: Version): Promise<string> {
   const dir = temporaryDir();
   extractRelease(version, dir, ['src', 'crdts', 'package.json']);
+  const codec = ['platform/msgpack.ts', 'msgpack.ts'].map((file) => join(dir, 'src/browser', file));
   const { outputFiles } = await build({
     stdin: { contents: "import * as all from './src/browser/index.ts'; window.hearsay = all;", resolveDir: dir },
-    alias: { 'msgpackr/index-no-eval': join(dir, 'src/browser/msgpack.ts') },
+    alias: { 'msgpackr/index-no-eval': codec.find(existsSync) ?? codec[1]! },
     nodePaths: [join(ROOT, 'node_modules')],
     bundle: true,
     format: 'esm',
@@ -220,6 +223,30 @@ for (const version of [...RELEASES, '0.3.0'] as const)
       await current.evaluate(async () => void (await store.register('stop').set(true)));
       const count = (await writing) + 2;
       await eventually(async () => expect([await countIn(old), await countIn(current)]).toEqual([count, count]));
+    },
+    60_000,
+  );
+
+// A tab of 0.3.0 meets F163 here.
+for (const version of ['0.4.0', '0.5.0'] as const)
+  test.skipIf(wholeCommand === undefined || !hasRelease(version)).each(['older', 'current'] as const)(
+    `tabs of ${version} and of this build share a store that the %s one has opened, and each outlasts the other`,
+    async (first) => {
+      const tabs = await startTabs(version);
+      const second = first === 'older' ? 'current' : 'older';
+      const [a, b] = [await tabs.visit(first), await tabs.visit(second)];
+      const expectCount = (count: number, ...all: RawTab[]): Promise<void> =>
+        eventually(async () => expect(await Promise.all(all.map(countIn))).toEqual(all.map(() => count)));
+      expect([await incrementIn(a), await incrementIn(b)]).toEqual([undefined, undefined]);
+      await expectCount(2, a, b);
+      await a.evaluate(() => store.close());
+      expect(await incrementIn(b)).toBeUndefined();
+      const c = await tabs.visit(first);
+      expect(await incrementIn(c)).toBeUndefined();
+      await expectCount(4, b, c);
+      await b.evaluate(() => store.close());
+      expect(await incrementIn(c)).toBeUndefined();
+      await expectCount(5, c);
     },
     60_000,
   );

@@ -260,7 +260,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await ann.getByLabel('Role: Bob').selectOption('viewer');
   await eventually(async () => expect(await ann.getByLabel('Role: Bob').inputValue()).toBe('viewer'));
   line.mend();
-  await has(notSaved, /in Kitchen were not saved.*A viewer can only.*Your version of the note/);
+  await has(notSaved, /Not saved in Kitchen.*A viewer can only.*Your version of the note/);
   expect(await notSaved.locator('.stack > p').allTextContents()).toEqual([
     'Your new task “Buy cups” (done: yes, priority: 2, assignee: Ann) was not saved.',
   ]);

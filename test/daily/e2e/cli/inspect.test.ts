@@ -118,14 +118,14 @@ describe('a cluster with one member offline', () => {
   test('explain shows the winner and the reason, the members that have it, and the earlier values', async () => {
     const text = (await lines('explain', 'colour')).join('\n');
     expect(text).toMatch(/^colour {2}register {2}is "red"$/m);
-    expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}\d{4}-.* {2}on all 3 members$/m);
+    expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}\d{4}-.* {2}on 2 of 3 members, was on attic when last heard$/m);
     expect(text).toMatch(/^ {6}concurrent with 1 other write, and its timestamp is the latest, by \d.* m?s$/m);
     expect(text).toMatch(/· {2}"blue" {2}by cellar/);
     expect(text).toMatch(/before:\n {4}"green" {2}by kitchen .* replaced .* by kitchen$/m);
     expect(await objects('explain', 'colour')).toMatchObject([{ key: 'colour', value: 'red', dots: [{}, {}] }]);
     const gone = (await lines('explain', 'gone')).join('\n');
     expect(gone).toMatch(/^gone {2}register {2}has no value$/m);
-    expect(gone).toMatch(/× {2}delete {2}by kitchen .* on 2 of 3 members, not on attic$/m);
+    expect(gone).toMatch(/× {2}delete {2}by kitchen .* on 2 of 3 members, not known to be on attic$/m);
     expect(gone).toMatch(/before:\n {4}"soon" {2}by kitchen/);
   });
 
@@ -225,7 +225,7 @@ describe('the directory of a running node', () => {
 
   test('explain, pending, clock and find report everything except what only the running node knows', async () => {
     const text = (await lines('explain', 'colour', ...dir())).join('\n');
-    expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}[^,]*:\d+$/m);
+    expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}[^,]*:[\d.]+$/m);
     expect(text).toMatch(/before:\n {4}"green"/);
     expect((await lines('pending', ...dir()))[0]).toMatch(
       /^gone\tregister\tdelete\tkitchen\t.*\tunknown: only a running node can tell$/,

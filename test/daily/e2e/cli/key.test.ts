@@ -38,7 +38,7 @@ test('a rotation survives killed members, and a replacement needs no restart', a
   });
   expect(keyOf('ann')).not.toBe(first);
   expect(keyOf('bob')).toBe(keyOf('ann'));
-  expect((await at(ann, 'doctor')).out).toContain('hearsay key retire');
+  expect((await at(ann, 'doctor')).out).toContain(` key retire --url ${ann.url}`);
   expect((await at(ann, 'key', 'status')).out).toMatch(/script \w+: not seen with the new key/);
   expect(await at(ann, 'key', 'retire')).toMatchObject({ code: 2, err: expect.stringContaining('would lock out') });
   const exchanged = await run(['token', 'exchange', '--url', ann.url], { env: { HEARSAY_TOKEN: token } });

@@ -78,7 +78,8 @@ test("a leaf's named space is compressed, and reports its own progress", async (
   space.on('status', ({ progress }) => void (progress && percents.add(progress.percent)));
   await space.synced();
   expect([...space.keys('tasks/')]).toHaveLength(ROWS);
-  expect(percents.size).toBeGreaterThan(1);
+  // The first records arrive with the member's clock, so a fast sync may report only once.
+  expect(Math.min(...percents)).toBeLessThan(100);
   expect(space.status().progress).toBeUndefined();
   expect(bytesOf(space.status())).toBeLessThan(10 * ROWS);
 });

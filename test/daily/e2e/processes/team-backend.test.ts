@@ -141,12 +141,13 @@ test('nobody reads a team or a user that is not theirs, or writes a role', async
   const writes = ['idp|a/b', 'admin', 'other'].flatMap((user) => [
     as(user).space(`team:${team}`).map('members/admin').set('role', 'owner'),
     as(user).space(`team:${team}`).register('name').set('Mine'),
-    as(user).space(`user:${user}`).map(`teams/${team}`).set('name', 'Mine'),
     as(user).space('user:owner').map(`teams/${team}`).get('name'),
     as(user).space('team:new').register('name').set('Mine'),
     as(user).register('name').set('Mine'),
   ]);
   expect(new Set(await Promise.all(writes.map(outcomeOf)))).toEqual(new Set(['NotPermitted']));
+  const listed = as('admin').space('user:admin').map(`teams/${team}`);
+  expect(await outcomeOf(listed.set('name', 'Mine'))).toBe('WriteRefused');
   const calls: [string, string, Value][] = [
     ['other', 'invite', { team, role: 'admin' }],
     ['idp|a/b', 'invite', { team, role: 'viewer' }],

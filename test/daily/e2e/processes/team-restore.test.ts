@@ -1,12 +1,11 @@
-/** The built server of the team template after `restore --lost-cluster`: devices return the teams and their members. */
+/** The built server of the team template after `restore --lost-cluster`: the order in which devices come does not matter. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Client } from '../../../../src/api/client/index.ts';
-import { refusedActions } from '../../../../src/app/accounts/index.ts';
-import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import { generateKey, issueToken, type Space } from '../../../../src/index.ts';
+import { collection, defineCollection, set } from '../../../../src/app/collections/index.ts';
+import { generateKey, issueToken, type Space, type Store } from '../../../../src/index.ts';
 import { appEnvironment, installApp, VITE } from '../../../support/apps.ts';
 import { run, startNode } from '../../../support/cli-process.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -14,7 +13,7 @@ import { freePort } from '../../../support/ports.ts';
 import { codeOf, later, openStore, temporaryDir, tidy } from '../../../support/stores.ts';
 
 const tasks = defineCollection('tasks', { title: '', author: '' }, { trash: { retentionMs: 86_400_000 } });
-const members = defineCollection('members', { user: '', name: '', role: '' });
+const members = defineCollection('members', { user: '', proofs: set<string>() });
 
 const key = generateKey();
 const env = { HEARSAY_KEY: key.text() };
@@ -22,7 +21,7 @@ const tokenOf = (user: string): string => issueToken(key, { user, quotaBytes: 1_
 const outcomeOf = (work: PromiseLike<unknown>): PromiseLike<unknown> => work.then(() => 'ok', codeOf);
 const idsOn = (space: Space, prefix: string): string[] => Array.from(space.keys(prefix), (name) => name.split('/')[1]!);
 const untilWaiting = (space: Space): Promise<void> =>
-  eventually(() => expect(space.status().space?.refusal?.code).toBe('AuthorizeFailed'));
+  eventually(() => expect(space.status().space?.refusal?.code).toBe('HistoryLost'));
 
 let app: string;
 
@@ -35,7 +34,7 @@ beforeAll(async () => {
 }, 180_000);
 
 /**
- * The backup has the team Kitchen, with Ann and Bob. Ann then removes Bob, invites Cem, and creates the team Garden. The server
+ * The backup has the team Kitchen, with Ann, Bob, the admin Dia and an unused invitation. Ann then removes Bob, invites Cem, and creates the team Garden. The server
  * is lost, and Cem adds a task offline. All devices are closed when this returns.
  */
 async function restoredApp(...options: string[]) {
@@ -52,8 +51,8 @@ async function restoredApp(...options: string[]) {
   const as = (user: string): Client => new Client(url, { token: tokenOf(user) });
   const deviceOf = (user: string) =>
     openStore({ role: 'leaf', name: user, user, dir: join(home, user), join: [url], token: tokenOf(user) });
-  const admit = async (name: string, team: string): Promise<unknown> =>
-    as(name).call('join', { team, name, secret: await as('ann').call('invite', { team, role: 'editor' }) });
+  const admit = async (name: string, team: string, role = 'editor'): Promise<unknown> =>
+    as(name).call('join', { team, name, secret: await as('ann').call('invite', { team, role }) });
   const create = (teamName: string): Promise<string> => as('ann').call('createTeam', { teamName, name: 'ann' });
   const work = async (user: string, ...teams: string[]): Promise<void> => {
     await using device = await deviceOf(user);
@@ -71,6 +70,8 @@ async function restoredApp(...options: string[]) {
   await eventually(() => operator.agreement.init());
   const kitchen = await eventually(() => create('Kitchen'));
   await admit('bob', kitchen);
+  await admit('dia', kitchen, 'admin');
+  const unused = await as('ann').call('invite', { team: kitchen, role: 'admin' });
   const backup = join(home, 'cluster.backup');
   expect(await run(['backup', '--cluster', backup, '--url', url], { env })).toMatchObject({ code: 0 });
   await work('bob', kitchen);
@@ -94,96 +95,101 @@ async function restoredApp(...options: string[]) {
     return ids;
   };
   const read = (user: string, team: string) => outcomeOf(as(user).space(`team:${team}`).register('name').get());
-  return { url, operator, as, admit, deviceOf, idsIn, read, kitchen, garden };
+  const rolesIn = async (team: string): Promise<Record<string, unknown>> => {
+    const roleOf = (user: string) => operator.space(`team:${team}`).map(`members/${user}`).get('role');
+    const users = await idsIn(`team:${team}`, 'members/');
+    return Object.fromEntries(await Promise.all(users.map(async (user) => [user, await roleOf(user)])));
+  };
+  /** Does what the page does in src/recovery.ts. */
+  const returnRoles = async (user: string, device: Store): Promise<void> => {
+    for (const { name } of await device.device.list()) {
+      if (!name.startsWith('team:')) continue;
+      await using space = await device.space(name);
+      const rows = collection(space, members).query().get();
+      await as(user).call('returnRoles', { team: name.slice(5), proofs: rows.flatMap(({ proofs }) => proofs) });
+    }
+  };
+  return { operator, as, admit, deviceOf, idsIn, rolesIn, returnRoles, read, kitchen, garden, unused };
 }
 
 test.each([
   { users: ['ann', 'bob', 'cem'], waiting: 'bob' },
   { users: ['cem', 'bob', 'ann'], waiting: 'cem' },
 ])('a new team, a removal and an invitation return with the devices of $users', async ({ users, waiting }) => {
-  const { url, operator, deviceOf, idsIn, read, kitchen, garden } = await restoredApp();
-  const kitchens = new Map<string, Space>();
+  const { operator, deviceOf, idsIn, rolesIn, returnRoles, read, kitchen, garden } = await restoredApp();
   for (const user of users) {
-    const space = await (await deviceOf(user)).space(`team:${kitchen}`);
-    kitchens.set(user, space);
+    const device = await deviceOf(user);
+    const space = await device.space(`team:${kitchen}`);
+    await returnRoles(user, device);
     if (user === waiting) await untilWaiting(space);
     else await space.synced();
     expect(idsOn(space, 'tasks/')).toContain(user);
-    if (user === 'ann')
-      await eventually(async () => expect(await idsIn(`team:${kitchen}`, 'members/')).toEqual(['ann', 'cem']));
   }
   await eventually(async () => {
     expect(await idsIn(`team:${kitchen}`, 'tasks/')).toEqual(['ann', 'bob', 'cem', 'late']);
-    expect(await idsIn(`team:${garden}`, 'members/')).toEqual(['ann']);
     expect(await idsIn(`team:${garden}`, 'tasks/')).toEqual(['ann']);
-    expect(await idsIn('user:ann', 'teams/')).toEqual([kitchen, garden].toSorted());
-    expect(await operator.space(`team:${garden}`).register('name').get()).toBe('Garden');
-    expect(await idsIn('user:cem', 'teams/')).toEqual([kitchen]);
   });
-  expect(await read('cem', garden)).toBe('AuthorizeFailed');
-
-  await operator.recovery.close();
-  await operator.spaces.reauthorize();
-  expect([await read('bob', kitchen), await read('cem', kitchen)]).toEqual(['NotPermitted', 'ok']);
-  await eventually(() => expect(idsOn(kitchens.get('bob')!, 'tasks/')).toEqual([]));
-  // F153: no device had the change of Bob's own list.
-  expect(await idsIn('user:bob', 'teams/')).toEqual([kitchen]);
-  expect(await run(['del', `teams/${kitchen}`, '--space', 'user:bob', '--url', url], { env })).toMatchObject({
-    code: 0,
-  });
-  expect(await idsIn('user:bob', 'teams/')).toEqual([]);
+  expect(await rolesIn(kitchen)).toEqual({ ann: 'owner', bob: null, cem: 'editor', dia: 'admin' });
+  expect(await rolesIn(garden)).toEqual({ ann: 'owner' });
+  expect(await operator.space(`team:${garden}`).register('name').get()).toBe('Garden');
+  expect(await idsIn('user:ann', 'teams/')).toEqual([kitchen, garden].toSorted());
+  expect([await idsIn('user:bob', 'teams/'), await idsIn('user:cem', 'teams/')]).toEqual([[], [kitchen]]);
+  expect([await read('bob', kitchen), await read('cem', kitchen), await read('cem', garden)]).toEqual([
+    'NotPermitted',
+    'ok',
+    'NotPermitted',
+  ]);
 });
 
 test('without the device of the owner, a user who is invited again returns their work', async () => {
-  const { admit, deviceOf, idsIn, kitchen } = await restoredApp();
-  const space = await (await deviceOf('cem')).space(`team:${kitchen}`);
-  await untilWaiting(space);
+  const { operator, admit, deviceOf, idsIn, rolesIn, returnRoles, kitchen } = await restoredApp();
+  const device = await deviceOf('cem');
+  await untilWaiting(await device.space(`team:${kitchen}`));
+  await returnRoles('cem', device);
+  expect(await rolesIn(kitchen)).toEqual({ ann: 'owner', bob: 'editor', dia: 'admin' });
+  expect((await operator.status()).turnedAway).toMatchObject([{ user: 'cem', space: `team:${kitchen}` }]);
   await admit('cem', kitchen);
-  await eventually(async () => {
-    expect(await idsIn(`team:${kitchen}`, 'tasks/')).toEqual(['bob', 'cem', 'late']);
-    expect(await idsIn(`team:${kitchen}`, 'members/')).toEqual(['ann', 'cem']);
-  });
+  await returnRoles('cem', device);
+  expect(await rolesIn(kitchen)).toEqual({ ann: 'owner', bob: null, cem: 'editor', dia: 'admin' });
+  await eventually(async () => expect(await idsIn(`team:${kitchen}`, 'tasks/')).toEqual(['bob', 'cem', 'late']));
 });
 
-test('in the window, the rules refuse new writes to the keys of the server', async () => {
-  const { as, deviceOf, idsIn, kitchen } = await restoredApp();
-  const device = await deviceOf('ann');
-  const [team, home] = [await device.space(`team:${kitchen}`), await device.space('user:ann')];
-  await eventually(async () => expect(await idsIn(`team:${kitchen}`, 'members/')).toEqual(['ann', 'cem']));
-  const [invitation] = idsOn(team, 'invitations/');
-  const rows = collection(team, members);
-  const writes: [Space, () => PromiseLike<unknown>][] = [
-    [team, () => rows.insert({ id: 'dia', user: 'dia', name: 'Dia', role: 'admin' })],
-    [team, () => rows.update('cem', { role: 'admin' })],
-    [team, () => rows.delete('cem')],
-    [team, () => team.map('members/cem').delete('role')],
-    [team, () => team.register('members/cem/other').set('x')],
-    [team, () => team.register('name').set('Mine')],
-    [team, () => team.delete('name')],
-    [team, () => team.map(`invitations/${invitation}`).set('role', 'admin')],
-    [team, () => team.delete(`invitations/${invitation}`)],
-    [home, () => home.map(`teams/${kitchen}`).set('name', 'Mine')],
-    [home, () => home.delete(`teams/${kitchen}`)],
-  ];
-  for (const [space, write] of writes) {
-    await space.synced();
-    await write();
-    await space.synced();
-    const refused = refusedActions(space);
-    expect(refused.get(), String(write)).toHaveLength(1);
-    await refused.dismiss(refused.get()[0]!.id);
-  }
-  const unknown = as('dia').space('team:unknown');
+test('the window gives nobody the keys of the server, and only the owner manages people in it', async () => {
+  const { operator, as, kitchen: team, unused } = await restoredApp();
   const requests = [
-    as('ann').space(`team:${kitchen}`).map('members/cem').set('role', 'admin'),
-    unknown.map('members/dia').set('role', 'owner'),
-    unknown.register('name').set('Mine'),
+    as('ann').space(`team:${team}`).map('members/bob').set('role', 'admin'),
+    as('ann').space(`team:${team}`).register('name').set('Mine'),
+    as('eve').space('team:unknown').map('members/eve').set('role', 'owner'),
+    as('eve').call('join', { team, name: 'Eve', secret: unused }),
+    as('dia').call('invite', { team, role: 'admin' }),
+    as('dia').call('setRole', { team, member: 'bob', role: 'admin' }),
+    as('dia').call('remove', { team, member: 'bob' }),
   ];
-  expect(new Set(await Promise.all(requests.map(outcomeOf)))).toEqual(new Set(['WriteRefused']));
+  expect(new Set(await Promise.all(requests.map(outcomeOf)))).toEqual(new Set(['NotPermitted']));
+  await operator.recovery.close();
+  expect(await outcomeOf(as('dia').call('setRole', { team, member: 'bob', role: 'admin' }))).toBe('ok');
 });
 
-test('a user whom the window does not admit gains no right', async () => {
-  const { as, read, kitchen, garden } = await restoredApp('--recovery-user', 'ann');
-  expect(await outcomeOf(as('bob').space(`team:${kitchen}`).register('name').set('Mine'))).toBe('NotPermitted');
-  expect([await read('bob', garden), await read('ann', garden)]).toEqual(['AuthorizeFailed', 'ok']);
+test('a removal beats a change of role, whether that is concurrent or follows the restore', async () => {
+  const { operator, as, admit, deviceOf, rolesIn, returnRoles, kitchen: team } = await restoredApp();
+  await as('ann').call('setRole', { team, member: 'bob', role: 'admin' });
+  await returnRoles('ann', await deviceOf('ann'));
+  expect((await rolesIn(team))['bob']).toBeNull();
+  await operator.recovery.close();
+  for (let round = 0; round < 5; round++) {
+    await admit('bob', team, 'admin');
+    const removal = as('ann').call('remove', { team, member: 'bob' });
+    const changes = ['bob', 'dia', 'dia'].map((user) =>
+      as(user).call('setRole', { team, member: 'bob', role: 'editor' }),
+    );
+    await Promise.all([removal, Promise.allSettled(changes)]);
+    expect((await rolesIn(team))['bob']).toBeNull();
+  }
+  expect(await outcomeOf(collection(operator.space(`team:${team}`), members).delete('bob'))).toBe('WriteRefused');
+});
+
+test('a user whom the window does not admit returns no role', async () => {
+  const { as, deviceOf, returnRoles } = await restoredApp('--recovery-user', 'bob');
+  expect(await as('ann').call('recoveryWindow', {})).toBeNull();
+  expect(await outcomeOf(returnRoles('ann', await deviceOf('ann')))).toBe('NotPermitted');
 });

@@ -276,7 +276,8 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
       else await start(c, thatBuild).then(() => c.stop('SIGKILL'));
       await start(c, THIS_BUILD);
       await c.stop('close');
-      if ((await formatOf(c.dir)) === formatBefore) {
+      const isRolledBack = (await formatOf(c.dir)) === formatBefore;
+      if (isRolledBack) {
         await start(c, thatBuild);
         await replace(a, 'close', thatBuild);
         await replace(b, 'close', thatBuild);
@@ -299,7 +300,9 @@ describe('a cluster of an earlier release', { timeout: 480_000 }, () => {
       );
       for (const { counts, wentBack, state } of seen as Look[]) {
         expect({ wentBack, state }).toEqual({ wentBack: false, state: 'open' });
-        const wrong = Object.keys(counts).filter((name) => /^(refused|bug|guard: alarm|.*unknown type)/.test(name));
+        // A leaf of this build sends its `offer` before it knows the member, and a released one ignores that.
+        const isWrong = isRolledBack ? /^(refused|bug|guard: alarm)/ : /^(refused|bug|guard: alarm|.*unknown type)/;
+        const wrong = Object.keys(counts).filter((name) => isWrong.test(name));
         expect(wrong).toEqual([]);
       }
       const contents = await Promise.all(nodes.map((node) => node.ask('contents')));

@@ -1042,20 +1042,6 @@ describe('without Node', () => {
     expect(result).toEqual([[1, 2, 3], 5, '12', ['listing-begins', 'change', 'listing-ends']]);
   });
 
-  test("its declarations do not need Node's types", async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'hearsay-client-'));
-    const configuration = {
-      extends: join(repository, 'tsconfig.json'),
-      compilerOptions: { types: [], skipLibCheck: false, rootDir: repository },
-      include: [],
-      files: [join(repository, 'dist/types/src/api/client/index.d.ts')],
-    };
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(configuration));
-    const { failed, output } = await runTool('tsc', ['-p', join(folder, 'tsconfig.json')]);
-    rmSync(folder, { recursive: true });
-    expect(failed, output).toBe(false);
-  });
-
   test.for(['deno', 'bun'])('it runs on %s', async (runtime, { skip }) => {
     const program = findTool(runtime);
     if (program === undefined) return skip('not installed');

@@ -51,7 +51,7 @@ function crowdedApi<Json>(): (url: string) => Promise<Json> {
 describe('GET /v1/doctor', () => {
   test('reports the node and its disk', async () => {
     const { items, omitted } = await client.doctor();
-    expect(items.map(({ check }) => check)).toEqual(['open files', 'directory', 'node', 'clocks']);
+    expect(items.map(({ check }) => check)).toEqual(['open files', 'directory', 'node', 'clocks', 'members']);
     expect(items[1]?.text).toMatch(/^The disk has .* free of /);
     expect(items[2]).toMatchObject({ state: 'good', text: expect.stringMatching(/^ann .* runs as a member/) });
     expect(omitted).toBe(0);
@@ -59,9 +59,9 @@ describe('GET /v1/doctor', () => {
 
   test('lists 50 findings of one check and counts the rest', async () => {
     const { items, omitted } = await crowdedApi<{ items: Finding[]; omitted: number }>()('/v1/doctor');
-    expect(items.filter(({ check }) => check === 'node')).toHaveLength(50);
-    expect(items.at(-1)).toMatchObject({ check: 'clocks', state: 'bad' });
-    expect(omitted).toBe(4_951);
+    expect(items.filter(({ check }) => check === 'clocks')).toHaveLength(50);
+    expect(items.find(({ check }) => check === 'clocks')).toMatchObject({ state: 'bad' });
+    expect(omitted).toBe(4_950);
   });
 });
 

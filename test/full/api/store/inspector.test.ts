@@ -75,7 +75,7 @@ describe('explain', () => {
     }
     await kitchen.register('colour').set('green');
     expect(await theRecord(kitchen, 'colour')).toMatchObject({
-      dots: [{ outcome: 'wins', why: 'the only value: its writer had seen and replaced any earlier ones' }],
+      dots: [{ outcome: 'wins', why: 'the only value' }],
     });
   });
 
@@ -166,7 +166,9 @@ describe('explain', () => {
           {
             kind: 'ghost',
             name: 'kitchen',
-            why: 'a delete: it removed what kitchen had seen; the remaining values were written concurrently',
+            why: expect.stringContaining(
+              'it removed what kitchen had seen; the remaining values were written concurrently',
+            ),
           },
         ],
       },

@@ -130,7 +130,9 @@ const WHOLE = {
   texts: ['Boil', 'Pour'],
 };
 const notesOn = (store: Store) =>
-  refusalsOf(hostOf(store).context).unlisted.filter(({ id }) => /moved-|undone-/.test(id));
+  refusalsOf(hostOf(store).context)
+    .between('~', '~~')
+    .filter(({ id }) => /moved-|undone-/.test(id));
 
 describe.each([true, false])('with rules: %s', { timeout: 90_000 }, (hasRules) => {
   test('a page gets the row back whole after a restart, also a file that the members have freed', async () => {

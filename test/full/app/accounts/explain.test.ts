@@ -139,7 +139,8 @@ test('a device removes the titles that its user may no longer read', async () =>
   const { proxy, ann, openAnn } = await setUp(undefined);
   const keptOn = (store: Store): string =>
     refusalsOf(hostOf(store).context)
-      .unlisted.map(({ value }) => Buffer.from(value).toString())
+      .between('~', '~~')
+      .map(({ value }) => Buffer.from(value).toString())
       .join();
   await collection(ann, tasks).update('t', { project: 'garden' });
   await expect.poll(() => keptOn(ann)).toContain('Garden');

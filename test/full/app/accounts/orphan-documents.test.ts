@@ -160,7 +160,7 @@ test.each(['in the app', 'over HTTP'])('a repeated delete %s leaves a document t
   else {
     const catalog = new Catalog([{ description: outlineOf(tasks) }]);
     const deleted = new Map([['tasks/a', { collection: catalog.collection('tasks')!, id: 'a' }]]);
-    await member.batch(() => writeCascade(hostOf(member), { deleted, cleared: [] }));
+    await member.batch(() => writeCascade(hostOf(member), { deleted, cleared: () => [] }));
   }
   expect([bob.has(BODY), member.has(BODY)]).toEqual([true, true]);
 });

@@ -146,7 +146,10 @@ describe.each([
   test('a comment that was saved is not listed when an older version deletes its task, also after a restart', async () => {
     const { ann, bob, openAnn } = await setUp(validate, 'bob');
     await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
-    const isSaved = (): boolean => refusalsOf(hostOf(ann).context).unlisted.some(({ id }) => id.includes('saved-'));
+    const isSaved = (): boolean =>
+      refusalsOf(hostOf(ann).context)
+        .between('~', '~~')
+        .some(({ id }) => id.includes('saved-'));
     await until(() => isSaved() && shownOn(bob) === 1);
     await ann.close();
     await verdictOn(collection(bob, defineCollection('tasks', { author: '' })).delete('a'));
@@ -188,7 +191,9 @@ test('the comment on an orphan is handed back once that is dismissed, although t
   await verdictOn(collection(bob, tasks).delete('a'));
   proxy.mend();
   const hasSavedComments = (): boolean =>
-    refusalsOf(hostOf(ann).context).unlisted.some(({ key }) => key === 'comments/');
+    refusalsOf(hostOf(ann).context)
+      .between('~', '~~')
+      .some(({ key }) => key === 'comments/');
   await until(() => listedOn(ann).length === 1 && hasSavedComments());
   await refusedOn(ann).dismiss(refusedOn(ann).get()[0]!.id);
   await until(() => listedOn(ann)[0]?.['task'] === 'b');
@@ -197,7 +202,9 @@ test('the comment on an orphan is handed back once that is dismissed, although t
 test('a saved comment is handed back after its task, if an offline delete above that came first', async () => {
   const { ann, bob, proxy, openAnn } = await setUp(undefined, 'bob');
   const hasNote = (kind: string): boolean =>
-    refusalsOf(hostOf(ann).context).unlisted.some(({ id, key }) => key === 'comments/' && id.includes(kind));
+    refusalsOf(hostOf(ann).context)
+      .between('~', '~~')
+      .some(({ id, key }) => key === 'comments/' && id.includes(kind));
   proxy.cut();
   await collection(bob, tasks).delete('a');
   await nextMs();

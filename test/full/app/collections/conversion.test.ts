@@ -22,7 +22,7 @@ import {
 import { signatureOf } from '../../../../src/app/collections/indexes/signature.ts';
 import { OptimisticRows } from '../../../../src/app/collections/optimistic-rows.ts';
 import { traitsOf, typeOfField } from '../../../../src/app/mirror/field-types.ts';
-import { Draft } from '../../../../src/app/react/draft.ts';
+import { Draft } from '../../../../src/app/binding/draft.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 import { expectRefused, openVersions } from '../../../support/versions.ts';

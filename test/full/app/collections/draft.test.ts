@@ -4,7 +4,7 @@ import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { collection, type Definition, defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../../../src/index.ts';
 import { undoHistory } from '../../../../src/app/live/index.ts';
-import { Draft } from '../../../../src/app/react/draft.ts';
+import { Draft } from '../../../../src/app/binding/draft.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { openProxied } from '../../../support/files.ts';
 import { openCluster } from '../../../support/spaces.ts';

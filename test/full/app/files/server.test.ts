@@ -5,7 +5,7 @@ import { filesOf } from '../../../../src/app/files/index.ts';
 import { generateKey, type Store, type TokenOptions } from '../../../../src/index.ts';
 import { parseToken } from '../../../../src/platform/auth/token.ts';
 import { encodeFileMessage } from '../../../../src/core/protocol/file-messages.ts';
-import { FILES_QUERY, type FileRequest, REQUESTS_MAX } from '../../../../src/core/protocol/files.ts';
+import { FILES_QUERY, type FileRequest, OFFERED_REQUESTS_MAX } from '../../../../src/core/protocol/files.ts';
 import { sealedDial } from '../../../../src/platform/transport/seal.ts';
 import { syncUrl } from '../../../../src/platform/transport/sync-url.ts';
 import { dialWebSocket } from '../../../../src/platform/transport/ws.ts';
@@ -121,7 +121,7 @@ test.each([
   ['Malformed', [encodeFileMessage({ id: [] })]],
   [
     'TooManyRequests',
-    Array.from({ length: 4 * REQUESTS_MAX }, (_, i) => encodeFileMessage({ ...id, id: i, type: 'hashes' })),
+    Array.from({ length: 4 * OFFERED_REQUESTS_MAX }, (_, i) => encodeFileMessage({ ...id, id: i, type: 'hashes' })),
   ],
 ])('a connection that breaks the protocol is closed with %s', async (expected, messages) => {
   const member = await openMember();

@@ -232,6 +232,29 @@ test('the service worker lists the files of the build, except large and hidden o
   expect((await built('./'))[1]).toContain('src="hearsay-offline.js"');
 });
 
+test.each<[string, InlineConfig, RegExp | undefined]>([
+  ['a page', {}, undefined],
+  ['a server', { build: { ssr: 'main.js' } }, undefined],
+  [
+    'scripts for the pages of a backend',
+    { build: { rolldownOptions: { input: '/main.js' } } },
+    /no page of this build/,
+  ],
+  [
+    'a library in two formats',
+    { build: { lib: { entry: 'main.js', formats: ['es', 'cjs'] } } },
+    /no page of this build/,
+  ],
+  ['a page whose files are on another host', { base: 'https://cdn.example/' }, /`base` is a full URL/],
+])('a build of %s warns once if it will not load offline', async (_, config, warning) => {
+  const root = temporaryDir();
+  writeFileSync(join(root, 'index.html'), '<script type="module" src="/main.js"></script>');
+  writeFileSync(join(root, 'main.js'), 'console.log(1);');
+  const logged: string[] = [];
+  await build({ ...configOf(root, offline(), logged), ...config });
+  expect(logged).toEqual(warning === undefined ? [] : [expect.stringMatching(warning)]);
+});
+
 test('the first install of the service worker waits as long as the page took to load, and an update does not wait', async () => {
   const root = temporaryDir();
   writeFileSync(join(root, 'index.html'), '<head></head>');
@@ -239,7 +262,7 @@ test('the first install of the service worker waits as long as the page took to 
   const source = readFileSync(join(root, 'dist/hearsay-offline.js'), 'utf8').replace('import.meta.url', "''");
   const delayOf = (loadMs: number, controller: object | null): unknown =>
     runInNewContext(source, {
-      navigator: { serviceWorker: { controller } },
+      navigator: { serviceWorker: { controller, addEventListener() {} } },
       performance: { now: () => loadMs },
       setTimeout: (_: unknown, delayMs: number) => delayMs,
     });

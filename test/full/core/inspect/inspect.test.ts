@@ -210,8 +210,10 @@ describe('explain', () => {
               ([, { entries }]) => entries,
             );
             const names = held.map(({ actor, n }) => formatDot(actor, n)).toSorted();
-            expect(told.map(({ dot }) => dot).toSorted()).toEqual(names);
-            for (const { holders, missing, unknown, dot, node: writer } of told) {
+            // A delete that a value has survived is listed even after its tombstone was dropped.
+            const stored = told.filter(({ dot, kind }) => kind !== 'ghost' || names.includes(dot));
+            expect(stored.map(({ dot }) => dot).toSorted()).toEqual(names);
+            for (const { holders, missing, unknown, dot, node: writer } of stored) {
               expect([...(holders ?? []), ...(missing ?? []), ...(unknown ?? [])].toSorted()).toEqual(
                 [...identity.members()].toSorted(),
               );

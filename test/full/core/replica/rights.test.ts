@@ -91,6 +91,8 @@ class Scene {
     if (this.dialled.length === 0) this.dialled = [member];
     this.heal();
     this.run(12_000, 400);
+    // In a few schedules, such as 3776036398, the other leaf drops its causal context later.
+    for (let left = 10; left > 0 && this.other.replica.engine.hasCausalContext; left--) this.run(12_000, 400);
     for (const node of [...this.members, this.other]) expect(contentsOf(node)).toEqual(contentsOf(member));
     const held = (leaf.replica.interests ?? ['']).toSorted();
     expect(contentsOf(leaf)).toEqual(held.flatMap((prefix) => contentsOf(member, prefix)));

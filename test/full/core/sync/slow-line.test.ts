@@ -1,91 +1,30 @@
 /** Whole stores with default options, in Node and as in a page, over a slow line in simulated time. */
-import { randomBytes } from 'node:crypto';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { open as openInPage } from '../../../../src/browser/open.ts';
+import { describe, expect, test, vi } from 'vitest';
 import { Presence } from '../../../../src/app/documents/presence.ts';
 import type { Connection } from '../../../../src/platform/transport/contract.ts';
-import type * as Ws from '../../../../src/platform/transport/ws.ts';
-import { generateKey, open, type OpenOptions, type Store } from '../../../../src/index.ts';
+import { generateKey, open } from '../../../../src/index.ts';
 import { encodeMessage } from '../../../../src/core/protocol/codec.ts';
-import { SimulatedLine, webSocketOver } from '../../../support/simulated-line.ts';
+import {
+  connect,
+  countOf,
+  hubAndLeaf,
+  inSimulatedTime,
+  opened,
+  URL,
+  within,
+  writeRows,
+} from '../../../support/line-stores.ts';
 import { World } from '../../../support/wire.ts';
 
-let line: SimulatedLine;
+vi.mock('../../../../src/platform/transport/ws.ts', async (original) =>
+  (await import('../../../support/simulated-line.ts')).overCurrentLine(await original()),
+);
 
-vi.mock('../../../../src/platform/transport/ws.ts', async (original) => {
-  const ws = await original<typeof Ws>();
-  const dialWebSocket: SimulatedLine['dial'] = (...args) => line.dial(...args);
-  const attachSyncServer: typeof ws.attachSyncServer = (server, options) => {
-    line.accept = options.accept;
-    return ws.attachSyncServer(server, options);
-  };
-  return { ...ws, dialWebSocket, attachSyncServer };
-});
-
-const URL = 'http://127.0.0.1:1';
 /** 16 kbit/s. */
 const SLOW = 2_000;
 const FAST = 10_000_000;
 
-const stores: Store[] = [];
-
-beforeEach(() => void vi.useFakeTimers());
-afterEach(async () => {
-  await settled(Promise.all(stores.splice(0).map((store) => store.close())));
-  vi.useRealTimers();
-  vi.unstubAllGlobals();
-});
-
-/** Lets simulated time pass until the promise settles. Opening and closing wait for real I/O as well as for timers. */
-async function settled<Result>(promise: Promise<Result>): Promise<Result> {
-  const state = { isOver: false };
-  void Promise.allSettled([promise]).then(() => (state.isOver = true));
-  while (!state.isOver) await vi.advanceTimersByTimeAsync(1);
-  return promise;
-}
-
-async function opened(opening: Promise<Store>): Promise<Store> {
-  const store = await settled(opening);
-  stores.push(store);
-  return store;
-}
-
-interface Setup {
-  readonly bytesPerS: number;
-  readonly roundTripMs: number;
-  readonly isPage?: boolean;
-  readonly hasKey?: boolean;
-}
-
-async function hubAndLeaf({ bytesPerS, roundTripMs, isPage = true, hasKey = true }: Setup) {
-  line = new SimulatedLine(bytesPerS, roundTripMs);
-  vi.stubGlobal('WebSocket', webSocketOver(line));
-  const key = hasKey ? { key: generateKey(), alone: true } : {};
-  const hub = await opened(open({ storage: 'memory', listen: { port: 0 }, addresses: [URL], ...key }));
-  const token = hasKey ? await settled(hub.createToken({ name: 'leaf', mode: 'write' })) : undefined;
-  const options: OpenOptions = { storage: 'memory', role: 'leaf', token };
-  const leaf = await opened((isPage ? openInPage : open)(options));
-  return { hub, leaf };
-}
-
-/** Lets simulated time pass until it holds. Fails after `limitS`. */
-async function within(limitS: number, holds: () => boolean): Promise<void> {
-  for (let seconds = 0; seconds < limitS && !holds(); seconds += 0.5) await vi.advanceTimersByTimeAsync(500);
-  expect(holds(), `after ${limitS} simulated seconds`).toBe(true);
-}
-
-/** The values are random, so that compression does not shorten them. */
-function writeRows(store: Store, prefix: string, count: number): void {
-  for (let i = 0; i < count; i++) store.register(`${prefix}${i}`).set(randomBytes(375).toString('base64'));
-}
-
-const countOf = (store: Store, prefix: string): number => [...store.keys(prefix)].length;
-
-async function connect(hub: Store, leaf: Store): Promise<void> {
-  hub.register('first').set(1);
-  leaf.join(URL);
-  await within(90, () => leaf.register('first').get() === 1);
-}
+inSimulatedTime();
 
 describe.each([
   { isPage: false, hasKey: false },
@@ -94,7 +33,7 @@ describe.each([
   { isPage: true, hasKey: true },
 ])('a leaf at 16 kbit/s (page: $isPage, key: $hasKey)', (kind) => {
   test('syncs 100 kB each way at once with round trips of 5 s, and does not reconnect', async () => {
-    const { hub, leaf } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 5_000, ...kind });
+    const { hub, leaf, line } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 5_000, ...kind });
     writeRows(hub, 'down:', 200);
     writeRows(leaf, 'up:', 200);
     leaf.join(URL);
@@ -107,7 +46,7 @@ describe.each([
 
 describe('a page', () => {
   test.each(['down', 'up'] as const)('transfers a value of 500 kB %s at close to the line rate', async (direction) => {
-    const { hub, leaf } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 5_000 });
+    const { hub, leaf, line } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 5_000 });
     await connect(hub, leaf);
     const [from, to] = direction === 'down' ? [hub, leaf] : [leaf, hub];
     from.register('large').set('x'.repeat(500_000));
@@ -116,7 +55,7 @@ describe('a page', () => {
   });
 
   test('keeps its link when a fast line becomes slow', async () => {
-    const { hub, leaf } = await hubAndLeaf({ bytesPerS: FAST, roundTripMs: 100 });
+    const { hub, leaf, line } = await hubAndLeaf({ bytesPerS: FAST, roundTripMs: 100 });
     writeRows(hub, 'fast:', 1_000);
     await connect(hub, leaf);
     line.bytesPerS = SLOW;
@@ -159,7 +98,7 @@ describe('a page', () => {
   });
 
   test('notices a dead idle line within one rest and the silence limit', async () => {
-    const { hub, leaf } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 200 });
+    const { hub, leaf, line } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 200 });
     await connect(hub, leaf);
     line.isFrozen = true;
     await within(41, () => hub.status().links.length === 0 && leaf.status().links.length === 0);
@@ -167,7 +106,7 @@ describe('a page', () => {
 });
 
 test('bytes of an unfinished message keep a link open, until they stop', async () => {
-  const { hub, leaf } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 200 });
+  const { hub, leaf, line } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 200 });
   const { accept } = line;
   let accepted: Connection | undefined;
   line.accept = (connection) => {
@@ -209,7 +148,7 @@ test('a late refusal is reported', async () => {
 });
 
 test.each([true, false])('bytes that trickle in do not keep an unproven connection open (key: %s)', async (hasKey) => {
-  await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 200, hasKey });
+  const { line } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 200, hasKey });
   const close = vi.fn();
   const stranger: Connection = { remote: '', bufferedBytes: 0, onMessage() {}, onClose() {}, send() {}, close };
   line.accept(stranger);

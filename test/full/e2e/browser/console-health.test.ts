@@ -51,7 +51,7 @@ describe.skipIf(!hasChromium)('the Health page', { timeout: 60_000 }, () => {
     expect(await findings.textContent()).not.toContain('was refused');
     node.join(urlOf(stranger));
     await findings.getByText('was refused').waitFor();
-    expect(await findings.textContent()).toContain('remove the address from --join');
+    expect(await findings.textContent()).toContain('correct the address in --join');
     expect(await page.locator('main img').count()).toBe(0);
     expect(await page.getByRole('button', { name: 'Download backup' }).count()).toBe(0);
     expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(PHONE.viewport.width);

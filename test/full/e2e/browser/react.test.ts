@@ -13,7 +13,7 @@ import { findBrowser } from '../../../support/browser.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { Summary, tasks } from '../../../support/react-app.tsx';
 import type { App } from '../../../support/react-page.tsx';
-import { reactSite } from '../../../support/react-site.ts';
+import { bundledSite } from '../../../support/bundled-site.ts';
 import { afterEachTidy, later, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -61,7 +61,7 @@ describe.skipIf(command === undefined).each([
   ['plain', []],
   ['compiled', [reactCompiler]],
 ])('%s components', (_, plugins) => {
-  const site = reactSite('test/support/react-page.tsx', { plugins });
+  const site = bundledSite('test/support/react-page.tsx', { plugins });
   let storeCount = 0;
 
   /** Starts a node with `count` rows. The first tab leads, and later ones follow. */

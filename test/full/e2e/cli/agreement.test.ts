@@ -123,3 +123,18 @@ test('an operator founds agreement, is warned of a missing voter, and recovers',
   expect(recovered).toMatchObject({ code: 0, out: 'Agreement has recovered. Voters: ann.\n' });
   expect((await at(ann, 'queue claim mail')).out).toMatch(/^\w+\t\d+\t1\n$/);
 });
+
+test('a short wait for a lock without a majority does not pass for a held lock', async () => {
+  const first = await openStore({ dir: temporaryDir(), listen: { port: 0 }, pace: 'fast' });
+  const second = await openStore({
+    dir: temporaryDir(),
+    listen: { port: 0 },
+    pace: 'fast',
+    join: [first.address as string],
+  });
+  await until(() => first.status().members.filter(({ status }) => status === 'up').length === 2);
+  await first.agreement.init({ voters: [first, second].map((store) => store.status().node) });
+  await second.close();
+  await until(() => first.agreement.status().state === 'unavailable');
+  expect(await locked(first, STAY, '-w', '100ms', '-E', '0').end).toMatchObject({ code: 6, out: '' });
+});

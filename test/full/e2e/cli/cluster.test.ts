@@ -110,7 +110,8 @@ describe('a cluster of three', () => {
     expect(token).toMatch(/^ht1_\S+\n$/);
     expect((await at(ann, 'token', 'list')).out).toMatch(/^[0-9a-f]{16}\tphone\twrite\tuser:\t20\S+Z\tvalid\n$/);
     const leaf = await start('leaf', ['--role', 'leaf', '--join', bob.url], { HEARSAY_TOKEN: token.trim() });
-    expect(JSON.parse((await leaf.line()) ?? '')).toMatchObject({ event: 'ready', peers: ['bob'] });
+    const peers = expect.arrayContaining(['bob']);
+    expect(JSON.parse((await leaf.line()) ?? '')).toMatchObject({ event: 'ready', peers });
     expect((await at(leaf, 'set', 'user:1', 'Ann')).code).toBe(0);
     expect(await at(leaf, 'set', 'other', '1')).toMatchObject({
       code: 1,
@@ -120,7 +121,7 @@ describe('a cluster of three', () => {
     expect((await at(ann, 'token', 'revoke', 'nobody')).err).toContain('hearsay token list');
     expect((await at(ann, 'token', 'revoke', 'phone')).code).toBe(0);
     expect((await at(ann, 'token', 'list')).out).toContain('\trevoked\n');
-    expect(await until(leaf, ['status'], /none connected[^]*DIALLING/)).toContain('leaf');
+    expect(await until(leaf, ['status', '--verbose'], /none connected[^]*DIALLING/)).toContain('leaf');
     await leaf.stop();
   });
 
@@ -167,9 +168,12 @@ describe('a cluster of three', () => {
     'one that is silent is suspected, then down, with the reason; it is removed, is told so, and rejoins',
     async () => {
       cem.child.kill('SIGSTOP');
-      const status = await until(ann, ['status'], /^! cem is down/m);
-      expect(status).toMatch(/^cem +joined +down +none +\d+ +\d+ +.*no sign of life/m);
-      expect(status).toContain(`hearsay members remove ${cem.node.slice(0, 8)}`);
+      const status = await until(
+        ann,
+        ['status', '--verbose'],
+        /^! cem does not answer, although[^]*^cem +joined +down/m,
+      );
+      expect(status).toMatch(/^cem +joined +down .* none .*no sign of life/m);
       const missed = await at(ann, 'set', 'x', '2', '--w', 'all', '--timeout', '100ms');
       // On a busy machine bob may miss the deadline too.
       expect(missed).toMatchObject({
@@ -195,10 +199,10 @@ describe('a cluster of three', () => {
         out: `{"node":"${cem.node}","status":"removed"}\n`,
       });
       cem.child.kill('SIGCONT');
-      expect(await until(cem, ['status'], /^! The node was removed/m)).toContain('hearsay start --rejoin');
+      expect(await until(cem, ['status'], /^! The node was removed/m)).toContain('restart it with --rejoin');
       await cem.stop();
       cem = await start('cem', ['--rejoin']);
-      await until(ann, ['status'], /^cem +joined +alive +equal/m);
+      await until(ann, ['status'], /^cem +joined +alive +\S+ +0 +now/m);
       expect((await at(ann, 'members', 'remove', 'cem', '--force')).code).toBe(0);
     },
     120_000,

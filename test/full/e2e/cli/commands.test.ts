@@ -8,7 +8,7 @@ import { type AddressInfo, connect, createServer as createTcpServer, type Socket
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { parseDuration, parseTimeout, parseValue } from '../../../../bin/input/arguments.ts';
+import { parseValue } from '../../../../bin/input/arguments.ts';
 import { parseNodeUrl } from '../../../../bin/access/client.ts';
 import { failureOf } from '../../../../bin/output/failure.ts';
 import { createProgram } from '../../../../bin/program.ts';
@@ -20,7 +20,6 @@ import {
   isLoopbackHost,
   isRecoded,
   ownCommand,
-  reachableHosts,
   stopSignals,
   urlOf,
   withVariable,
@@ -549,7 +548,7 @@ describe('start', () => {
     await run(['add', 'tags', 'from-bob', '--url', bob.url]);
     expect(await see('tags', ann.url)).toBe('tags\tset\t+ from-bob\n');
     const status = (await run(['status', '--url', ann.url])).out;
-    expect(status).toMatch(/^bob +joined +alive +(equal|syncing|comparing)/m);
+    expect(status).toMatch(/^bob +joined +alive +[\d.]+ /m);
 
     await bob.stop('SIGKILL');
     await run(['incr', 'n', '5', '--url', ann.url]);
@@ -605,9 +604,11 @@ describe('start', () => {
     await new Promise((resolve) => void socket.once('data', resolve));
     node.child.kill('SIGTERM');
     await node.errorLine('stopping');
-    const { code, err } = await node.stop('SIGTERM');
+    // Those that follow the first closely count as its echo.
+    const repeating = setInterval(() => node.child.kill('SIGTERM'), 100);
+    const { code, err } = await node.end.finally(() => clearInterval(repeating));
     expect(code).toBe(1);
-    expect(err).not.toContain('"stopped"');
+    expect(err).not.toMatch(/"stopped"|still not stopped/);
   });
 
   test('a port or a directory in use is reported, with the remedy', async () => {
@@ -724,7 +725,7 @@ describe('start', () => {
     nodes.push(stranger);
     expect(await first.errorLine('KeyUnexpected')).toContain('Start it with the key');
     expect(await stranger.errorLine('not ready')).toContain('Start this node with the key');
-    expect((await run(['status', '--url', stranger.url])).out).toContain('none connected');
+    expect((await run(['status', '--verbose', '--url', stranger.url])).out).toContain('none connected');
     await first.stop();
     // The founder waits for nobody it does not know of, and for those it does.
     const founder = new Running(['start', '--port', '0', '--dir', dir]);
@@ -742,7 +743,7 @@ describe('start', () => {
     expect(JSON.parse((await first.line()) ?? '')).toMatchObject({ event: 'ready' });
     await start('--dir', newDir(), ...leaf);
     while (!/"tooMany":[1-9]/.test((await run(['status', '--json', '--url', member.url])).out)) await pause();
-    while ((await run(['status', '--url', member.url])).out.includes('none connected')) await pause();
+    while ((await run(['status', '--verbose', '--url', member.url])).out.includes('none connected')) await pause();
     expect((await run(['status', '--url', member.url])).out).toContain('1 connected');
   });
 
@@ -773,7 +774,7 @@ describe('start', () => {
     60_000,
   );
 
-  test('a given key is saved only once it has worked', async () => {
+  test('a given key can be replaced until it has worked', async () => {
     const ann = await start('--dir', newDir(), '--new');
     const dir = newDir();
     const args = ['--dir', dir, '--join', ann.url];
@@ -781,7 +782,7 @@ describe('start', () => {
     nodes.push(wrong);
     expect(await wrong.errorLine('not ready')).toContain('Compare the keys');
     await wrong.stop();
-    expect(existsSync(join(dir, 'cluster.key'))).toBe(false);
+    expect(existsSync(join(dir, 'cluster.key'))).toBe(true);
     const { key } = JSON.parse((await run(['invite', '--json', '--url', ann.url])).out) as { key: string };
     const right = await startNode(args, { env: { HEARSAY_KEY: key } });
     nodes.push(right);
@@ -946,14 +947,6 @@ describe('helper functions', () => {
     expect(failureOf(new ClientError('Unreachable', 'no', { cause: { code } })).hint).toContain(advice);
   });
 
-  test('durations have units', () => {
-    expect(['500ms', '30s', '1.5h', '7d'].map(parseDuration)).toEqual([500, 30_000, 5_400_000, 604_800_000]);
-    expect(['2w', '6mo', '1y'].map(parseDuration)).toEqual(['14d', '180d', '365d'].map(parseDuration));
-    for (const text of ['6M', '5', 's', '-5s', '5 s', '']) expect(() => parseDuration(text)).toThrow();
-    expect(['1ms', '10m'].map(parseTimeout(10))).toEqual([1, 600_000]);
-    for (const text of ['0s', '11m', '99d']) expect(() => parseTimeout(10)(text)).toThrow();
-  });
-
   test('keys are encoded so that URL normalisation does not change them', () => {
     expect(['a/b', '', '.', '..', '~x', 'é'].map(keySegment)).toEqual(['a%2Fb', '~', '~.', '~..', '~~x', '%C3%A9']);
   });
@@ -1033,19 +1026,7 @@ describe('helper functions', () => {
     expect(ownCommand({}, '/app/dist/bin/hearsay.js', '/app/dist').start).toBe('node bin/hearsay.js start');
   });
 
-  test('the addresses at which others reach a node', () => {
-    const interfaces = {
-      lo: [{ address: '127.0.0.1', family: 'IPv4', internal: true }],
-      eth0: [
-        { address: 'fe80::1', family: 'IPv6', internal: false, scopeid: 2 },
-        { address: 'fd00::7', family: 'IPv6', internal: false, scopeid: 0 },
-        { address: '192.168.1.7', family: 'IPv4', internal: false },
-      ],
-    } as unknown as Parameters<typeof reachableHosts>[1];
-    expect(reachableHosts('0.0.0.0', interfaces)).toEqual(['192.168.1.7']);
-    expect(reachableHosts('::', interfaces)).toEqual(['192.168.1.7', 'fd00::7']);
-    expect(reachableHosts('::', {})).toEqual(['127.0.0.1']);
-    expect(reachableHosts('192.168.1.7', interfaces)).toEqual(['192.168.1.7']);
+  test('the hosts that only this machine reaches', () => {
     expect(['localhost', '127.0.0.2', '::1', '0.0.0.0', '192.168.1.7'].map(isLoopbackHost)).toEqual([
       true,
       true,

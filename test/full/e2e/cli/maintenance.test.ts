@@ -262,34 +262,25 @@ test(
     let killedHalfWay = 0;
     for (let wait = 0; killedHalfWay < 3; wait++) {
       const restoring = new Running(['restore', file, '--dir', to]);
-      const workshop = (): string | undefined => readdirSync(home).find((name) => name.startsWith('.restored'));
-      // Killed as soon as its workshop is there, or somewhat later, or when it is done.
-      let seen = workshop();
+      // Killed as soon as its temporary directory is there, or somewhat later, or when it is done.
+      const isBuilding = (): boolean => existsSync(join(to, '.restoring'));
       let isOver = false;
       void restoring.end.then(() => (isOver = true));
-      for (let left = wait; !isOver && (seen === undefined || left-- > 0); seen = workshop())
+      for (let left = wait; !isOver && (!isBuilding() || left-- > 0); )
         await new Promise((resolve) => setTimeout(resolve, 5));
       restoring.child.kill('SIGKILL');
       await restoring.end;
-      const left = workshop();
-      if (left !== undefined) {
-        killedHalfWay++;
-        const dir = join(home, left);
-        const code = await openReadOnly({ dir }).then(async (store) => store.close(), codeOf);
-        expect(['StorageTorn', 'StorageMissing', 'FormatForeign', undefined]).toContain(code);
-        // What opens is whole: it was killed between its last two steps.
-        if (code === undefined) {
-          await using store = await openReadOnly({ dir });
-          expect([...store.keys()]).toHaveLength(12_000);
-        }
-        rmSync(dir, { recursive: true });
-      }
-      if (existsSync(to)) {
+      if (existsSync(join(to, 'data.mdb'))) {
         await using store = await openReadOnly({ dir: to });
         expect([...store.keys()]).toHaveLength(12_000);
-        rmSync(to, { recursive: true });
         wait = 0;
+      } else {
+        killedHalfWay++;
+        expect(await openReadOnly({ dir: to }).catch(codeOf)).toBe('StorageMissing');
+        expect(await open({ dir: to }).catch(codeOf)).toBe('StorageTorn');
       }
+      // What the last kill has left stays for the next restore.
+      if (killedHalfWay < 3) rmSync(to, { recursive: true });
     }
     expect((await run(['restore', file, '--dir', to])).code).toBe(0);
     await using store = await openReadOnly({ dir: to });

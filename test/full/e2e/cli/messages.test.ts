@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { memberTable } from '../../../../bin/commands/cluster.ts';
-import { problemsOf, statusLines, syncText } from '../../../../bin/commands/status.ts';
+import { statusLines } from '../../../../bin/commands/status.ts';
 import { View } from '../../../../bin/commands/top.ts';
 import { Client, type Link, type Status } from '../../../../src/api/client/index.ts';
-import { diagnose } from '../../../../src/api/diagnosis/diagnosis.ts';
+import { diagnose, problemsOf, syncText } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { generateKey, open } from '../../../../src/index.ts';
 import { run, type StartedNode, startNode } from '../../../support/cli-process.ts';
 
@@ -107,7 +107,7 @@ describe('the sync state', () => {
 test.each(['hello', 'comparing'] as const)('a link in the state %s does not count as connected', (state) => {
   const links = afterKill.links.map((link) => ({ ...link, state }));
   expect(links).not.toEqual([]);
-  expect(statusLines({ ...afterKill, links }).join('\n')).toContain('none connected');
+  expect(statusLines({ ...afterKill, links }, { isVerbose: true }).join('\n')).toContain('none connected');
 });
 
 test('membership and reachability have columns that say which is which', () => {
@@ -117,11 +117,11 @@ test('membership and reachability have columns that say which is which', () => {
       : member,
   );
   const status = { ...afterKill, members };
-  for (const text of [statusLines(status).join('\n'), topOf(status), memberTable(members, 80).join('\n')]) {
+  for (const text of [statusLines(status).join('\n'), topOf(status), memberTable(status, 80).join('\n')]) {
     expect(text).toMatch(/ STATUS +HEALTH /);
     expect(text).toMatch(/^cem .* joined +down /m);
   }
-  expect(memberTable(members, 80).join('\n')).toContain(new URL(url).host);
+  expect(memberTable(status, 80).join('\n')).toContain(new URL(url).host);
 });
 
 test.each([
@@ -131,9 +131,13 @@ test.each([
   [1_798_223_113_000, '57.0 years'],
 ])('a wall-clock skew of %i ms reads as %s', (clockSkewMs, text) => {
   const status = withBob({ clockSkewMs });
-  expect(problemsOf(status)).toEqual([`The wall clock of bob is ${text} ahead of this node's.`]);
+  const problem = {
+    state: 'bad',
+    text: expect.stringContaining(`The wall clock of bob is ${text} ahead of this node's`),
+  };
+  expect(problemsOf(status)).toMatchObject([problem]);
   const findings = diagnose({ status, disk: null, openFilesMax: null });
-  expect(findings.find(({ check }) => check === 'clocks')?.text).toContain(`up to ${text} apart`);
+  expect(findings.filter(({ state }) => state === 'bad')).toMatchObject([{ ...problem, check: 'clocks' }]);
 });
 
 test('doctor prints the findings of GET /v1/doctor', async () => {

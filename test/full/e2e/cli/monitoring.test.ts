@@ -12,10 +12,11 @@ import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
 import { checkVersions, type Finding } from '../../../../bin/commands/doctor.ts';
-import { problemsOf, statusLines } from '../../../../bin/commands/status.ts';
+import { statusLines } from '../../../../bin/commands/status.ts';
 import { type Sample, ratesOf, sumsOf, View } from '../../../../bin/commands/top.ts';
 import { bytesText, countText, equalText, lagText, secondsText } from '../../../../bin/formats/format.ts';
 import { Client, type Member, type Status, type Target } from '../../../../src/api/client/index.ts';
+import { problemsOf } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { generateKey } from '../../../../src/index.ts';
 import { type Outcome, run, type StartedNode, startNode } from '../../../support/cli-process.ts';
 import { occupyPort } from '../../../support/http-fake.ts';
@@ -61,7 +62,7 @@ function statusOf(count: number): Status {
   const others = Array.from({ length: count }, (_, i): Member => {
     const state = i === count - 1 ? 'down' : i === count - 2 ? 'suspect' : 'alive';
     const peer = other.peer && { ...other.peer, state, reason: 'silent for 12 s' };
-    return { ...other, node: String(i).padStart(32, '0'), name: `member-${i}`, peer };
+    return { ...other, node: String(i).padStart(8, '0').repeat(4), name: `member-${i}`, peer };
   });
   return { ...status, members: [...status.members.filter(({ isSelf }) => isSelf), ...others], links: [] };
 }
@@ -72,16 +73,19 @@ describe('status', () => {
   test('lists the members and their sync progress', async () => {
     const { out, code } = await at('status');
     expect(code).toBe(0);
-    expect(out).toMatch(/^node {6}ann \([0-9a-f]{32}\), member$/m);
-    expect(out).toMatch(/^MEMBER +STATUS +HEALTH +LINK +LAG +EQUAL +TRAFFIC +WHY$/m);
-    expect(out).toMatch(/^bob +joined +alive +equal +0 +now +↑\d+(\.\d)? k?B ↓\d+(\.\d)? k?B$/m);
+    expect(out).toMatch(/^No problems found\.\n\nnode {6}ann \([0-9a-f]{32}\), member, hearsay [\d.]+\n/);
+    expect(out).toMatch(/^MEMBER +STATUS +HEALTH +RELEASE +LAG +EQUAL +LAST SEEN$/m);
+    expect(out).toMatch(/^bob +joined +alive +[\d.]+ +0 +now$/m);
+    expect((await at('status', '--verbose')).out).toMatch(
+      /^bob .* now +equal +↑\d+(\.\d)? k?B ↓\d+(\.\d)? k?B +heard .*φ/m,
+    );
   });
 
   test.each([10, 24, 50])('fits %i rows, and shows members with problems first', (rows) => {
-    const lines = statusLines(statusOf(100), rows).map(plain);
+    const lines = statusLines(statusOf(100), { rows }).map(plain);
     const wrapped = lines.flatMap((line) => Array.from({ length: Math.max(1, Math.ceil(line.length / 80)) }));
     // However small it is, a few members are shown.
-    expect(wrapped.length).toBeLessThan(Math.max(rows, 18));
+    expect(wrapped.length).toBeLessThan(Math.max(rows, 22));
     const members = lines.filter((line) => line.startsWith('member-'));
     expect(members[0]).toMatch(/^member-99 +joined +down/);
     expect(members[1]).toMatch(/^member-98 +joined +suspect/);
@@ -89,7 +93,7 @@ describe('status', () => {
   });
 
   test('omits nothing without a terminal', () => {
-    expect(statusLines(statusOf(100), 0).filter((line) => line.startsWith('member-'))).toHaveLength(100);
+    expect(statusLines(statusOf(100)).filter((line) => line.startsWith('member-'))).toHaveLength(100);
   });
 
   test('distinguishes members with the same name by their ids', () => {
@@ -101,23 +105,25 @@ describe('status', () => {
   });
 
   test('reports problems, with the remedy', () => {
-    expect(problemsOf(statusOf(3))).toEqual([
-      'member-2 is down (silent for 12 s). If it is permanently gone: hearsay members remove 00000000',
+    const linesOf = (each: Status): string[] => problemsOf(each).map(({ text, todo }) => `${text} ${todo}`);
+    expect(linesOf(statusOf(5))).toEqual([
+      expect.stringMatching(/^member-4 and member-3 do not answer.* Check that their machines/),
     ]);
     const [link] = status.links;
-    const wrong = { ...status, links: link ? [{ ...link, name: 'bob', clockSkewMs: -3_500 }] : [], isRemoved: true };
-    expect(problemsOf(wrong).join('\n')).toMatch(/--rejoin\nThe wall clock of bob is 3\.5 s behind this node's\.$/);
-    // Who was removed hears nobody: that says nothing of the others.
-    expect(problemsOf({ ...statusOf(3), isRemoved: true })).toEqual([expect.stringContaining('--rejoin')]);
-    expect(problemsOf(status)).toEqual([]);
-    const [target] = status.peers.targets;
-    const refused = {
-      ...(target as Target),
-      addresses: ['ws://x'],
-      refusal: 'ClusterMismatch: two clusters never mix',
+    const wrong = {
+      ...status,
+      links: link ? [{ ...link, node: null, name: 'bob', clockSkewMs: -3_500 }] : [],
+      isRemoved: true,
     };
-    expect(problemsOf({ ...status, peers: { ...status.peers, targets: [refused] } })).toEqual([
-      'The link with ws://x was refused: ClusterMismatch: two clusters never mix. Fix the cause, or remove the address from --join.',
+    expect(linesOf(wrong).join('\n')).toMatch(/--rejoin\.\nThe wall clock of bob is 3\.5 s behind this node's/);
+    // A removed node hears nobody, which says nothing about the others.
+    expect(linesOf({ ...statusOf(3), isRemoved: true })).toEqual([expect.stringContaining('--rejoin')]);
+    expect(linesOf(status)).toEqual([]);
+    const [target] = status.peers.targets;
+    const refusal = 'ClusterMismatch: two clusters never mix';
+    const refused: Target = { ...(target as Target), node: null, state: 'waiting', addresses: ['ws://x'], refusal };
+    expect(linesOf({ ...status, peers: { ...status.peers, targets: [refused] } })).toEqual([
+      expect.stringMatching(`^The link with x was refused: ${refusal}\\. .*hearsay invite.*--join`),
     ]);
   });
 });
@@ -236,7 +242,7 @@ describe('top', () => {
     const view = new View(lookOf(down, 0), 1_000);
     const lines = view.lines(50, 9).map(plain);
     expect(lines).toHaveLength(9);
-    expect(lines[1]).toMatch(/^! member-4 is down/);
+    expect(lines[1]).toMatch(/^! member-4 and member-3 do not answer/);
     expect(lines.slice(-3).join('\n')).toMatch(/^MEMBER [^]*\nmember-4 [^]*\nMembers 1 to 1 of 5/);
   });
 
@@ -320,7 +326,7 @@ class Terminal {
   #isOpen = false;
 
   constructor(dir: string) {
-    this.#socket = join(dir, 'tmux');
+    this.#socket = join(mkdtempSync(join(dir, 'tmux-')), 'socket');
   }
 
   open(columns: number, rows: number, command: string): void {
@@ -425,7 +431,10 @@ describe('doctor', () => {
       run(['doctor', '--json', '--url', 'http://0.0.0.0:1', '--dir', scratch], { env: { HEARSAY_TOKEN: 'ht1_x' } }),
     ]);
     taken.close();
-    expect(of(findings(busy), 'node')[0]).toMatchObject({ state: 'bad', text: expect.stringContaining('is in use') });
+    expect(of(findings(busy), 'node')[0]).toMatchObject({
+      state: 'bad',
+      todo: expect.stringContaining('another program has its port'),
+    });
     expect(busy.code).toBe(1);
     const free = await run(['doctor', '--json', '--url', url, '--dir', join(scratch, 'nowhere')]);
     const all = findings(free);
@@ -489,7 +498,9 @@ describe('human-readable numbers', () => {
       '2 h',
       '2 d',
     ]);
-    expect([null, 1, 60].map(equalText)).toEqual(['not yet', 'now', '60 s ago']);
+    const equal = (secondsSinceEqual: number | null): string =>
+      equalText({ peer: { link: 'syncing', secondsSinceEqual } } as Member);
+    expect([null, 1, 60].map(equal)).toEqual(['not yet', 'now', '60 s ago']);
     expect([lagText(0, 0), lagText(3, 12_345), lagText(null, 0)]).toEqual(['0', '↑3 ↓12.3k', '?']);
   });
 });

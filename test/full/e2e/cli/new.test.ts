@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { filesIn } from '../../../../bin/system/tarball.ts';
 import { installApp, manifestOf } from '../../../support/apps.ts';
 import { run } from '../../../support/cli-process.ts';
 import { repository } from '../../../support/package.ts';
@@ -22,7 +23,7 @@ test('an app gets a safe name and a hearsay of its own, which can create the nex
   const shell = isWindows ? 'powershell' : 'sh';
   expect(execFileSync(shell, ['-c', `${cd}; ls`], { cwd, encoding: 'utf8' })).toContain('vite.config.ts');
   expect(manifestOf(app).name).toBe('ann-s-cafe-plan');
-  expect(readFileSync(join(app, 'src/main.tsx'), 'utf8')).toContain("name: 'ann-s-cafe-plan'");
+  expect(readFileSync(join(app, 'src/store.ts'), 'utf8')).toContain("name: 'ann-s-cafe-plan'");
   expect(readFileSync(join(app, '.gitignore'), 'utf8')).toContain('.hearsay');
 
   installApp(app);
@@ -48,6 +49,28 @@ test('a directory that is not empty, a file and an empty name are refused, and n
   expect(readFileSync(join(cwd, '.mine'), 'utf8')).toBe('kept');
 });
 
+test.each([
+  ['vue', 'Vue'],
+  ['svelte', 'Svelte'],
+])('a %s app has the shared files of the to-do app, and nothing of React', async (framework, title) => {
+  const app = join(temporaryDir(), 'chores');
+  expect(await run(['new', app, '--framework', framework])).toMatchObject({ code: 0 });
+  const textOf = (path: string): string => readFileSync(join(app, path), 'utf8');
+  const paths = filesIn(app).filter((path) => !path.startsWith('vendor/'));
+  expect(paths).toEqual(expect.arrayContaining(['src/schema.ts', 'test/app.test.ts', `src/App.${framework}`]));
+  expect(paths.filter((path) => /\breact\b|[jt]sx\b/i.test(`${path} ${textOf(path)}`))).toEqual([]);
+  expect(textOf('src/store.ts')).toContain("name: 'chores'");
+  expect(textOf('README.md')).toContain(title);
+});
+
+test('a framework that the template does not have is refused, with those that exist', async () => {
+  const cwd = temporaryDir();
+  const refusal = { code: 2, err: expect.stringMatching(/react, vue(,| and) svelte/) };
+  for (const options of ['solid', 'vue --template notes', 'svelte --template team', 'react --template shop'])
+    expect(await run(['new', 'app', '--framework', ...options.split(' ')], { cwd }), options).toMatchObject(refusal);
+  expect(readdirSync(cwd)).toEqual([]);
+});
+
 test.skipIf(isWindows)('a write that fails leaves no part of the app', async () => {
   const cwd = temporaryDir();
   // Only the tarball, which is written last, is above the limit.
@@ -56,9 +79,14 @@ test.skipIf(isWindows)('a write that fails leaves no part of the app', async () 
   expect(existsSync(join(cwd, 'my'))).toBe(false);
 });
 
-test.each(['todo', 'notes', 'team'])('examples/%s asks for the versions that are tested here', (name) => {
-  const { dependencies, devDependencies } = manifestOf(join(repository, 'examples', name));
-  const tested = manifestOf(repository).devDependencies;
-  for (const [each, range] of Object.entries({ ...dependencies, ...devDependencies }))
-    expect(range, each).toBe(each === 'hearsay' ? 'file:../..' : `^${tested[each]}`);
-});
+test.each(['todo', 'notes', 'team', 'frameworks/vue', 'frameworks/svelte'])(
+  'examples/%s asks for the versions that are tested here',
+  (name) => {
+    const { dependencies, devDependencies } = manifestOf(join(repository, 'examples', name));
+    const tested = manifestOf(repository).devDependencies;
+    // These need another TypeScript than ours. test/daily/project/frameworks.test.ts installs and runs them.
+    const checkers = name.startsWith('frameworks/') ? ['typescript', 'vue-tsc', 'svelte-check'] : [];
+    for (const [each, range] of Object.entries({ ...dependencies, ...devDependencies }))
+      if (!checkers.includes(each)) expect(range, each).toBe(each === 'hearsay' ? 'file:../..' : `^${tested[each]}`);
+  },
+);

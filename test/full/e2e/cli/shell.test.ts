@@ -40,7 +40,9 @@ test('a script runs over one connection, and the options of a line do not reach 
   ];
   const { code, out, err } = await shell(lines, '--url', String((proxy.address() as AddressInfo).port));
   expect({ code, err, connections }).toEqual({ code: 0, err: 'The value expires in 10 h.\n', connections: 1 });
-  expect(out).toMatch(/^\$HOME\n\{"a":1,"b":2,"c":3\}\nnode .*\nsize +2 keys, [\d.]+ .?B on disk\n/s);
+  expect(out).toMatch(
+    /^\$HOME\n\{"a":1,"b":2,"c":3\}\nNo problems found\.\n\nnode .*\nsize +2 keys, [\d.]+ .?B on disk\n/s,
+  );
 });
 
 test('a script stops at the first failure and has its exit code', async () => {

@@ -447,7 +447,7 @@ describe('own addresses', () => {
 
   test.each([
     ['0.0.0.0', ['http://192.168.1.7:7717', 'http://169.254.3.4:7717']],
-    ['::', ['http://192.168.1.7:7717', 'http://169.254.3.4:7717', 'http://[fd00::2]:7717']],
+    ['::', ['http://192.168.1.7:7717', 'http://[fd00::2]:7717', 'http://169.254.3.4:7717']],
     ['127.0.0.1', ['http://127.0.0.1:7717']],
     ['::1', ['http://[::1]:7717']],
     ['192.168.1.7', ['http://192.168.1.7:7717']],
@@ -462,6 +462,14 @@ describe('own addresses', () => {
     expect(ownUrls('::', 443, true, { lo: interfaces['lo'] })).toEqual(['https://127.0.0.1:443']);
     const many = Array.from({ length: 100 }, (_, i) => address(`10.0.0.${i}`));
     expect(ownUrls('0.0.0.0', 1, false, { many })).toHaveLength(OWN_URLS_MAX);
+  });
+
+  test('the LAN comes before a VPN, and the bridges of containers and virtual machines are left out', () => {
+    const names = ['docker0', 'br-0a1b2c3d4e5f', 'virbr0', 'vEthernet (WSL)', 'tailscale0', 'br0', 'br-lan'];
+    const all = Object.fromEntries(names.map((name, i) => [name, [address(`10.0.0.${i}`)]]));
+    const urls = ownUrls('0.0.0.0', 1, false, { usb0: [address('169.254.0.9')], ...all });
+    expect(urls.map((url) => new URL(url).hostname)).toEqual(['10.0.0.5', '10.0.0.6', '10.0.0.4', '169.254.0.9']);
+    expect(ownUrls('0.0.0.0', 1, false, { docker0: all['docker0'] })).toEqual(['http://127.0.0.1:1']);
   });
 
   test('only a change of externally reachable addresses counts as a change', () => {

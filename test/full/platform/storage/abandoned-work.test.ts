@@ -28,7 +28,7 @@ function interrupted(args: readonly string[], parent: string, signal: NodeJS.Sig
   const source = `
     import { existsSync, readdirSync } from 'node:fs';
     const parent = ${JSON.stringify(parent)};
-    const hasCopy = () => readdirSync(parent).some((name) => existsSync(parent + '/' + name + '/data.mdb'));
+    const hasCopy = () => readdirSync(parent).some((name) => ['', '/.restoring/store'].some((below) => existsSync(parent + '/' + name + below + '/data.mdb')));
     const look = () => (hasCopy() ? process.kill(process.pid, '${signal}') : setImmediate(look).unref());
     look();`;
   return run(args, { env: { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(source)}` } });
@@ -69,9 +69,10 @@ test.each(['compacting', 'compacting/notes.txt'])("a user's file %s is never rem
 test('the next restore removes the copy of a killed one', async () => {
   const parent = temporaryDir();
   await interrupted(['restore', backup, '--dir', join(parent, 'new')], parent, 'SIGKILL');
-  expect(readdirSync(parent)).toEqual([expect.stringContaining('restoring')]);
+  expect(readdirSync(join(parent, 'new'))).toContain('.restoring');
+  await expect(openStore({ dir: join(parent, 'new') })).rejects.toMatchObject({ code: 'StorageTorn' });
   await restore({ dir: join(parent, 'new'), files: [backup] });
-  expect(readdirSync(parent)).toEqual(['new']);
+  expect(readdirSync(join(parent, 'new'))).not.toContain('.restoring');
 });
 
 test.skipIf(process.platform === 'win32')('a stop signal removes the copy at once', async () => {

@@ -618,7 +618,7 @@ describe('lmdb: failure', () => {
     const code = 'StorageFull';
     await expect(compactLmdb(join(dir, 'data'))).rejects.toMatchObject({ code, facts: { dir: join(dir, 'data') } });
     const restoring = restore({ dir: join(dir, 'new'), files: [backup] });
-    const message = expect.not.stringContaining('restoring-');
+    const message = expect.not.stringContaining('.restoring');
     await expect(restoring).rejects.toMatchObject({ code, message, facts: { dir: join(dir, 'new') } });
     expect([readdirSync(dir), existsSync(join(dir, 'data', 'compacting'))]).toEqual([['data'], false]);
   });

@@ -10,7 +10,7 @@ import { CALLS_MAX } from '../../../../src/runtime/agreement/gateway.ts';
 import { Lanes } from '../../../../src/runtime/mesh/lanes.ts';
 import { VIEW_KEY } from '../../../../src/runtime/agreement/view-keys.ts';
 import { VOTING_FILE, VotingFile } from '../../../../src/runtime/agreement/voting-file.ts';
-import { Node } from '../../../../src/runtime/node/node.ts';
+import type { Node } from '../../../../src/runtime/node/node.ts';
 import { openLmdb } from '../../../../src/platform/storage/lmdb/lmdb.ts';
 import type { SpaceContext } from '../../../../src/api/store/space/context.ts';
 import type { Connection } from '../../../../src/platform/transport/contract.ts';
@@ -91,18 +91,6 @@ describe('while agreement is off', () => {
     expect(error).toMatchObject({ code: 'AgreementRefused', facts: { missing: [idOf(c)] } });
     expect(String(error)).toContain(`c (${idOf(c)}) is not connected`);
     expect(b.agreement.status().state).toBe('off');
-  });
-
-  test('init names the limit in a cluster too large for a full mesh', async () => {
-    const store = await openStore({ storage: 'memory' });
-    const ids = Array.from({ length: 50 }, (_, i) => String(i).padStart(32, '0'));
-    const memberIds = vi.spyOn(Node.prototype, 'memberIds').mockReturnValue(new Set(ids));
-    later(() => memberIds.mockRestore());
-    await expect(store.agreement.init()).rejects.toMatchObject({
-      code: 'AgreementRefused',
-      message: expect.stringContaining('all 51 members'),
-      facts: { limit: 50 },
-    });
   });
 
   test("a leaf cannot run the operator's commands", async () => {

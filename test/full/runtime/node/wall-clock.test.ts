@@ -1,6 +1,6 @@
 /** Wall clocks that are not set, behind, or jump: times to live, conflicts, and what the status says. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { clockTroubleOf } from '../../../../bin/commands/status.ts';
+import { problemsOf } from '../../../../src/api/diagnosis/diagnosis.ts';
 import { Replica } from '../../../../crdts/replica.ts';
 import { Client } from '../../../../src/api/client/index.ts';
 import type { Store } from '../../../../src/index.ts';
@@ -23,7 +23,9 @@ const shiftClock = (offsetMs: number): void =>
   void vi.spyOn(Date, 'now').mockImplementation(() => realNow() + offsetMs);
 const urlOf = (store: Store): string => `http://127.0.0.1:${store.port}`;
 const troubleText = async (store: Store): Promise<string> =>
-  clockTroubleOf(await new Client(urlOf(store)).status()).join();
+  problemsOf(await new Client(urlOf(store)).status())
+    .map(({ text }) => text)
+    .join();
 
 describe('a clock in 1970', () => {
   test('refuses writes with a time to live until it is set, and accepts other writes', async () => {

@@ -8,7 +8,7 @@ import type { Warning } from '../../../../src/api/types/warnings.ts';
 import { FakeTimers } from '../../../support/fake-timers.ts';
 
 const [DAY, GB] = [86_400_000, 1e9];
-const bob = { node: 'b', name: 'bob', isCurrent: true, peer: null };
+const bob = { addresses: [], node: 'b', name: 'bob', isCurrent: true, peer: null };
 const STATUS = {
   node: 'a',
   name: 'ann',
@@ -154,8 +154,6 @@ test('a node that has closed its links for a full disk does not call the other m
     JSON.stringify(
       diagnose({ status: { ...STATUS, members, failure } as unknown as Status, disk: null, openFilesMax: null }),
     );
-  expect(adviceOf(null)).toContain('members remove');
-  expect(adviceOf({ code: 'StorageFull', message: 'The disk is full.', isRetrying: true })).not.toContain(
-    'members remove',
-  );
+  expect(adviceOf(null)).toContain('bob does not answer');
+  expect(adviceOf({ code: 'StorageFull', message: 'The disk is full.', isRetrying: true })).not.toContain('bob');
 });

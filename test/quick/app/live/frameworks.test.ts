@@ -1,12 +1,16 @@
-/** The snippets for Svelte, Vue and Solid in docs/apps/REACT.md. */
-import { effect, effectScope, onScopeDispose, shallowRef } from '@vue/reactivity';
+/** Live values in Svelte, Vue and Solid, without a provider. test/full/e2e/browser/bindings.test.ts has the bindings. */
 import type * as Solid from 'solid-js';
 import { compile } from 'svelte/compiler';
 import { render } from 'svelte/server';
 import { derived, get, type Readable } from 'svelte/store';
 import { expect, test } from 'vitest';
-import { collection, defineCollection } from '../../../../src/app/collections/index.ts';
-import { type Live, live } from '../../../../src/app/live/index.ts';
+import { effectScope, isProxy, nextTick, reactive, ref, watchSyncEffect } from 'vue';
+import { Client } from '../../../../src/api/client/index.ts';
+import { presence } from '../../../../src/app/documents/presence.ts';
+import { filesOf } from '../../../../src/app/files/index.ts';
+import { useLive } from '../../../../src/app/vue/index.ts';
+import { collection, defineCollection, oneOf } from '../../../../src/app/collections/index.ts';
+import { type Live, live, undoHistory } from '../../../../src/app/live/index.ts';
 import { afterEachTidy, openStore } from '../../../support/stores.ts';
 
 afterEachTidy();
@@ -23,7 +27,7 @@ async function expectFollows(watch: (query: Live<readonly { title: string }[]>, 
   const seen: string[] = [];
   const { stop, flush } = watch(query, seen);
   for (const write of [() => rows.insert({ title: 'milk' }), () => rows.update(id, { done: true }), stop]) {
-    flush?.();
+    await flush?.();
     write();
   }
   expect(seen).toEqual(['tea', 'tea,milk', 'milk']);
@@ -32,7 +36,7 @@ async function expectFollows(watch: (query: Live<readonly { title: string }[]>, 
 
 interface Watching {
   readonly stop: () => void;
-  readonly flush?: () => void;
+  readonly flush?: () => unknown;
 }
 
 /** These builds have no type declarations. */
@@ -78,21 +82,45 @@ test('a live value is a Svelte store', async () => {
   expect(get(doubled)).toBe(4);
 });
 
-function useLive<T>(value: Live<T>) {
-  const ref = shallowRef(value.get());
-  onScopeDispose(value.subscribe((next) => (ref.value = next)));
-  return ref;
-}
-
 test('a Vue ref follows a query until its scope ends', () =>
   expectFollows((query, seen) => {
     const scope = effectScope();
     scope.run(() => {
       const open = useLive(query);
-      effect(() => seen.push(titlesOf(open.value)));
+      watchSyncEffect(() => void seen.push(titlesOf(open.value)));
     });
-    return { stop: () => scope.stop() };
+    return { stop: () => scope.stop(), flush: nextTick };
   }));
+
+test("Vue's reactive state leaves the objects of hearsay unwrapped", async () => {
+  const store = await openStore();
+  await store.spaces.enable({ copies: 1 });
+  const rows = collection(store, todos);
+  const client = new Client('http://127.0.0.1:1');
+  const objects = {
+    store,
+    space: await store.space('home'),
+    session: await store.session(),
+    todos,
+    rows,
+    query: rows.query(),
+    filter: oneOf(['tea']),
+    write: rows.insert({ title: 'tea' }),
+    counter: store.counter('visits'),
+    stock: store.stock('seats'),
+    watch: store.watch(''),
+    history: undoHistory(store),
+    files: filesOf(store),
+    presence: presence(store, 'room'),
+    client,
+    remoteRows: collection(client, todos),
+    remoteCounter: client.counter('visits'),
+  };
+  const wrapped = Object.entries(reactive(objects)).filter(([, each]) => isProxy(each));
+  expect(wrapped.map(([name]) => name)).toEqual([]);
+  const kept = ref({ store, todos }).value as unknown as typeof objects;
+  expect(titlesOf(collection(kept.store, kept.todos).query().get())).toBe('tea');
+});
 
 test('a Solid signal follows a query until its owner is disposed', async () => {
   // Node resolves 'solid-js' to the server build, which has no reactivity.

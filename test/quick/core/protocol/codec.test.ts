@@ -20,10 +20,20 @@ function perhapsWith<Items extends object, More extends object>(
   return fc.tuple(fc.record(items), fc.boolean()).map(([all, isMore]) => (isMore ? { ...all, ...more } : all));
 }
 
-/** One of every message there is: the record's keys are checked against the union by the compiler. */
 /** Byte strings, one behind the other. */
 const joined = (parts: readonly Uint8Array[]): Uint8Array => Uint8Array.from(parts.flatMap((part) => [...part]));
 
+const ask = { type: type('ask'), shard, clock: fc.option(bytes()), floors: fc.option(bytes()) };
+const entries = {
+  type: type('entries'),
+  shard,
+  clockBuckets: fc.option(bytes()),
+  clock: bytes(),
+  floorsBuckets: fc.option(bytes()),
+  floors: bytes(),
+};
+
+/** One of every message there is: the record's keys are checked against the union by the compiler. */
 const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message, { type: K }>> } = {
   hello: perhapsWith(
     { readsGone: true as const },
@@ -45,14 +55,12 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
       isLone: fc.boolean(),
     },
   ),
-  ask: fc.record({ type: type('ask'), shard, clock: fc.option(bytes()), floors: fc.option(bytes()) }),
-  entries: fc.record({
-    type: type('entries'),
-    shard,
-    clockBuckets: fc.option(bytes()),
-    clock: bytes(),
-    floorsBuckets: fc.option(bytes()),
-    floors: bytes(),
+  ask: fc.record(ask),
+  entries: fc.record(entries),
+  offer: fc.record({
+    type: type('offer'),
+    entries: fc.record({ ...entries, sketches: fc.nat(3) }),
+    ask: fc.record(ask),
   }),
   told: fc.record({ type: type('told'), shard, told: bytes() }),
   records: fc.record({ type: type('records'), shard, told: bytes(), records: bytes() }),
@@ -157,11 +165,14 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
 const anyMessage: fc.Arbitrary<Message> = fc.oneof(...Object.values(messages as Record<string, fc.Arbitrary<Message>>));
 
 /** Buffers and typed arrays with the same bytes are the same here. */
-const plain = (message: Message | null): unknown =>
+const plain = (message: object | null): unknown =>
   message === null
     ? null
     : Object.fromEntries(
-        Object.entries(message).map(([key, value]) => [key, value instanceof Uint8Array ? [...value] : value]),
+        Object.entries(message).map(([key, value]) => [
+          key,
+          value instanceof Uint8Array ? [...value] : typeof value === 'object' ? plain(value) : value,
+        ]),
       );
 
 const outcome = (frame: Uint8Array): string => {

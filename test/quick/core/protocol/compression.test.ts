@@ -3,7 +3,13 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Writer } from '../../../../crdts/encoding/bytes.ts';
 import { hasCode } from '../../../../crdts/errors/error.ts';
-import { compress, decompress, type Section } from '../../../../src/core/protocol/compression.ts';
+import {
+  compress,
+  compressUpload,
+  decompress,
+  decompressUpload,
+  type Section,
+} from '../../../../src/core/protocol/compression.ts';
 import { FRAME_BYTES_MAX } from '../../../../src/core/protocol/messages.ts';
 import { codeThrown } from '../../../support/stores.ts';
 
@@ -85,4 +91,19 @@ test('truncated input is malformed, and changed input is malformed or within the
       }
     }),
   );
+});
+
+test('an upload is restored, however well it compresses', () => {
+  const repeated = fc.tuple(repetitive, fc.nat(2_000)).map(([bytes, times]) => Buffer.concat(Array(times).fill(bytes)));
+  fc.assert(
+    fc.property(repeated, (bytes) => {
+      const compressed = compressUpload(bytes);
+      return compressed === undefined || bytes.equals(decompressUpload(compressed));
+    }),
+  );
+  expect(compressUpload(new Uint8Array(FRAME_BYTES_MAX))?.length).toBeLessThan(FRAME_BYTES_MAX / 16);
+});
+
+test('a few bytes from a leaf cannot expand to a whole frame', () => {
+  expect(codeThrown(() => decompressUpload(whole(new Uint8Array(FRAME_BYTES_MAX))))).toBe('Malformed');
 });

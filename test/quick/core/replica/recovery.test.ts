@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { keysPrefix } from '../../../../crdts/encoding/path.ts';
+import { withheldCountIn } from '../../../../src/api/store/destroying.ts';
 import { setWindow, windowIn } from '../../../../src/core/cluster/recovery-window.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import { unhex } from '../../../../src/core/protocol/terms.ts';
@@ -515,4 +516,52 @@ function play(seed: number, isRestart: boolean) {
 test('in random stories, a restore ends like a restart', () => {
   for (let seed = 1_000 * SEED; seed < 1_000 * SEED + runs(10); seed++)
     expect(play(seed, false), `seed ${seed}`).toEqual(play(seed, true));
+});
+
+describe('[write-off] a device that had lost a right, and has it again after a restore', () => {
+  test.each([
+    ['cat', 'ann'],
+    ['ann', 'cat'],
+  ])('does not keep another from returning its saved writes: %s, then %s', (...order) => {
+    const cluster = new LostCluster();
+    const devices = { ann: cluster.device('ann'), cat: cluster.device('cat') };
+    const { ann, cat } = devices;
+    const regrant = (prefixes: string[]): void => {
+      cat.disconnect();
+      cat.node.replica.regrant(Object.assign(cat.grant, { prefixes }), cluster.world.now());
+      cluster.run();
+    };
+    cluster.backUp();
+    cat.data.register('team/task').set('Dig');
+    cluster.run();
+    regrant(['other/']);
+    cluster.restore();
+    cluster.openWindow();
+    regrant(['']);
+    cluster.bringBack(...order.map((name) => devices[name as 'ann']));
+    const hasTask = (): void => {
+      for (const each of [cluster.member, ann, cat]) expect(contentsOf(each)).toEqual({ 'team/task': 'Dig' });
+      expect(withheldCountIn(cat.node.store)).toBe(0);
+    };
+    hasTask();
+    cluster.closeWindow();
+    cluster.run();
+    hasTask();
+    expect(cat.node.replica.status(cluster.world.now())).toMatchObject({ sync: 'in sync', hasResidue: false });
+  });
+});
+
+test('[write-off] in a window, a device that loses a right with unsent writes is in sync without waiting', () => {
+  const cluster = new LostCluster();
+  const cat = cluster.device('cat');
+  cat.data.register('team/saved').set(1);
+  cluster.run();
+  cluster.openWindow();
+  cluster.run();
+  cat.disconnect();
+  for (const key of ['team/unsent', 'home/unsent']) cat.data.register(key).set(2);
+  cat.node.replica.regrant(Object.assign(cat.grant, { prefixes: ['home/'] }), cluster.world.now());
+  cluster.bringBack(cat);
+  expect(contentsOf(cluster.member)).toEqual({ 'team/saved': 1, 'home/unsent': 2 });
+  expect(cat.node.replica.status(cluster.world.now())).toMatchObject({ sync: 'in sync', hasResidue: false });
 });

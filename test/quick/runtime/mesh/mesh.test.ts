@@ -17,15 +17,8 @@ import { DIALS_MAX, DOUBTFUL_DIALS_MAX, HELLO_TIMEOUT_MS, SHARED_MS } from '../.
 import { meshInNode } from '../../../../src/runtime/mesh/member-choice.ts';
 import type { Mesh, MeshLink, MeshOptions, Refusal } from '../../../../src/runtime/mesh/mesh.ts';
 import { OWN_ADDRESS_MS, OWN_NAME_MS } from '../../../../src/runtime/mesh/own-addresses.ts';
-import {
-  type Candidate,
-  CHOSEN_COUNT,
-  FULL_MESH_MAX,
-  LEAF_LINK_COUNT,
-  neighboursOf,
-  neighboursOfLeaf,
-  pairRank,
-} from '../../../../src/runtime/mesh/neighbours.ts';
+import { MEMBERS_MAX } from '../../../../src/core/cluster/membership.ts';
+import { type Candidate, LEAF_LINK_COUNT, membersOfLeaf, pairRank } from '../../../../src/runtime/mesh/ranking.ts';
 import { FakeTimers } from '../../../support/fake-timers.ts';
 
 const LAN = REDIAL_CAP_MS.lan;
@@ -897,7 +890,7 @@ describe('limits', () => {
   });
 });
 
-describe('neighbours', () => {
+describe('the choice of nodes', () => {
   const candidates = (self: string, nodes: readonly string[]): Candidate[] =>
     nodes
       .filter((node) => node !== self)
@@ -905,54 +898,31 @@ describe('neighbours', () => {
   const named = (count: number): string[] =>
     Array.from({ length: count }, (_, i) => pairRank(`${i}`, 'x').toString(36));
 
-  test('are all members up to the limit, and a fixed number beyond it', () => {
-    for (const count of [1, 2, FULL_MESH_MAX]) {
-      const [self = '', ...others] = named(count);
-      expect(neighboursOf(self, candidates(self, others)).size).toBe(count - 1);
-    }
-    const [self = '', ...others] = named(FULL_MESH_MAX + 1);
-    expect(neighboursOf(self, candidates(self, others)).size).toBe(CHOSEN_COUNT);
+  test.each([70, MEMBERS_MAX - 1, 400])('a member connects to all of %i other members', (count) => {
+    const world = new World();
+    const nodes = named(count);
+    for (const node of nodes) world.places.set(`fake:${node}`, { node });
+    world.mesh.setMembers(nodes.map((node) => member(node, `fake:${node}`)));
+    world.timers.advance(120_000);
+    expect(world.mesh.status().targets.filter(({ state }) => state === 'linked')).toHaveLength(count);
+    expect(world.dials).toHaveLength(count);
   });
 
-  test('a large cluster stays connected with a third of it down, and a new member changes few choices', () => {
-    const nodes = named(300);
-    const chosen = new Map(nodes.map((self) => [self, neighboursOf(self, candidates(self, nodes))]));
-    const islands = (gone: ReadonlySet<string>): number => {
-      const left = new Set(nodes.filter((node) => !gone.has(node)));
-      let count = 0;
-      for (const start of left) {
-        count++;
-        const open = [start];
-        for (let node = open.pop(); node !== undefined; node = open.pop()) {
-          left.delete(node);
-          for (const other of left) {
-            if (chosen.get(node)?.has(other) === true || chosen.get(other)?.has(node) === true) open.push(other);
-          }
-        }
-      }
-      return count;
-    };
-    expect(islands(new Set())).toBe(1);
-    expect(islands(new Set(nodes.filter((_, i) => i % 3 === 0)))).toBe(1);
-    const degrees = nodes.map(
-      (node) =>
-        nodes.filter((other) => chosen.get(node)?.has(other) === true || chosen.get(other)?.has(node) === true).length,
-    );
-    expect(Math.max(...degrees)).toBeLessThanOrEqual(2 * CHOSEN_COUNT);
-    const more = [...nodes, 'new'];
-    const changed = nodes.filter((self) =>
-      [...neighboursOf(self, candidates(self, more))].some(
-        (node) => node !== 'new' && chosen.get(self)?.has(node) !== true,
-      ),
-    );
-    expect(changed).toEqual([]);
+  test('in the largest cluster, a member that is off at the start is found as soon as in a small one', () => {
+    const world = new World();
+    const nodes = named(MEMBERS_MAX - 1);
+    world.mesh.setMembers(nodes.map((node) => member(node, `fake:${node}`)));
+    world.timers.advance(60_000);
+    for (const node of nodes) world.places.set(`fake:${node}`, { node });
+    world.timers.advance(2 * LAN);
+    expect(world.mesh.status().targets.filter(({ state }) => state === 'linked')).toHaveLength(nodes.length);
   });
 
   test('a leaf whose dials fail tries all members in turn', () => {
     const list = candidates('leaf', named(10)).map((each) => ({ ...each }));
     const asked = new Set<string>();
     for (let i = 0; i < 10; i++) {
-      const chosen = neighboursOfLeaf(list);
+      const chosen = membersOfLeaf(list);
       for (const each of list) {
         if (!chosen.has(each.node)) continue;
         asked.add(each.node);

@@ -21,7 +21,7 @@ import {
   typed,
 } from '../../../../../crdts/encoding/path.ts';
 import { liveEntries } from '../../../../../crdts/records/record.ts';
-import { ID_SUFFIX, isId, PURGED_SUFFIX, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
+import { ID, ID_SUFFIX, isId, PURGED_SUFFIX, suffixOf } from '../../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../../crdts/types/register.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
 import type { Replica } from '../../../../core/replica/replica.ts';
@@ -47,20 +47,26 @@ export const appliedIn = ({ engine }: LookupSpace): RecordSource => ({
   nowMs: Date.now,
 });
 
+/** Throws `PathTooLong`. */
+export const mapOf = (key: string): Path => typed(keyPrefix(key), 'map');
+
 /** A key that is too long has no value. Throws `RecordDamaged`. */
 export function registerAt(source: RecordSource, key: string, storedName: string): Value | undefined {
   try {
-    return readRecord(source, typed(keyPrefix(key), 'map') + suffixOf(storedName, 'register'), registerValue);
+    return readRecord(source, mapOf(key) + suffixOf(storedName, 'register'), registerValue);
   } catch (error) {
     if (hasCode(error, ['PathTooLong'])) return undefined;
     throw error;
   }
 }
 
+/** Throws `RecordDamaged`. */
+export const exists = (source: RecordSource, key: string): boolean => registerAt(source, key, ID) !== undefined;
+
 /** True while members have yet to remove the children of a purged row. Throws `RecordDamaged`. */
 export function isPurgedAt(source: RecordSource, key: string): boolean {
   try {
-    return readRecord(source, typed(keyPrefix(key), 'map') + PURGED_SUFFIX, liveEntries).length > 0;
+    return readRecord(source, mapOf(key) + PURGED_SUFFIX, liveEntries).length > 0;
   } catch (error) {
     if (hasCode(error, ['PathTooLong'])) return false;
     throw error;

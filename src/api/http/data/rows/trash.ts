@@ -6,7 +6,6 @@
  */
 import { HearsayError } from '../../../../../crdts/errors/error.ts';
 import { removeUnder } from '../../../../../crdts/handles/host.ts';
-import { keyPrefix, type Path, typed } from '../../../../../crdts/encoding/path.ts';
 import { closuresIn } from '../../../../../crdts/rows/closed-mark.ts';
 import {
   EDITED_SUFFIX,
@@ -19,9 +18,9 @@ import {
 import { setRegister } from '../../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../../crdts/types/toggle.ts';
 import type { RowHost } from '../../../../core/replica/outcomes/lost-rows.ts';
+import { belongingsAt } from '../../../../core/schema/belongings.ts';
 import type { RowIssue } from '../../../../core/schema/row-input.ts';
-import { belongingsAt } from './cascade.ts';
-import { isPurgedAt, type RecordSource, registerAt } from './lookups.ts';
+import { exists, isPurgedAt, mapOf, type RecordSource, registerAt } from './lookups.ts';
 
 /** What a purge must know of a collection. */
 export interface Dependents {
@@ -30,10 +29,6 @@ export interface Dependents {
   /** Rows of some collection may refer to its rows. */
   readonly hasReferrers: boolean;
 }
-
-const mapOf = (key: string): Path => typed(keyPrefix(key), 'map');
-
-const exists = (source: RecordSource, key: string): boolean => registerAt(source, key, ID) !== undefined;
 
 /** True if the row is stored with the mark. That hides it only if its collection has a trash. */
 export const isMarked = (source: RecordSource, key: string): boolean =>

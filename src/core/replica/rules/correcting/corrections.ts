@@ -18,7 +18,7 @@ import type { Edit } from '../../../../../crdts/engine/engine.ts';
 import { type Entry, namesOf, ofKind, type SentRecord } from '../../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { replaceChunks } from '../../../../../crdts/types/chunks.ts';
-import { resetCounter } from '../../../../../crdts/types/counter.ts';
+import { removeChains, resetCounter } from '../../../../../crdts/types/counter.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link, PeerInfo } from '../../../sync/link.ts';
 import type { ShownRecords } from '../../data/shown-records.ts';
@@ -137,7 +137,8 @@ export class Corrections {
       // This `~edited` flag has replaced that of an edit, so it stays. A leaf needs the flag to find the edit that it
       // must hand back.
       if (path.endsWith(EDITED_SUFFIX) && ofKind(before, 'live').length > 0) continue;
-      this.#parts.write(isCounter(path) ? resetCounter(path) : replaceChunks(path, namesOf(added)));
+      if (!isCounter(path)) this.#parts.write(replaceChunks(path, namesOf(added)));
+      else this.#parts.write(ofKind(before, 'live').length === 0 ? resetCounter(path) : removeChains(path, added));
     }
   }
 

@@ -216,7 +216,7 @@ export class RuleRunner {
         path = question.path;
         const reason = unlessCorrupt(() => reasonIn(question.ask()));
         if (judging.awaitsIndex) throw indexNotReady();
-        if (reason !== null) return { path, key: nameAt(path, 0), reason };
+        if (reason !== null) return { path, key: nameAt(path, 0), reason, lacksRow: question.lacksRow?.() };
       }
       return null;
     } catch (error) {
@@ -315,7 +315,7 @@ function* questionsOf(batch: ProposedBatch, features: Features): Generator<Quest
   const { reader, rules } = batch;
   const perRecord = rules.filter((rule) => typeof rule === 'function');
   for (const [path, write] of perRecord.length === 0 ? [] : features.writesIn(batch))
-    for (const rule of perRecord) yield { path, ask: () => rule(write, reader) };
+    for (const rule of perRecord) yield { path, ask: () => rule(write, reader), lacksRow: () => false };
   for (const rule of rules) if (typeof rule !== 'function') yield* questionsFrom(rule, batch);
 }
 

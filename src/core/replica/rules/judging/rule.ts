@@ -124,6 +124,8 @@ export interface Question {
   readonly path: Path;
   /** Answers like a `Rule`. It is called before the next question is taken. */
   readonly ask: () => unknown;
+  /** It is called after a refusal, and returns whether the cause is that the row is gone. */
+  readonly lacksRow?: () => boolean;
 }
 
 /** What a write would do to one record. */
@@ -144,6 +146,7 @@ export interface Refusal {
   readonly path: Path;
   readonly key: string;
   readonly reason: string;
+  readonly lacksRow?: boolean | undefined;
   /** The leaf has only passed the change on, so it gets no notice. */
   readonly isForeign?: boolean;
 }

@@ -115,8 +115,9 @@ export class Notices {
         batchRefusal.atMs,
       );
       const dots = clockOf(changes.flatMap(({ added }) => added));
+      const { lacksRow } = refusal;
       if (records.length > 0)
-        this.#put(leaf.node, { ...batchRefusal, batchCount: 1, missingCount: 0, dots, records }, user);
+        this.#put(leaf.node, { ...batchRefusal, lacksRow, batchCount: 1, missingCount: 0, dots, records }, user);
     } else {
       const { write } = this.#parts;
       for (const change of reportedChanges(changes, refusal))

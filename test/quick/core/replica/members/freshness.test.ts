@@ -1,7 +1,7 @@
 /** Whether a member is current, and which absent members need attention, as machines go on and off. */
 import { expect, test } from 'vitest';
 import { diagnose } from '../../../../../src/api/diagnosis/diagnosis.ts';
-import { healthText } from '../../../../../src/api/diagnosis/freshness.ts';
+import { healthText } from '../../../../../src/api/diagnosis/contact.ts';
 import type { Status } from '../../../../../src/api/types/responses.ts';
 import { findWarnings } from '../../../../../src/api/diagnosis/warnings.ts';
 import type { Freshness } from '../../../../../src/core/replica/members/freshness.ts';
@@ -70,7 +70,8 @@ test('a member that was shut down weeks ago never shows as alive', () => {
   shifts.start('a');
   shifts.world.run(1_000);
   const health = (): string[] => {
-    const status = shifts.at('a').replica.status(shifts.world.now()) as unknown as Status;
+    const own = shifts.at('a').replica.status(shifts.world.now());
+    const status = { ...own, peers: { targets: [], discovery: null } } as unknown as Status;
     return status.members.filter(({ isSelf }) => !isSelf).map((member) => healthText(status, member));
   };
   expect(health()).toEqual(['off']);
@@ -101,10 +102,10 @@ test('the machine that stopped first is stale as of its stop, without an alarm, 
 test('a member that has vanished is an alarm, also on the next morning', () => {
   const shifts = new Shifts('abc');
   shifts.crash('c');
-  expect(alarms(shifts, 'a')).toEqual([expect.stringMatching(/^c is down.*members remove/)]);
+  expect(alarms(shifts, 'a')).toEqual([expect.stringMatching(/^c does not answer.*members remove/)]);
   expect(summary(shifts, 'a')).toBe('stale, c absent');
   shifts.next('a');
-  expect(alarms(shifts, 'a').join()).toMatch(/c is down.*c has been away/);
+  expect(alarms(shifts, 'a').join()).toMatch(/c does not answer.*c has been away/);
   expect(freshnessAt(shifts, 'a').isRestSwitchedOff).toBe(false);
 });
 

@@ -1,4 +1,4 @@
-/** Bundles a React page, serves it, and opens it in Chromium. */
+/** Bundles a page, serves it, and opens it in Chromium. */
 import { build, type BuildOptions } from 'esbuild';
 import type { BrowserContext, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect } from 'vitest';
@@ -6,14 +6,17 @@ import { findBrowser, Profile, serveSite, type Site } from './browser.ts';
 import { repository } from './package.ts';
 import { later } from './stores.ts';
 
-export interface ReactSite {
+export interface BundledSite {
   readonly origin: string;
-  /** The test fails if the page logs another error than `expected`. That is how React reports a loop or a hydration mismatch. */
+  /** The test fails if the page logs another error than `expected`. That is how a framework reports a loop or a hydration mismatch. */
   newPage(expected?: RegExp, path?: string): Promise<Page>;
 }
 
 /** Call in a `describe` block that is skipped without a browser. The site and the browser last as long as its tests. */
-export function reactSite(entryPoint: string, options: Pick<BuildOptions, 'alias' | 'plugins'>): ReactSite {
+export function bundledSite(
+  entryPoint: string,
+  options: Pick<BuildOptions, 'alias' | 'plugins' | 'conditions'>,
+): BundledSite {
   let profile: Profile;
   let browser: BrowserContext;
   let site: Site;

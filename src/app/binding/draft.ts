@@ -55,11 +55,11 @@ export const PAUSE_MS = 1_500;
 
 export class Draft {
   readonly shown: Live<Shown>;
+  readonly column: Column;
+  readonly stored: Live<unknown>;
   readonly #store: AppStore<Write>;
   readonly #rows: Collection<Fields>;
   readonly #id: string;
-  readonly #column: Column;
-  readonly #stored: Live<unknown>;
   #entry: Entry | undefined;
   #last: Shown = { value: undefined, text: undefined, issue: undefined };
   #isComposing = false;
@@ -75,11 +75,11 @@ export class Draft {
     this.#store = store;
     this.#rows = rows;
     this.#id = id;
-    this.#stored = rows.editable(id, name);
-    this.#column = rows.definition.columns.get(name) as Column;
+    this.stored = rows.editable(id, name);
+    this.column = rows.definition.columns.get(name) as Column;
     this.shown = new LiveValue(this.#get, (wake) => {
       this.#wake = wake;
-      const stop = this.#stored.subscribe(this.#update);
+      const stop = this.stored.subscribe(this.#update);
       return () => {
         stop();
         this.#wake = undefined;
@@ -92,7 +92,7 @@ export class Draft {
   readonly set = (value: unknown, text?: string, issue?: string): void => {
     const refusedBefore = new Set(this.#refusals().map((write) => keyOf(write)));
     issue ??= this.#write(value);
-    this.#entry = { value, text, issue, stored: this.#stored.get(), refusedBefore };
+    this.#entry = { value, text, issue, stored: this.stored.get(), refusedBefore };
     this.#startTyping();
     this.#update();
   };
@@ -127,11 +127,11 @@ export class Draft {
 
   /** Returns the reason if the value was not written. */
   #write(value: unknown): string | undefined {
-    const changes = { [this.#column.name]: this.#isExact(value) ? asInput(value) : value };
+    const changes = { [this.column.name]: this.#isExact(value) ? asInput(value) : value };
     this.#isWriting = true;
     try {
       void this.#rows.update(this.#id, changes as never);
-      return value !== undefined && this.#stored.get() === undefined ? NO_ROW : undefined;
+      return value !== undefined && this.stored.get() === undefined ? NO_ROW : undefined;
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error;
       const { issues } = error.facts as { issues?: readonly Issue[] };
@@ -149,20 +149,20 @@ export class Draft {
       ...refusedWrites(this.#store).get(),
       ...withheld.map(({ id, key, fields, value }) => ({ id, key, fields, value, reason: WITHHELD })),
     ];
-    return all.filter((write) => write.key === key && write.fields[0] === this.#column.storedName);
+    return all.filter((write) => write.key === key && write.fields[0] === this.column.storedName);
   }
 
   /** Returns the reason why the draft was refused or withheld, if it was. */
   #refusalOf({ value, refusedBefore }: Entry): string | undefined {
     const isDraft = (write: Refusal): boolean =>
       !refusedBefore.has(keyOf(write)) &&
-      (!this.#isExact(value) || isSame(write.value, inputFor(this.#column, value, undefined, [])));
+      (!this.#isExact(value) || isSame(write.value, inputFor(this.column, value, undefined, [])));
     return this.#refusals().findLast(isDraft)?.reason;
   }
 
   /** Returns true if the value alone decides what is stored. An object is merged with the keys of other versions. */
   #isExact(value: unknown): boolean {
-    return this.#column.type === 'register' && typeof value !== 'object' && value !== undefined;
+    return this.column.type === 'register' && typeof value !== 'object' && value !== undefined;
   }
 
   readonly #get = (): Shown => {
@@ -173,7 +173,7 @@ export class Draft {
   };
 
   #decide(): Shown {
-    const stored = this.#stored.get();
+    const stored = this.stored.get();
     const entry = this.#entry;
     const plain = { value: stored, text: undefined, issue: undefined };
     if (entry === undefined) return plain;
@@ -207,7 +207,7 @@ export class Draft {
   }
 
   #watch(): () => void {
-    const path = this.#rows.targetOf(this.#id).map + suffixOf(this.#column.storedName, this.#column.type);
+    const path = this.#rows.targetOf(this.#id).map + suffixOf(this.column.storedName, this.column.type);
     const stops = [
       refusedWrites(this.#store).subscribe(() => this.#wake?.()),
       withheldWrites(this.#store).subscribe(() => this.#wake?.()),

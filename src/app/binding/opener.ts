@@ -2,7 +2,7 @@
  * Owns the store or the space that a provider opens: it opens it at most once, and closes it when the provider has
  * unmounted.
  *
- * The cleanup of an effect does not mean an unmount. Strict Mode reruns effects at each mount and whenever a Suspense
+ * In React, the cleanup of an effect does not mean an unmount. Strict Mode reruns effects at each mount and whenever a Suspense
  * boundary shows its content again, and a hidden <Activity> has no effects at all. The provider therefore holds the
  * store from several effects, and it closes once no hold has been left for a microtask.
  *
@@ -12,6 +12,8 @@
 export interface Closable {
   close(): Promise<void>;
 }
+
+export type Outcome<Opened> = { readonly opened: Opened } | { readonly error: unknown };
 
 /**
  * How long a store that is closing can delay other providers. Closing takes milliseconds, but a store that is still

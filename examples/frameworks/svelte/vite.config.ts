@@ -1,0 +1,9 @@
+import { svelte } from '@sveltejs/vite-plugin-svelte';
+import { hearsay, offline } from 'hearsay/vite';
+import { defineConfig } from 'vite';
+
+export default defineConfig({
+  plugins: [svelte(), hearsay(), offline({ opensFromCache: true })],
+  // In kB before compression. The default of 500 is less than a framework and the store need.
+  build: { chunkSizeWarningLimit: 2_000 },
+});

@@ -1,0 +1,23 @@
+<script setup lang="ts">
+import { useCollection, useField, useIsUnsent, useRow } from 'hearsay/vue';
+import { todos } from './schema.ts';
+
+const { id } = defineProps<{ id: string }>();
+const list = useCollection(todos);
+const todo = useRow(todos, () => id);
+const done = useField(todos, () => id, 'done');
+const title = useField(todos, () => id, 'title');
+const isUnsent = useIsUnsent(todos, () => id);
+</script>
+
+<template>
+  <li v-if="todo" :class="{ done: todo.done }">
+    <label>
+      <input type="checkbox" :aria-label="`Done: ${todo.title}`" v-bind="done.props" />
+    </label>
+    <input aria-label="Title" v-bind="title.props" />
+    <span v-if="isUnsent" class="unsent" role="img" aria-label="Not uploaded yet" title="Not uploaded yet" />
+    <button :aria-label="`Delete ${todo.title}`" @click="void list.delete(id)">×</button>
+    <p v-if="title.issue" role="alert">{{ title.issue }}</p>
+  </li>
+</template>

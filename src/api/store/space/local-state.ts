@@ -1,0 +1,155 @@
+/**
+ * The state that a leaf keeps for itself, and never syncs. It outlives a restart, all tabs share it, and it goes with the space.
+ *
+ * Each item is stored as a refused record whose id begins with `~`, which no release lists (stored-refusals.ts). So one commit can
+ * change both this state and the list of refusals, and a leader tab of any release can store it.
+ *
+ * Only `KINDS` knows which field of such a record holds what. Released tabs use the same ids and fields, so never change an
+ * entry. A new kind needs a prefix that sorts after `g`, and `isDropped`. Otherwise those tabs would decode its value.
+ */
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { Reader, Writer } from '../../../../crdts/encoding/bytes.ts';
+import { digestOf, hashOf } from '../../../../crdts/encoding/text-hashes.ts';
+import { decodeValue, encodeValue } from '../../../../crdts/types/register.ts';
+import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
+import { BLANK, ROW_DELETED, UNLISTED } from '../../../core/replica/outcomes/stored-refusals.ts';
+import type { Refusals, StoredRefusal } from './refusals.ts';
+
+export interface Item {
+  /** The key that the item is about. For a collection, it is its name and a slash. */
+  readonly key: string;
+  /** The end of the item's id. Default: a hash of `key`. */
+  readonly name?: string;
+}
+
+/** The items of each kind. */
+export interface LocalItems {
+  /** The titles of a collection's rows, by id (kept-titles.ts). */
+  readonly titles: Item & { readonly titles: [string, string][] };
+  /** The leaf's events in a collection that were saved (saved-references.ts). So are the next two. */
+  readonly saved: Item & { readonly events: Clock };
+  readonly late: LocalItems['saved'];
+  readonly chunks: LocalItems['saved'];
+  /** The copy of a moved row (moved-copies.ts). `isReturned`: the device has written the row again from it. */
+  readonly moved: Item &
+    Timed & { readonly bytes: Uint8Array; readonly isComplete: boolean; readonly isReturned: boolean };
+  /** A move by an undo that has no verdict yet (undone-moves.ts). `field` is the stored name of the reference. */
+  readonly undone: Item & Timed & { readonly field: string; readonly parent: string };
+  /** An orphan that was listed (orphans.ts). `digest` changes with its values. */
+  readonly orphan: Required<Item> & { readonly reason: string; readonly digest: string };
+  /** A file that an undo has written back (written-back.ts). `name` is the file's id. */
+  readonly file: Required<Item> & Timed & { readonly description: FileDescription };
+}
+
+type Timed = Pick<StoredRefusal, 'atMs'>;
+
+interface Kind<T> {
+  /** Follows the `~` of an id. The kinds without one have hexadecimal names, and `decode` tells them apart. */
+  readonly prefix: string;
+  /** Default: `digestOf`. */
+  readonly hashOf?: (key: string) => string;
+  /** Returns the fields that differ from `BLANK`. */
+  readonly encode: (item: T) => Partial<StoredRefusal>;
+  readonly decode: (stored: StoredRefusal) => T | undefined;
+}
+
+const hashOfCollection = (key: string): string => [1, 2].map((seed) => hashOf(key.slice(0, -1), seed)).join('-');
+
+const clockKind = (prefix: string): Kind<LocalItems['saved']> => ({
+  prefix,
+  hashOf: hashOfCollection,
+  encode: ({ events }) => {
+    const writer = new Writer();
+    events.write(writer);
+    return { value: writer.finish() };
+  },
+  decode: ({ key, value }) => ({ key, events: Clock.read(new Reader(value)) }),
+});
+
+const KINDS: { readonly [K in keyof LocalItems]: Kind<LocalItems[K]> } = {
+  titles: {
+    prefix: 'titles-',
+    hashOf: hashOfCollection,
+    encode: ({ titles }) => ({ value: encodeValue(titles) }),
+    decode: ({ key, value }) => ({ key, titles: decodeValue(value) as [string, string][] }),
+  },
+  saved: clockKind('saved-'),
+  late: clockKind('late-'),
+  chunks: clockKind('chunks-'),
+  moved: {
+    prefix: 'moved-',
+    encode: ({ bytes, isComplete, isReturned, atMs }) => {
+      return { value: bytes, missingCount: Number(!isComplete), reason: isReturned ? 'returned' : '', atMs };
+    },
+    decode: ({ key, value, missingCount, reason, atMs }) => {
+      return { key, bytes: value, isComplete: missingCount === 0, isReturned: reason === 'returned', atMs };
+    },
+  },
+  undone: {
+    prefix: 'undone-',
+    // A released tab lists this record as it is.
+    encode: ({ field, parent, atMs }) => {
+      return {
+        fields: [field],
+        value: encodeValue(parent),
+        isDropped: false,
+        reason: ROW_DELETED,
+        lacksRow: true,
+        atMs,
+      };
+    },
+    decode: ({ key, fields, value, atMs }) => ({ key, field: fields[0]!, parent: decodeValue(value) as string, atMs }),
+  },
+  orphan: {
+    prefix: '',
+    encode: ({ reason, digest }) => ({ reason, slot: digest }),
+    decode: ({ id, key, reason, slot }) =>
+      reason === '' ? undefined : { key, name: id.slice(UNLISTED.length), reason, digest: slot },
+  },
+  file: {
+    prefix: '',
+    encode: ({ description, atMs }) => ({ value: encodeValue({ ...description }), isDropped: false, atMs }),
+    decode: ({ key, value, isDropped, atMs }) => {
+      const description = isDropped ? undefined : descriptionIn(decodeValue(value));
+      return description && { key, name: description.file, description, atMs };
+    },
+  },
+};
+
+/** The items of one kind. A member has none. Reads throw if the store has failed, or is moving to another tab. */
+export class LocalState<K extends keyof LocalItems> {
+  readonly #refusals: Refusals;
+  readonly #kind: Kind<LocalItems[K]>;
+
+  constructor(refusals: Refusals, kind: K) {
+    this.#refusals = refusals;
+    this.#kind = KINDS[kind];
+  }
+
+  /** For the kinds whose items have no `name`. */
+  get(key: string): LocalItems[K] | undefined {
+    const id = this.idOf({ key });
+    const [stored] = this.#refusals.between(id, `${id}\0`);
+    return stored?.key === key ? this.#kind.decode(stored) : undefined;
+  }
+
+  /** Leaves out corrupt items. Those have no key. */
+  all(): LocalItems[K][] {
+    const start = UNLISTED + this.#kind.prefix;
+    const stored = this.#refusals.between(start, start + (start === UNLISTED ? 'g' : '~'));
+    return stored.flatMap((each) => (each.key === '' ? [] : (this.#kind.decode(each) ?? [])));
+  }
+
+  /** Resolves when the change is durable. Throws `StorageClosed`. */
+  change(removed: readonly Item[], added: readonly LocalItems[K][] = []): Promise<void> {
+    return this.#refusals.change(removed.map(this.idOf), added.map(this.recordOf));
+  }
+
+  /** With `recordOf`, it lets a caller change items and listed refusals in one `Refusals.change`. */
+  readonly idOf = ({ key, name }: Item): string =>
+    UNLISTED + this.#kind.prefix + (name ?? (this.#kind.hashOf ?? digestOf)(key));
+
+  readonly recordOf = (item: LocalItems[K]): StoredRefusal => {
+    return { ...BLANK, id: this.idOf(item), key: item.key, atMs: Date.now(), ...this.#kind.encode(item) };
+  };
+}

@@ -1,0 +1,81 @@
+/**
+ * Decides when a query stops showing the rows that a server has rendered, and shows those of the device. The device's rows may be
+ * older at first, so a page that switched at once would show 10 rows, then 5, then 10. It hands over at the first of these:
+ *
+ *     the device has caught up
+ *     it is offline, but has synced before   the page may come from a cache, and be older than the device
+ *     this tab writes to the rows            the user must see that write
+ *
+ * Invariant: it never hands back.
+ */
+import { nameAt } from '../../../crdts/encoding/path.ts';
+import { HearsayError } from '../../../crdts/errors/error.ts';
+import type { AppStore } from '../../api/store/app-store.ts';
+import type { Write } from '../../runtime/node/write.ts';
+import { type Collection, localCollection } from '../collections/collection.ts';
+import type { Definition } from '../collections/schema/definition.ts';
+import type { Fields } from '../collections/schema/fields.ts';
+import { liveCatchUp } from '../live/catch-up.ts';
+import { type Live, LiveValue } from '../live/live.ts';
+import { sourceOf } from '../live/source.ts';
+import { isUnrecorded } from '../live/unrecorded.ts';
+
+export interface WithServerRows<R> {
+  /**
+   * The result of the same query on the server that has rendered the page. The query returns these rows until the device has caught
+   * up, is offline after an earlier sync, or writes to the collection. The store need not be open for that.
+   */
+  readonly serverRows?: readonly R[] | undefined;
+}
+
+/** Returns the server's rows and the other options. Options that are no object are left for the query to refuse. */
+export function withoutServerRows<R, Options extends object>(
+  options: (Options & WithServerRows<R>) | undefined,
+): [serverRows: readonly R[] | undefined, options: Options | undefined] {
+  if (typeof options !== 'object' || options === null || !('serverRows' in options)) return [undefined, options];
+  const { serverRows, ...rest } = options;
+  if (serverRows === undefined || Array.isArray(serverRows)) return [serverRows, rest as Options];
+  throw new HearsayError('InvalidOption', 'serverRows must be an array of rows. Await the query on the server.');
+}
+
+const known = new WeakMap<object, Live<boolean>>();
+
+export function liveIsHandedOver<F extends Fields>(data: AppStore<Write>, definition: Definition<F>): Live<boolean> {
+  const rows = localCollection(data, definition);
+  if (!known.has(rows)) known.set(rows, handOverOf(data, rows));
+  return known.get(rows) as Live<boolean>;
+}
+
+function handOverOf<F extends Fields>(data: AppStore<Write>, rows: Collection<F>): Live<boolean> {
+  const catchUp = liveCatchUp(data);
+  const source = sourceOf(data);
+  const prefix = `${rows.definition.name}/`;
+  let isHandedOver = false;
+  const isDue = (): boolean => {
+    const { state, asOfMs } = catchUp.get();
+    return state === 'caught up' || (state === 'offline' && asOfMs !== null);
+  };
+  return new LiveValue(
+    () => (isHandedOver ||= isDue()),
+    (wake) => {
+      const stops: (() => void)[] = [];
+      const stop = (): void => stops.splice(0).forEach((each) => each());
+      const check = (): void => {
+        wake();
+        // A listener of writes makes each write slower.
+        if (isHandedOver) stop();
+      };
+      stops.push(
+        source.onWrite((before) => {
+          // A seed or housekeeping is not the user's write.
+          if (isUnrecorded(source) || ![...before.keys()].some((path) => nameAt(path, 0).startsWith(prefix))) return;
+          isHandedOver = true;
+          check();
+        }),
+        catchUp.subscribe(check),
+      );
+      if (isHandedOver) stop();
+      return stop;
+    },
+  );
+}

@@ -1,0 +1,53 @@
+/**
+ * What seeds add to the rules of a row (row-rules.ts). The first seed of a row is an insert like any other. Nobody has entered a
+ * later one, so the member discards it without a refusal:
+ *
+ *     the row is deleted            all of it is discarded
+ *     the row has a marker          its values are discarded. Its id stays if `insert` allows the stored row
+ *     the row has no marker         all of it is discarded. A marker that comes alone stays
+ *
+ * The id stays so that a delete by the same device counts, although that device has never seen the first seed.
+ */
+import { isEntered } from '../../../../crdts/causality/timestamp.ts';
+import { ofKind } from '../../../../crdts/records/record.ts';
+import { markerPathOf } from '../../../../crdts/rows/seed-marker.ts';
+import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
+import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
+import { decodeValue } from '../../../../crdts/types/register.ts';
+import { except } from '../../../core/replica/rules/correcting/values.ts';
+import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/judging/rule.ts';
+import type { AnyRow } from '../reading/rows.ts';
+import { mapOf } from '../relations/relations.ts';
+import type { ProposedRow } from './proposed-row.ts';
+
+/** Returns true if the batch is a later seed of the row, and has been dealt with. Otherwise the usual rules judge it. */
+export function acceptsLateSeed(row: ProposedRow, batch: ProposedBatch, mayInsert: (row: AnyRow) => boolean): boolean {
+  const { before, changes, existsAfter, idChange } = row;
+  if (batch.discard === undefined || (before === null && existsAfter)) return false;
+  const map = mapOf(row.definition, row.id);
+  const markerPath = markerPathOf(map);
+  const marker = changes.find(({ path }) => path === markerPath);
+  if (marker === undefined || !changes.every(addsOneValue)) return false;
+  const values = changes.filter((change) => change !== marker && change !== idChange);
+  if (!values.every((change) => change.path.startsWith(map) && isUnentered(change))) return false;
+  const hasMarker = ofKind(marker.before, 'live').length > 0;
+  const isKept =
+    before !== null &&
+    existsAfter &&
+    (idChange === undefined ? !hasMarker && namesStoredId(marker) : hasMarker && mayInsert(before.row));
+  batch.discard(isKept ? values : changes);
+  return true;
+}
+
+/** Discarding such a change leaves the record as it was. */
+function addsOneValue({ path, before, after, added }: Change): boolean {
+  const [value, other] = ofKind(added, 'live');
+  if (value?.expires !== 0 || other !== undefined || stockRecordAt(path) !== null) return false;
+  if (isCounter(path) && !ofKind(added, 'ghost').every(isUndoTombstone)) return false;
+  return except(ofKind(before, 'live'), after).length === 0;
+}
+
+const isUnentered = ({ added }: Change): boolean => !ofKind(added, 'live').some(isEntered);
+
+const namesStoredId = ({ added }: Change): boolean =>
+  ofKind(added, 'live').every(({ body }) => typeof decodeValue(body) === 'number');

@@ -1,0 +1,56 @@
+/**
+ * Finds the keys that have a leaf's unsent dots, through the dot index. It looks a dot up when it becomes unsent, and again
+ * only when its key changes. So the work follows the unsent writes, and never the size of the store.
+ */
+import { Clock } from '../../../../crdts/causality/clock.ts';
+import { nameAt, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
+import type { Engine } from '../../../../crdts/engine/engine.ts';
+import { isTransferPath } from '../../../../crdts/stocks/stock-path.ts';
+
+export class RecordedKeys {
+  /** The unsent dots that the records of each key hold. No clock is empty. */
+  readonly #byKey = new Map<string, Clock>();
+  /** The unsent dots that have been looked up. */
+  #known = new Clock();
+  #hasDropped = false;
+
+  get keys(): Iterable<string> {
+    return this.#byKey.keys();
+  }
+
+  /** Call with the paths that have changed, or null if any may have. A withheld write leaves its record while it is still unsent. */
+  changed(paths: Iterable<Path> | null): void {
+    if (this.#byKey.size === 0 && paths !== null) return;
+    for (const key of paths === null ? this.#byKey.keys() : Array.from(paths, (path) => nameAt(path, 0))) {
+      const dots = this.#byKey.get(key);
+      if (dots === undefined) continue;
+      this.#known.removeAll(dots);
+      this.#byKey.delete(key);
+      this.#hasDropped = true;
+    }
+    if (paths === null) this.#known.clear();
+  }
+
+  /** Takes ownership of `unsent`. Returns whether `keys` may have changed. Throws the errors of a read. */
+  update(engine: Engine, unsent: Clock): boolean {
+    if (!this.#hasDropped && unsent.equals(this.#known)) return false;
+    const added = engine.walk(unsent.minus(this.#known), Number.POSITIVE_INFINITY);
+    if (!unsent.contains(this.#known))
+      for (const [key, dots] of this.#byKey) {
+        const left = dots.intersect(unsent);
+        if (left.isEmpty) this.#byKey.delete(key);
+        else this.#byKey.set(key, left);
+      }
+    for (const { actor, n, path } of added) {
+      // Moving a share of a stock is not the user's write.
+      if (path.startsWith(SYSTEM) || isTransferPath(path)) continue;
+      const key = nameAt(path, 0);
+      const dots = this.#byKey.get(key) ?? new Clock();
+      dots.add(actor, n);
+      this.#byKey.set(key, dots);
+    }
+    this.#known = unsent;
+    this.#hasDropped = false;
+    return true;
+  }
+}

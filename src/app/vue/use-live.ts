@@ -1,0 +1,79 @@
+/** Connects live values to Vue. All other composables that read data are built on `useComputed`. */
+import {
+  computed,
+  type ComputedRef,
+  hasInjectionContext,
+  inject,
+  type MaybeRefOrGetter,
+  onScopeDispose,
+  shallowRef,
+  ssrContextKey,
+  toValue,
+  triggerRef,
+  watch,
+} from 'vue';
+import type { Read } from '../binding/scope.ts';
+import type { Live } from '../live/live.ts';
+
+/** Returns the value of `live` as a ref. It needs no provider, so it also works in a Pinia store or another effect scope. */
+export function useLive<T>(live: MaybeRefOrGetter<Live<T>>): ComputedRef<T> {
+  return useComputed((read) => read(toValue(live)));
+}
+
+/** The live values that a computation has read, each with the value that it got. */
+type Seen = Map<Live<unknown>, unknown>;
+
+/** Like `computed`, but it also follows the live values that `compute` reads, until the current effect scope ends. */
+export function useComputed<T>(compute: (read: Read) => T): ComputedRef<T> {
+  const changes = shallowRef(0);
+  const run = computed((): { seen: Seen } & ({ value: T } | { error: unknown }) => {
+    void changes.value;
+    const seen: Seen = new Map();
+    const read: Read = (live) => {
+      const value = live.get();
+      seen.set(live, value);
+      return value;
+    };
+    try {
+      return { seen, value: compute(read) };
+    } catch (error) {
+      // Only the app's own read throws. The app may delay that until the store is open.
+      return { seen, error };
+    }
+  });
+  // On a server, nothing would end the subscriptions.
+  const isOnServer = hasInjectionContext() && inject(ssrContextKey, null) !== null;
+  if (!isOnServer)
+    follow(
+      () => run.value.seen,
+      () => triggerRef(changes),
+    );
+  return computed(() => {
+    if ('error' in run.value) throw run.value.error;
+    return run.value.value;
+  });
+}
+
+/** Keeps one subscription to each live value that was seen, and calls `changed` when one has another value. */
+function follow(seen: () => Seen, changed: () => void): void {
+  const stops = new Map<Live<unknown>, () => void>();
+  const update = (wanted: Seen): void => {
+    for (const [live, value] of wanted) {
+      if (stops.has(live)) continue;
+      let last = value;
+      const listener = (next: unknown): void => {
+        const isChanged = !Object.is(next, last);
+        last = next;
+        if (isChanged) changed();
+      };
+      stops.set(live, live.subscribe(listener));
+    }
+    for (const [live, stop] of stops) {
+      if (wanted.has(live)) continue;
+      stops.delete(live);
+      stop();
+    }
+  };
+  watch(seen, update, { immediate: true });
+  onScopeDispose(() => update(new Map()));
+}

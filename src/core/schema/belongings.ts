@@ -1,0 +1,17 @@
+/** Says where a row has the documents and files that its collection declares. They are deleted with the row. */
+import { keyPrefix, keysPrefix, PATH_BYTES_MAX, type Path } from '../../../crdts/encoding/path.ts';
+
+export type Belongings<Item = string> = Readonly<Record<'documents' | 'files', readonly Item[]>>;
+
+/** Returns the keys of the documents, and the prefixes of the folders. Those that are too long to hold anything are left out. */
+export function belongingKeysAt(rowKey: string, { documents, files }: Belongings): Belongings {
+  const keysOf = (names: readonly string[], end: string): string[] =>
+    names.map((name) => `${rowKey}/${name}${end}`).filter((key) => keysPrefix(key).length < PATH_BYTES_MAX);
+  return { documents: keysOf(documents, ''), files: keysOf(files, '/') };
+}
+
+/** Like `belongingKeysAt`, as the prefixes of paths. */
+export function belongingsAt(rowKey: string, names: Belongings): Belongings<Path> {
+  const { documents, files } = belongingKeysAt(rowKey, names);
+  return { documents: documents.map(keyPrefix), files: files.map(keysPrefix) };
+}

@@ -1,0 +1,112 @@
+/** `hearsay import` of the files that other tools export. The tests add only flags that the command has printed. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test, vi } from 'vitest';
+import { z } from 'zod';
+import { collection, defineCollection, schemaRule, set } from '../../../../src/app/collections/index.ts';
+import { run } from '../../../support/cli-process.ts';
+import { afterEachTidy, openStore, temporaryDir } from '../../../support/stores.ts';
+import { TOOL_EXPORTS } from '../../../support/tool-exports.ts';
+
+afterEachTidy();
+vi.setConfig({ testTimeout: 90_000 });
+
+const ITEMS = defineCollection('items', {
+  name: '',
+  labels: set(z.string()),
+  sizes: z.array(z.number()).optional(),
+  done: false,
+  due: z.date().nullish(),
+  date: z.date().optional(),
+  amount: 0,
+  debit: 0,
+  credit: 0,
+});
+
+async function member() {
+  const store = await openStore({ storage: 'memory', listen: { port: 0 }, validate: [schemaRule(ITEMS)] });
+  const env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
+  const load = (args: string[], input = '') => run(['import', ...args], { env, input });
+  return { load, rows: () => collection(store, ITEMS).query().get() };
+}
+
+const wordsOf = (flags: string): string[] =>
+  Array.from(flags.matchAll(/'([^']*)'|\S+/g), ([all, inner]) => inner ?? all);
+
+const TEA = { name: 'Buy tea' };
+const AT = new Date('2027-02-01T09:30Z');
+const PAID = { name: 'Tea shop', date: new Date('2027-01-04') };
+
+test.each<[keyof typeof TOOL_EXPORTS, string[], object]>([
+  ['trello.json', ['--rows cards', '--ignore idList --ignore closed'], { ...TEA, id: 'c1', due: AT }],
+  ['trello.csv', ["--key 'Card ID'", "--ignore 'Card URL'"], { ...TEA, labels: ['Shop (green)', 'Soon (red)'] }],
+  [
+    'jira.csv',
+    ["--key 'Issue key'", "--ignore 'Issue id' --ignore Comment", '--date-order dmy', '--time-zone UTC'],
+    { ...TEA, id: 'GAR-1', due: AT, labels: ['shop', 'soon'] },
+  ],
+  ['asana.csv', ["--key 'Task ID'", '--only Name --only Due --only Labels'], { ...TEA, id: '1209876543210001' }],
+  ['asana.json', ['--rows data', '--key gid', '--ignore resource_type'], { ...TEA, id: '11' }],
+  ['todoist.csv', ['--make-ids', '--only NAME'], TEA],
+  [
+    'airtable.csv',
+    ['--make-ids', '--date-order mdy', '--time-zone UTC'],
+    { ...TEA, due: AT, done: true, labels: ['shop', 'soon, please'] },
+  ],
+  ['airtable.json', ['--rows records', '--ignore createdTime'], { ...TEA, id: 'rec1', labels: ['shop'] }],
+  ['notion.csv', ['--make-ids'], { ...TEA, due: new Date('2027-02-01T08:30Z'), done: true }],
+  ['notion.md', ['--make-ids'], { ...TEA, labels: ['shop', 'soon'] }],
+  ['sheets.csv', ['--make-ids'], { ...TEA, done: true }],
+  ['bank-preamble.csv', ['--make-ids', '--date-order dmy'], { ...PAID, amount: -4.5 }],
+  [
+    'bank-footer.csv',
+    ['--last-line 6', '--make-ids', "--ignore Wert --ignore IBAN --ignore 'Währung'"],
+    { ...PAID, debit: -4.5 },
+  ],
+  [
+    'bank-summary.csv',
+    ['--make-ids', '--totals skip', "--ignore 'Running Bal.'", '--date-order mdy'],
+    { ...PAID, amount: -4.5 },
+  ],
+  ['bank-trailing-comma.csv', ['--make-ids', "--ignore Details --ignore Balance --ignore 'Check or Slip #'"], PAID],
+  ['bank-note.csv', ['--last-line 3', '--make-ids'], { ...PAID, debit: 4.5 }],
+  ['bank.json', ['--make-ids', '--rows transactions.booked'], { ...PAID, amount: -4.5 }],
+])('the advice for %s leads to its rows', async (name, steps, row) => {
+  const { load, rows } = await member();
+  const file = join(temporaryDir(), name);
+  writeFileSync(file, TOOL_EXPORTS[name]);
+  const args = [file, '--collection', 'items'];
+  for (const flags of steps) {
+    expect(await load(args)).toMatchObject({ code: 1, err: expect.stringContaining(flags) });
+    args.push(...wordsOf(flags));
+  }
+  expect(await load(args)).toMatchObject({ code: 0 });
+  expect(rows()).toHaveLength(2);
+  expect(rows()).toContainEqual(expect.objectContaining(row));
+});
+
+test.each([
+  ['--collection', 'items'],
+  ['--prefix', 'items/'],
+])('with %s, repeated and overlapping statements add each payment once', async (...target) => {
+  const { load, rows } = await member();
+  const amountsAfter = async (lines: string, ...flags: string[]): Promise<number[]> => {
+    expect(await load(['-', ...target, '--make-ids', ...flags], `name,amount\n${lines}`)).toMatchObject({ code: 0 });
+    return rows()
+      .map(({ amount }) => amount)
+      .sort((a, b) => a - b);
+  };
+  const january = 'Rent,700\nTea,4\nTea,4\n';
+  expect(await amountsAfter(january)).toEqual([4, 4, 700]);
+  expect(await amountsAfter(january)).toEqual([4, 4, 700]);
+  expect(await amountsAfter('Jam,6\nTea,4\nTea,4\nTea,4\n')).toEqual([4, 4, 4, 6, 700]);
+  expect(await amountsAfter('Jam,6\n', '--id-prefix', 'savings-')).toEqual([4, 4, 4, 6, 6, 700]);
+});
+
+test('a Postgres array fills a set, and is refused where it cannot be read', async () => {
+  const { load, rows } = await member();
+  await load(['-', '--collection', 'items'], 'id,labels\na,"{red,blue}"\n');
+  expect(await load(['-', '--prefix', 'items/'], 'id,labels\na,"{x,y}"\n')).toMatchObject({ code: 1 });
+  expect((await load(['-', '--collection', 'items'], 'id,sizes\na,"{1,2}"\n')).err).toContain('is not a JSON array');
+  expect(rows()).toMatchObject([{ labels: ['blue', 'red'] }]);
+});
