@@ -1,0 +1,111 @@
+/** A released bundle of an entry point works on a store of this release (src/api/store/frozen-names.ts). */
+import { execFileSync } from 'node:child_process';
+import { describe, expect, test } from 'vitest';
+import * as Y from 'yjs';
+import { FROZEN_NAMES } from '../../../src/api/store/frozen-names.ts';
+import type * as Accounts from '../../../src/app/accounts/index.ts';
+import type * as Collections from '../../../src/app/collections/index.ts';
+import type * as Yjs from '../../../src/app/documents/yjs.ts';
+import type * as Files from '../../../src/app/files/index.ts';
+import type * as Live from '../../../src/app/live/index.ts';
+import { open } from '../../../src/index.ts';
+import { buildRelease, hasRelease } from '../../support/released.ts';
+import { afterEachTidy, later, temporaryDir, until } from '../../support/stores.ts';
+
+afterEachTidy();
+
+type EntryPoints = typeof Accounts & typeof Collections & typeof Files & typeof Live & typeof Yjs;
+
+/** The release that the list was taken from. A name that a later release adds needs that release here. */
+const LISTED_FROM = '0.5.0';
+
+async function openLeaf(openStore: typeof open) {
+  const member = await openStore({ storage: 'memory', listen: { port: 0 } });
+  later(() => member.close());
+  const leaf = await openStore({ dir: temporaryDir(), role: 'leaf', join: [member.address!] });
+  later(() => leaf.close());
+  await leaf.synced();
+  return { member, leaf };
+}
+
+/** The listed names that the objects behind `store` have. Some optional members exist only in a page. */
+const namesOn = (store: object): string[] =>
+  Object.entries(FROZEN_NAMES).flatMap(([way, names]) => {
+    const owner = way
+      .split('.')
+      .reduce<object | undefined>((object, name) => object && Reflect.get(object, name), { store });
+    return names.filter((name) => owner !== undefined && name in owner).map((name) => `${way}.${name}`);
+  });
+
+describe.skipIf(!hasRelease(LISTED_FROM))('the list', () => {
+  test('has only names of that release, so a rename cannot be made in the list too', () => {
+    const { dir } = buildRelease(LISTED_FROM);
+    const found = execFileSync('grep', ['-rhoE', '[a-zA-Z]+', 'src/app', 'src/api', 'crdts'], {
+      cwd: dir,
+      encoding: 'utf8',
+      maxBuffer: 2 ** 26,
+    });
+    const used = new Set(found.split('\n'));
+    expect(Object.values(FROZEN_NAMES).flatMap((names) => names.filter((name) => !used.has(name)))).toEqual([]);
+  });
+
+  test('is found on a store of this release as on one of that release', async () => {
+    const released = await buildRelease(LISTED_FROM).load<{ open: typeof open }>('hearsay');
+    const expected = namesOn((await openLeaf(released.open)).leaf);
+    expect(expected).toContain('store.host.context.observed.engine.storedRows');
+    expect(namesOn((await openLeaf(open)).leaf)).toEqual(expected);
+  });
+});
+
+describe.each(['0.3.0', '0.4.0', '0.5.0'] as const)('the entry points of %s', (version) => {
+  const load = (...names: string[]) =>
+    buildRelease(version).load<EntryPoints>(...names.map((name) => `hearsay/${name}`));
+
+  test.skipIf(!hasRelease(version))('follow, query, delete and undo rows', async () => {
+    const old = await load('collections', 'live', 'accounts');
+    const { member, leaf } = await openLeaf(open);
+    const definition = old.defineCollection('tasks', { title: '', votes: old.counter() }, { indexes: ['title'] });
+    const tasks = old.collection(leaf, definition);
+    let shown: unknown;
+    later(
+      tasks.query({ orderBy: 'title' }).subscribe((rows) => {
+        shown = rows.map(({ title, votes }) => `${title} ${votes}`).join(', ');
+      }),
+    );
+    await tasks.insert({ id: 'a', title: 'Tea', votes: 2 });
+    await old.collection(member, definition).insert({ id: 'b', title: 'Rice' });
+    await until(() => shown === 'Rice 0, Tea 2');
+
+    const history = old.undoHistory(leaf);
+    await tasks.delete('a');
+    await until(() => shown === 'Rice 0');
+    await history.undo();
+    await until(() => shown === 'Rice 0, Tea 2');
+    await leaf.synced();
+    expect(old.collection(member, definition).get('a')).toMatchObject({ title: 'Tea', votes: 2 });
+    expect(old.refusedWrites(leaf).get()).toEqual([]);
+  });
+
+  test.skipIf(!hasRelease(version))('sell from a stock, and sync a file and a document', async () => {
+    const old = await load('collections', 'files', 'yjs');
+    const { member, leaf } = await openLeaf(open);
+    const products = old.collection(member, old.defineCollection('products', { left: old.stock() }));
+    await products.insert({ id: 'teapot', left: 3 });
+    await products.update('teapot', { left: { take: 1 } });
+    expect(products.get('teapot')?.left).toBe(2);
+
+    await old.filesOf(leaf).put('photo', new Blob(['smile']));
+    await old.filesOf(leaf).uploaded('photo');
+    await leaf.synced();
+    expect(await (await old.filesOf(member).get('photo'))?.text()).toBe('smile');
+
+    const [written, read] = [leaf, member].map((store) => {
+      const doc = new Y.Doc();
+      const provider = new old.HearsayProvider(store, 'notes', doc);
+      later(() => provider.destroy());
+      return doc.getText();
+    });
+    written!.insert(0, 'Hello');
+    await until(() => read!.toJSON() === 'Hello');
+  });
+});
