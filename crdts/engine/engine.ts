@@ -40,6 +40,7 @@ import {
   type SentRecord,
   without,
   writeStoredRecord,
+  TOMBSTONE,
 } from '../records/record.ts';
 import {
   dotOfKey,
@@ -722,7 +723,7 @@ export class Engine extends Records {
   }
 
   protected override index(path: Path, entry: Entry): void {
-    if (entry.kind === 'ghost') super.index(path, entry);
+    if (entry.kind === TOMBSTONE) super.index(path, entry);
     else this.#dotIndex.add(entry, path);
   }
 

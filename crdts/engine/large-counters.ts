@@ -29,6 +29,7 @@ import {
   readStoredRecord,
   without,
   writeStoredRecord,
+  TOMBSTONE,
 } from '../records/record.ts';
 import type { OrderedStore } from '../ordered/store.ts';
 import { chainBegin, counterValue, partsOfMark, readMark, summaryOf, valueIgnoringSpans } from '../types/counter.ts';
@@ -141,7 +142,7 @@ export class SplitRecord implements StoredRecord {
   shareOf(actor: Actor, live: readonly Entry[]): bigint {
     const body = this.#store.get(`${this.#prefix}m${actor}`) ?? NO_BYTES;
     return this.#guarded(() =>
-      valueIgnoringSpans([...live, { actor, n: 0, time: 0, kind: 'ghost', expires: 0, body }]),
+      valueIgnoringSpans([...live, { actor, n: 0, time: 0, kind: TOMBSTONE, expires: 0, body }]),
     );
   }
 
@@ -241,7 +242,7 @@ export class LargeCounters {
 
   #split(path: Path, { entries, causalContext }: StoredRecord): void {
     const live = ofKind(entries, 'live');
-    const tombstones = ofKind(entries, 'ghost');
+    const tombstones = ofKind(entries, TOMBSTONE);
     for (const [actor, own] of byActor(live)) this.#put(`${path}l${actor}`, own);
     this.#put(`${path}g${NOBODY}`, tombstones);
     const tombstoneDots = new Clock();

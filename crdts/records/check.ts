@@ -4,7 +4,7 @@
  */
 import { ESCAPE, refuseUnless } from '../encoding/bytes.ts';
 import { parsePath, SYSTEM } from '../encoding/path.ts';
-import { namesOf, type SentRecord } from './record.ts';
+import { namesOf, type SentRecord, TOMBSTONE } from './record.ts';
 import { checkCounterEntry } from '../types/counter.ts';
 import { decodeValue } from '../types/register.ts';
 import { BYTES, END, TEXT } from '../encoding/value.ts';
@@ -13,7 +13,7 @@ import { BYTES, END, TEXT } from '../encoding/value.ts';
 export function checkRecord({ path, entries, isPartial }: SentRecord): void {
   const type = path.startsWith(SYSTEM) || PLAIN_REGISTER.test(path) ? 'register' : parsePath(path).type;
   refuseUnless(entries.length < 2 || namesOf(entries).size === entries.length, 'a record');
-  refuseUnless(!isPartial || (type === 'counter' && entries.every(({ kind }) => kind !== 'ghost')), 'a record');
+  refuseUnless(!isPartial || (type === 'counter' && entries.every(({ kind }) => kind !== TOMBSTONE)), 'a record');
   for (const entry of entries) {
     if (entry.kind === 'omitted') continue;
     if (type === 'counter') {

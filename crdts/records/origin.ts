@@ -5,7 +5,7 @@
  * timestamp of a lower rank (timestamp.ts), which does not identify its batch. It belongs to the batch of the event
  * before it: a default follows its row's id, and an undo's dot follows a tombstone that is written for it here.
  */
-import { type Entry, NO_BYTES } from './record.ts';
+import { type Entry, NO_BYTES, TOMBSTONE } from './record.ts';
 import type { Edit } from './records.ts';
 import { defaultTime, isEntered, restoredTime, type Timestamp } from '../causality/timestamp.ts';
 import { amountOf, isUndoTombstone, undoTombstoneOf, type Spans, spansOf, sumOf } from '../types/counter-undo.ts';
@@ -34,7 +34,7 @@ export function eventsOf(edit: Edit, time: Timestamp, read: () => readonly Entry
   const isValue = 'time' in origin;
   if (!isValue && !mayNameSpans(origin, read())) return [[edit, time]];
   const tombstone: Edit['decide'] = (keep, dot) => {
-    return { keep, kind: 'ghost', body: isValue ? NO_BYTES : undoTombstoneOf(dot, origin), expires: 0 };
+    return { keep, kind: TOMBSTONE, body: isValue ? NO_BYTES : undoTombstoneOf(dot, origin), expires: 0 };
   };
   const live: Edit['decide'] = (seen, dot) => {
     const keep = isValue ? seen.filter(({ actor, n }) => actor === dot.actor && n === dot.n - 1) : seen;

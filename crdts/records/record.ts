@@ -3,7 +3,7 @@
  * the project.
  *
  * An event at a path is { its dot, the dots it replaces, an optional payload }. A record holds the dots that no known
- * event has replaced. A dot with a payload is *live*. A dot without one is a *tombstone* (kind 'ghost'), which a delete
+ * event has replaced. A dot with a payload is *live*. A dot without one is a *tombstone*, which a delete
  * leaves so that an anti-entropy round can find it. As an exception, the tombstone of a counter reset carries data
  * (types/counter.ts).
  *
@@ -29,11 +29,14 @@ import { Clock, type DotSet } from '../causality/clock.ts';
 import { type Actor, type Dot, NUMBERS_END } from '../causality/dot.ts';
 import type { Timestamp } from '../causality/timestamp.ts';
 
+/** The kind of a tombstone. Its value cannot change, because public types and released bundles use it. */
+export const TOMBSTONE = 'ghost';
+
 /**
- * `ghost` is a tombstone. `omitted` occurs only on the wire: the sender holds the dot live and knows that the receiver
- * has seen it. An omitted dot preserves the receiver's own copy and is never added.
+ * `omitted` occurs only on the wire: the sender holds the dot live and knows that the receiver has seen it. An omitted
+ * dot preserves the receiver's own copy and is never added.
  */
-export type EntryKind = 'live' | 'ghost' | 'omitted';
+export type EntryKind = 'live' | typeof TOMBSTONE | 'omitted';
 
 export interface Entry {
   readonly actor: Actor;
@@ -125,12 +128,12 @@ export function join(
   theirCoverage: DotSet,
 ): readonly Entry[] {
   const isNew = (dot: Entry): boolean =>
-    dot.kind !== 'omitted' && !(dot.kind === 'ghost' ? myClock : myCoverage).has(dot.actor, dot.n);
+    dot.kind !== 'omitted' && !(dot.kind === TOMBSTONE ? myClock : myCoverage).has(dot.actor, dot.n);
   // Fast path for nearly every record that a new replica receives.
   if (mine.length === 0 && theirs.length === 1 && isNew(theirs[0] as Entry)) return theirs;
   const isMine = finderIn(mine);
   const isTheirs = finderIn(theirs);
-  const kept = mine.filter((dot) => dot.kind === 'ghost' || isTheirs(dot) || !theirCoverage.has(dot.actor, dot.n));
+  const kept = mine.filter((dot) => dot.kind === TOMBSTONE || isTheirs(dot) || !theirCoverage.has(dot.actor, dot.n));
   const added = theirs.filter((dot) => isNew(dot) && !isMine(dot));
   return kept.length === mine.length && added.length === 0 ? mine : [...kept, ...added];
 }
@@ -175,7 +178,7 @@ export function pushed<Each>(entries: Each[], entry: Each): Each[] {
   return entries;
 }
 
-const KINDS: readonly EntryKind[] = ['live', 'ghost', 'omitted'];
+const KINDS: readonly EntryKind[] = ['live', TOMBSTONE, 'omitted'];
 /** On the wire, takes the place of the kind for the live dots of a partial record. */
 const PARTIAL = 3;
 const HAS_EXPIRY = 4;

@@ -25,7 +25,7 @@ import { type Actor, type Dot, NUMBERS_END } from '../causality/dot.ts';
 import { HearsayError } from '../errors/error.ts';
 import { Lists } from '../lists/list-counts.ts';
 import type { Path } from '../encoding/path.ts';
-import { EMPTY_RECORD, type Entry, join, type StoredRecord, type SentRecord, without } from './record.ts';
+import { EMPTY_RECORD, type Entry, join, type StoredRecord, type SentRecord, without, TOMBSTONE } from './record.ts';
 import type { Key, OrderedStore } from '../ordered/store.ts';
 import type { Timestamp } from '../causality/timestamp.ts';
 import type { Spans } from '../types/counter-undo.ts';
@@ -81,7 +81,7 @@ export interface Run {
 export interface Decision {
   /** The dots that the operation does not replace. */
   readonly keep: readonly Entry[];
-  readonly kind: 'live' | 'ghost';
+  readonly kind: 'live' | typeof TOMBSTONE;
   readonly body: Uint8Array;
   /** Wall clock time in ms, or 0 for never. */
   readonly expires: number;
@@ -357,7 +357,7 @@ export class Records {
    * must know that dropping them is safe.
    */
   dropTombstones(path: Path, row: StoredRecord, dots: DotSet): void {
-    const dropped = this.#remove(path, row, ({ kind, actor, n }) => kind === 'ghost' && dots.has(actor, n));
+    const dropped = this.#remove(path, row, ({ kind, actor, n }) => kind === TOMBSTONE && dots.has(actor, n));
     for (const { actor, n } of dropped) this.raiseWatermark(actor, n);
   }
 
@@ -400,7 +400,7 @@ export class Records {
       }
       const key = keyOfDot(entry.actor, entry.n);
       this.dots.delete(key);
-      if (entry.kind === 'ghost') this.tombstoneDots.delete(key);
+      if (entry.kind === TOMBSTONE) this.tombstoneDots.delete(key);
     }
     for (; kept < after.entries.length; kept++) this.index(path, after.entries[kept] as Entry);
   }
@@ -413,7 +413,7 @@ export class Records {
   protected index(path: Path, entry: Entry): void {
     const key = keyOfDot(entry.actor, entry.n);
     this.dots.put(key, path);
-    if (entry.kind === 'ghost') this.tombstoneDots.put(key, null);
+    if (entry.kind === TOMBSTONE) this.tombstoneDots.put(key, null);
   }
 }
 

@@ -10,7 +10,7 @@
  */
 import type { Edit } from '../records/records.ts';
 import type { Path } from '../encoding/path.ts';
-import { NO_BYTES, ofKind } from '../records/record.ts';
+import { NO_BYTES, ofKind, TOMBSTONE } from '../records/record.ts';
 import { encodeValue } from './register.ts';
 
 /** Throws `ValueTooLarge`. */
@@ -24,6 +24,6 @@ export const replaceChunks = (path: Path, replaces: ReadonlySet<string>, body?: 
     const live = ofKind(seen, 'live');
     const keep = live.filter(({ actor, n }) => !replaces.has(actor + n));
     if (body !== undefined) return { keep, kind: 'live', body, expires: 0 };
-    return keep.length < live.length ? { keep, kind: 'ghost', body: NO_BYTES, expires: 0 } : null;
+    return keep.length < live.length ? { keep, kind: TOMBSTONE, body: NO_BYTES, expires: 0 } : null;
   },
 });

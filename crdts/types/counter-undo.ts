@@ -8,7 +8,7 @@
  *     A: +5     B and C each reset, and restore A's 0–5     value: 5
  *     A: +3     B resets, while A cancels A's 0–3           value: 0
  *
- * Read counter.ts first, for chains and reset tombstones. In identifiers, `'ghost'` is a tombstone, and a *mark* is a
+ * Read counter.ts first, for chains and reset tombstones. In identifiers, a *mark* is a
  * reset tombstone's list of chains. A *correction* is what a member writes to revert a write that its rules have
  * refused (docs/internals/WRITE-RULES-PROTOCOL.md).
  *
@@ -25,7 +25,7 @@
  *     B       0       0 (from)    5 (to)      the range of the span
  */
 import type { Actor, Dot } from '../causality/dot.ts';
-import { type Entry, ofKind } from '../records/record.ts';
+import { type Entry, ofKind, TOMBSTONE } from '../records/record.ts';
 import { Reader } from '../encoding/bytes.ts';
 import { type Chain, chainKey, chainOf, greatest, markOf, readMark } from './chains.ts';
 
@@ -58,7 +58,7 @@ export interface Spans {
 
 /** Tells an undo tombstone from a reset: only an undo tombstone names a chain that begins after it. */
 export function isUndoTombstone({ actor, n, kind, body }: Entry): boolean {
-  if (kind !== 'ghost' || body.length === 0) return false;
+  if (kind !== TOMBSTONE || body.length === 0) return false;
   const reader = new Reader(body);
   const firstActor = reader.byteString(8);
   if (firstActor !== actor) return false;
@@ -107,7 +107,7 @@ export const sumOf = ({ counted, cancelled }: Spans): bigint =>
  */
 export function spansOf(entries: readonly Entry[]): Spans {
   const chains = greatest(ofKind(entries, 'live').map(chainOf));
-  const tombstones = ofKind(entries, 'ghost');
+  const tombstones = ofKind(entries, TOMBSTONE);
   // For each chain, the greatest totals that any tombstone lists, whether it is a reset, a correction or an undo.
   const marks = greatest(tombstones.flatMap(({ body }) => readMark(body)));
   // First, replace the chain of each undo with the spans of its tombstone.

@@ -30,7 +30,7 @@ import type { Actor } from '../causality/dot.ts';
 import type { Edit } from '../records/records.ts';
 import { HearsayError } from '../errors/error.ts';
 import type { Path } from '../encoding/path.ts';
-import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../records/record.ts';
+import { type Entry, NO_BYTES, ofKind, type SentRecord, TOMBSTONE } from '../records/record.ts';
 import { rankOf, RESTORED } from '../causality/timestamp.ts';
 import { bodyOf, type Chain, chainOf, greatest, markOf, readMark, readTotals } from './chains.ts';
 import { isUndoTombstone, spansOf, sumOf } from './counter-undo.ts';
@@ -39,7 +39,8 @@ export { type Chain, chainOf, markOf, partsOfMark, readMark, type Totals } from 
 
 const chainsOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'live').map(chainOf);
 
-const marksOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body));
+const marksOf = (entries: readonly Entry[]): Chain[] =>
+  ofKind(entries, TOMBSTONE).flatMap(({ body }) => readMark(body));
 
 /** Returns the exact value, or 0n if the counter does not exist. */
 export const counterValue = (entries: readonly Entry[]): bigint =>
@@ -69,7 +70,7 @@ export function summaryOf(value: bigint, isPresent: boolean, name: number): Entr
   if (!Number.isSafeInteger(amount)) return null;
   const actor = SUMMARY;
   const body = isPresent ? bodyOf(grown({ actor, begin: 1, plus: 0, minus: 0 }, amount)) : NO_BYTES;
-  return [{ actor, n: name, time: 0, kind: isPresent ? 'live' : 'ghost', expires: 0, body }];
+  return [{ actor, n: name, time: 0, kind: isPresent ? 'live' : TOMBSTONE, expires: 0, body }];
 }
 
 /**
@@ -138,7 +139,7 @@ export const resetCounter = (path: Path): Edit => ({
     const live = chainsThatMayGrow(chainsOf(seen), dot.actor);
     const newest = chainsThatMayGrow([...chainsOf(seen), ...marksOf(seen)], dot.actor);
     const body = markOf(greatest([...newest, ...live]).values());
-    return { keep: [], kind: 'ghost', body, expires: 0 };
+    return { keep: [], kind: TOMBSTONE, body, expires: 0 };
   },
 });
 
@@ -148,7 +149,7 @@ export const removeChains = (path: Path, dots: readonly Entry[]): Edit => ({
   decide(seen) {
     const isRemoved = ({ kind, actor, n }: Entry): boolean =>
       kind === 'live' && dots.some((dot) => dot.actor === actor && dot.n === n);
-    return { keep: seen.filter((entry) => !isRemoved(entry)), kind: 'ghost', body: NO_BYTES, expires: 0 };
+    return { keep: seen.filter((entry) => !isRemoved(entry)), kind: TOMBSTONE, body: NO_BYTES, expires: 0 };
   },
 });
 
@@ -169,7 +170,7 @@ function chainsThatMayGrow(chains: readonly Chain[], self: Actor): Iterable<Chai
 /** Validates a counter's dot received from a peer. Throws `Malformed` if its payload is invalid. */
 export function checkCounterEntry({ kind, body, expires }: Entry): void {
   const reader = new Reader(body);
-  if (kind === 'ghost') return void readMark(body);
+  if (kind === TOMBSTONE) return void readMark(body);
   readTotals(reader);
   refuseUnless(reader.done && expires === 0, 'a counter');
 }

@@ -15,7 +15,7 @@
 import { Reader, refuseUnless, toByteString, Writer } from '../encoding/bytes.ts';
 import type { Edit } from '../records/records.ts';
 import type { Path } from '../encoding/path.ts';
-import { EMPTY_RECORD, type Entry, isExpired, liveEntries, NO_BYTES, ofKind } from '../records/record.ts';
+import { EMPTY_RECORD, type Entry, isExpired, liveEntries, NO_BYTES, ofKind, TOMBSTONE } from '../records/record.ts';
 import { checkSize, readValue, type Value, writeValue } from '../encoding/value.ts';
 import { isEntered, rankOf, RESTORED } from '../causality/timestamp.ts';
 
@@ -89,11 +89,12 @@ export const addValue = (path: Path, body: Uint8Array, expires: number): Edit =>
 export const writeTombstone = (path: Path): Edit => ({
   path,
   isTombstone: true,
-  decide: () => ({ keep: [], kind: 'ghost', body: NO_BYTES, expires: 0 }),
+  decide: () => ({ keep: [], kind: TOMBSTONE, body: NO_BYTES, expires: 0 }),
 });
 
 /** The default delete: replaces all dots seen with a tombstone. Creates no event if there is no live dot. */
 export const removeRecord = (path: Path): Edit => ({
   path,
-  decide: (seen) => (ofKind(seen, 'live').length > 0 ? { keep: [], kind: 'ghost', body: NO_BYTES, expires: 0 } : null),
+  decide: (seen) =>
+    ofKind(seen, 'live').length > 0 ? { keep: [], kind: TOMBSTONE, body: NO_BYTES, expires: 0 } : null,
 });

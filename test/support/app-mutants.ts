@@ -196,7 +196,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
       [
         'browser/orders/orders',
         '{ ...edit, decide }',
-        "{ ...edit, decide: (...all) => (edit.decide(...all)?.kind === 'ghost' ? null : decide(...all)) }",
+        '{ ...edit, decide: (...all) => (edit.decide(...all)?.kind === TOMBSTONE ? null : decide(...all)) }',
       ],
     ],
   },

@@ -45,7 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'crdts/records/record.ts',
-        "(dot) => dot.kind === 'ghost' || isTheirs(dot) ||",
+        '(dot) => dot.kind === TOMBSTONE || isTheirs(dot) ||',
         '(dot) => isTheirs(dot) ||',
       ),
     ],
@@ -55,7 +55,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a tombstone is added when my clock lacks it, though my coverage has it',
     failure: 'CameBack',
     patches: [
-      patch('crdts/records/record.ts', "!(dot.kind === 'ghost' ? myClock : myCoverage).has", '!myCoverage.has'),
+      patch('crdts/records/record.ts', '!(dot.kind === TOMBSTONE ? myClock : myCoverage).has', '!myCoverage.has'),
     ],
   },
   {

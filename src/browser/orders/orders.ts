@@ -19,7 +19,7 @@ import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { isPresent, removalOf, removalsUnder } from '../../../crdts/handles/handles.ts';
 import { type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
-import { type Entry, NO_BYTES } from '../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { SLICE_RECORDS } from '../../core/replica/data/removals.ts';
 import { FINAL, putWithheld } from '../../core/replica/outcomes/withholding.ts';
 import type { Marks } from '../../platform/storage/indexeddb/rolling-log.ts';
@@ -176,7 +176,7 @@ export class Orders {
     for (const [index, { path, decide, origin }] of edits.entries()) {
       const dot = provisionalDot(tab, number, index);
       // A removal decides nothing for an empty record, so it is listed as a tombstone.
-      const { kind = 'ghost', body = NO_BYTES, expires = 0 } = decide([], dot) ?? {};
+      const { kind = TOMBSTONE, body = NO_BYTES, expires = 0 } = decide([], dot) ?? {};
       const isUsersWork = !path.startsWith(SYSTEM) && origin !== 'default';
       if (isUsersWork) putWithheld(this.#engine.store, path, { ...dot, time: 0, kind, body, expires }, FINAL);
     }

@@ -16,7 +16,7 @@ import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';
 import { endOfPrefix, type Path, typeOf } from '../../../crdts/encoding/path.ts';
-import { type Entry, NO_BYTES, ofKind } from '../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, ofKind, TOMBSTONE } from '../../../crdts/records/record.ts';
 import type { Decision } from '../../../crdts/records/records.ts';
 import { type Chain, chainOf, markOf, readMark, type Totals } from '../../../crdts/types/counter.ts';
 import { savedIdentity } from '../../core/cluster/identity.ts';
@@ -157,13 +157,13 @@ export class ShownValues {
    * It would then remove all that the other has, so that must be nothing but what this tab had shown.
    */
   #repeatedRemoval(path: Path, entries: readonly Entry[], unseen: readonly Entry[]): Decision | null {
-    const removals = ofKind(unseen, 'ghost')
+    const removals = ofKind(unseen, TOMBSTONE)
       .filter(({ expires }) => expires !== 0 && !isDotName(expires))
       .filter((removal) => this.#isOfDevice(removal));
     const isRepeated = (removal: Entry): boolean =>
       this.#removesShown(path, removal) || this.#resetsShown(path, removal);
     if (removals.length === 0 || !removals.every(isRepeated)) return null;
-    return { keep: entries, kind: 'ghost', body: markOf(this.#chains.get(path) ?? []), expires: 0 };
+    return { keep: entries, kind: TOMBSTONE, body: markOf(this.#chains.get(path) ?? []), expires: 0 };
   }
 
   /**
@@ -176,7 +176,7 @@ export class ShownValues {
     const ofOtherTabs = unseen.filter((entry) => this.#isOfDevice(entry));
     if (ofKind(ofOtherTabs, 'live').length === 0 || !ofOtherTabs.every((entry) => this.#replacesShown(entry)))
       return null;
-    return { keep: entries, kind: 'ghost', body: NO_BYTES, expires: 0 };
+    return { keep: entries, kind: TOMBSTONE, body: NO_BYTES, expires: 0 };
   }
 
   #replacesShown(overwrite: Entry): boolean {
@@ -210,7 +210,7 @@ export class ShownValues {
 
   /** Leaves the record as the join of the reset and the unseen additions would. */
   #reset(path: Path, entries: readonly Entry[], unseen: readonly Entry[]): Decision | null {
-    const keep = new Set(entries.filter((entry) => entry.kind === 'ghost' || unseen.includes(entry)));
+    const keep = new Set(entries.filter((entry) => entry.kind === TOMBSTONE || unseen.includes(entry)));
     const chains = ofKind(entries, 'live').flatMap((entry) => {
       const chain = chainOf(entry);
       if (!unseen.includes(entry)) return chain;
@@ -221,7 +221,7 @@ export class ShownValues {
     // A member may have reissued a chain that the tab had shown. It cancels the reissue if a reset names the original.
     const held = new Set(ofKind(entries, 'live').map((entry) => entry.actor + chainOf(entry).begin));
     for (const chain of this.#chains.get(path) ?? []) if (!held.has(chain.actor + chain.begin)) chains.push(chain);
-    return chains.length === 0 ? null : { keep: [...keep], kind: 'ghost', body: markOf(chains), expires: 0 };
+    return chains.length === 0 ? null : { keep: [...keep], kind: TOMBSTONE, body: markOf(chains), expires: 0 };
   }
 
   /** Adds what the tab had shown of this entry's chain to `cancelled`, and returns the totals there. */

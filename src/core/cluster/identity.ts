@@ -22,7 +22,7 @@ import type { Engine } from '../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
-import type { StoredRecord } from '../../../crdts/records/record.ts';
+import { type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { Lineage } from './lineage.ts';
 import { isCurrent, isEstablished, MEMBER_STATUSES, type MemberEntry } from './membership.ts';
 import { encodeRuns, type NodeRecord, pathOfNode, REMOVALS, type Run } from './node-record.ts';
@@ -508,7 +508,7 @@ export class Identity {
     const engine = this.#engine;
     for (const [path, dots] of engine.byPath(engine.tombstones(MARKS_READ)))
       for (const { kind, actor, n, body } of engine.read(path).entries)
-        if (kind === 'ghost' && dots.has(actor, n)) for (const chain of readMark(body)) named.add(chain.actor);
+        if (kind === TOMBSTONE && dots.has(actor, n)) for (const chain of readMark(body)) named.add(chain.actor);
     return named;
   }
 

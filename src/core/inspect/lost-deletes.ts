@@ -13,7 +13,14 @@ import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
 import { isCounterPath } from '../../../crdts/engine/large-counters.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
-import { type Entry, namesOf, ofKind, readStoredRecord, writeStoredRecord } from '../../../crdts/records/record.ts';
+import {
+  type Entry,
+  namesOf,
+  ofKind,
+  readStoredRecord,
+  writeStoredRecord,
+  TOMBSTONE,
+} from '../../../crdts/records/record.ts';
 import { readChecksummed, withChecksum } from '../sync/checksummed.ts';
 
 /** In the key space of a replica's own state (sync/key-spaces.ts), followed by the path. Earlier releases ignore it. */
@@ -42,7 +49,7 @@ export class LostDeletes {
     if (survivors.length === 0) return this.#forget(path);
     // A writer knows its own deletes, so its later value has not met them.
     const hasMet = (tombstone: Entry): boolean => survivors.some(({ actor }) => actor !== tombstone.actor);
-    const dropped = ofKind(before, 'ghost').findLast((entry) => !kept.has(nameOf(entry)) && hasMet(entry));
+    const dropped = ofKind(before, TOMBSTONE).findLast((entry) => !kept.has(nameOf(entry)) && hasMet(entry));
     if (dropped !== undefined) this.#keep(path, [dropped, ...survivors.slice(0, 1).map(withoutValue)]);
   }
 
@@ -52,7 +59,7 @@ export class LostDeletes {
     const held = namesOf(entries);
     // An earlier release may have replaced the value meanwhile.
     if (!ofKind(copy, 'live').some((survivor) => held.has(nameOf(survivor)))) return [];
-    return ofKind(copy, 'ghost').filter((tombstone) => !held.has(nameOf(tombstone)));
+    return ofKind(copy, TOMBSTONE).filter((tombstone) => !held.has(nameOf(tombstone)));
   }
 
   #keep(path: Path, entries: readonly Entry[]): void {

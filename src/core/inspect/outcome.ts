@@ -14,7 +14,7 @@
  */
 import type { Actor } from '../../../crdts/causality/dot.ts';
 import type { ParsedPath } from '../../../crdts/encoding/path.ts';
-import { type Entry, expiryOf, isExpired, liveEntries, ofKind } from '../../../crdts/records/record.ts';
+import { type Entry, expiryOf, isExpired, liveEntries, ofKind, TOMBSTONE } from '../../../crdts/records/record.ts';
 import {
   type Chain,
   chainOf,
@@ -66,7 +66,7 @@ export function outcomesOf(
   const restores = new Set(entries.filter(({ time }) => rankOf(time) <= RESTORED).map(({ actor, n }) => actor + n));
   const isUndo = (entry: Entry): boolean =>
     type === 'counter' ? isUndoTombstone(entry) : restores.has(entry.actor + (entry.n + 1));
-  const tombstones = ofKind(entries, 'ghost').map(
+  const tombstones = ofKind(entries, TOMBSTONE).map(
     (entry): DotOutcome =>
       isUndo(entry)
         ? { entry, outcome: 'remembered', why: `an undo: the next write of ${nameOf(entry.actor)} reverts a change` }
@@ -199,7 +199,7 @@ function counterOutcomes(entries: readonly Entry[]): DotOutcome[] {
     else chain.dots.push(entry);
   }
   // One reset tombstone may name thousands of chains, so give each chain only its own part.
-  for (const tombstone of ofKind(entries, 'ghost')) {
+  for (const tombstone of ofKind(entries, TOMBSTONE)) {
     for (const { chain, body } of partsOfMark(tombstone.body))
       chains.get(keyOf(chain))?.marks.push({ ...tombstone, body });
   }

@@ -28,7 +28,7 @@ import { DotIndex } from '../../../crdts/engine/dot-index.ts';
 import { HearsayError } from '../../../crdts/errors/error.ts';
 import { type Engine, keyOfNumber, numberOfKey, PATHS_END } from '../../../crdts/engine/engine.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
-import { type Entry, expiryOf, ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
+import { type Entry, expiryOf, ofKind, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { dotOfKey, isWide, keyOfDot } from '../../../crdts/records/records.ts';
 import type { Key, OrderedStore } from '../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../crdts/ordered/stored-map.ts';
@@ -268,7 +268,7 @@ class Verification {
     if (isWide(row))
       this.#wide.set(path, {
         live: clockOf(ofKind(row.entries, 'live')),
-        tombstones: clockOf(ofKind(row.entries, 'ghost')),
+        tombstones: clockOf(ofKind(row.entries, TOMBSTONE)),
       });
     this.#bytes += path.length;
     if (corruption !== 'dot-twice') for (const entry of row.entries) this.#checkEntry(path, entry);
@@ -294,7 +294,7 @@ class Verification {
     if (isIndexed) this.#expected.dots++;
     if (isIndexed && !isSeen) this.#found('dot-unseen', path, { actor, n });
     if (isSeen && !isIndexed) this.#found('dot-unindexed', path, { actor, n });
-    if (kind !== 'ghost') return;
+    if (kind !== TOMBSTONE) return;
     this.#tombstones++;
     this.#expect('tombstones', this.#prefixOfKind('g') + keyOfDot(actor, n), 'ghost-unindexed', path, { actor, n });
   }
@@ -355,7 +355,7 @@ class Verification {
     const path = this.#engine.pathOf(dot.actor, dot.n);
     if (path !== null && this.#wide.get(path)?.tombstones.has(dot.actor, dot.n)) return;
     const entry = path === null ? undefined : this.#engine.storedEntry(path, dot);
-    if (entry !== null && entry?.kind !== 'ghost') this.#found('ghost-stray', path, dot);
+    if (entry !== null && entry?.kind !== TOMBSTONE) this.#found('ghost-stray', path, dot);
   }
 
   #checkExpiry(key: Key): void {

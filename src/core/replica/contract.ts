@@ -177,8 +177,8 @@ export interface ReplicaMeasures {
   readonly eventsWritten: number;
   readonly eventsReceived: number;
   /** Tombstones, and how many of them wait for a member, as of the last complete pass. */
-  readonly ghosts: number;
-  readonly ghostsBlocked: number;
+  readonly tombstones: number;
+  readonly blockedTombstones: number;
   /** Events that are in some record's causal context but not in the clock. */
   readonly residueEvents: number;
   /** Pending requests that wait for other members. */

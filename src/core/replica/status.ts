@@ -177,8 +177,8 @@ export class Status {
       events: dotCountOf(engine.clock),
       eventsWritten: counts.written,
       eventsReceived: counts.learned - counts.written,
-      ghosts: kept,
-      ghostsBlocked: blocked,
+      tombstones: kept,
+      blockedTombstones: blocked,
       residueEvents: engine.hasCausalContext ? dotCountOf(engine.causalContext) : 0,
       requests: requests.size,
     };

@@ -12,7 +12,7 @@ import type { Actor, Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { deletedNames } from '../../../crdts/records/deleted-names.ts';
 import { type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
-import { NO_BYTES, ofKind, pushed, without } from '../../../crdts/records/record.ts';
+import { NO_BYTES, ofKind, pushed, without, TOMBSTONE } from '../../../crdts/records/record.ts';
 import type { Run, TimedValue } from '../../../crdts/records/records.ts';
 import { HybridTime } from '../../../crdts/causality/timestamp.ts';
 import { eventsOf } from '../../../crdts/records/origin.ts';
@@ -107,7 +107,7 @@ export class Writing {
     let names: number[] = [];
     const decide: Edit['decide'] = (seen, dot) => {
       const decision = edit.decide(seen, dot);
-      if (decision?.kind !== 'ghost') return decision;
+      if (decision?.kind !== TOMBSTONE) return decision;
       names = deletedNames(path, ofKind(without(seen, decision.keep), 'live'));
       return { ...decision, expires: names[0] ?? 0 };
     };
@@ -116,7 +116,7 @@ export class Writing {
     const dots = [first];
     for (const expires of names.slice(1))
       dots.push(
-        this.apply({ path, decide: (keep) => ({ keep, kind: 'ghost', body: NO_BYTES, expires }) }, time) as Dot,
+        this.apply({ path, decide: (keep) => ({ keep, kind: TOMBSTONE, body: NO_BYTES, expires }) }, time) as Dot,
       );
     return dots;
   }

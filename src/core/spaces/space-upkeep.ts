@@ -8,7 +8,7 @@
  * A leaf has ordinary links, and keeps its ordinary timers.
  */
 import type { Path } from '../../../crdts/encoding/path.ts';
-import { expiryOf, type StoredRecord } from '../../../crdts/records/record.ts';
+import { expiryOf, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import type { Peer } from '../replica/links/peer.ts';
 import { causalContextToCome } from '../replica/members/seen.ts';
 import type { SpaceHooks, SpaceParts } from '../replica/space-hooks.ts';
@@ -81,7 +81,7 @@ export class SpaceUpkeep implements SpaceHooks {
   changed(path: Path, before: StoredRecord, { entries }: StoredRecord): void {
     this.files?.changed(path, before);
     this.#isChanged = true;
-    this.#hasTombstones ||= entries.some(({ kind }) => kind === 'ghost');
+    this.#hasTombstones ||= entries.some(({ kind }) => kind === TOMBSTONE);
     this.#expiresMs = Math.min(this.#expiresMs, expiryOf(entries) || NEVER);
   }
 

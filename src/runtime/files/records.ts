@@ -23,7 +23,7 @@ import { createHash } from 'node:crypto';
 import { type Dot, parseActor } from '../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../crdts/engine/engine.ts';
 import { keyPrefix, type Path, typed } from '../../../crdts/encoding/path.ts';
-import { type Entry, NO_BYTES, ofKind } from '../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, ofKind, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
 import { type ContentsId, descriptionIn } from '../../core/protocol/files.ts';
 import { FILE_CONTENTS, FILE_HEADERS } from '../../core/replica/data/expiry.ts';
@@ -87,7 +87,7 @@ export const removeEntries = (path: Path, isRemoved: (entry: Entry) => boolean):
   path,
   decide: (seen) => {
     const keep = seen.filter((entry) => !isRemoved(entry));
-    return keep.length === seen.length ? null : { keep, kind: 'ghost', body: NO_BYTES, expires: 0 };
+    return keep.length === seen.length ? null : { keep, kind: TOMBSTONE, body: NO_BYTES, expires: 0 };
   },
 });
 

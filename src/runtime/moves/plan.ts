@@ -16,7 +16,7 @@ import { toByteString, Writer } from '../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../crdts/documents/chunk-path.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
 import { type Path, typeOf } from '../../../crdts/encoding/path.ts';
-import { type Entry, expiryOf, ofKind } from '../../../crdts/records/record.ts';
+import { type Entry, expiryOf, ofKind, TOMBSTONE } from '../../../crdts/records/record.ts';
 import {
   addToCounter,
   type Chain,
@@ -77,7 +77,7 @@ export function planOf(record: SourceRecord, read: Read, options: ConflictOption
 function counterPlan(record: SourceRecord, read: Read, receiptPath: Path, options: ConflictOptions): Plan | null {
   const { entries, targetPath } = record;
   const receipts = registerConflicts(read(receiptPath), 0) as Uint8Array[];
-  const asResets = receipts.map((body): Entry => ({ ...(entries[0] as Entry), kind: 'ghost', body }));
+  const asResets = receipts.map((body): Entry => ({ ...(entries[0] as Entry), kind: TOMBSTONE, body }));
   const target = read(targetPath);
   let amount = counterValue([...entries, ...asResets]);
   if (receipts.length === 0 && isCounterPresent(target) && options.addsCounters !== true) {
@@ -153,7 +153,7 @@ function valuePlan(
   const isFree =
     receipt === undefined &&
     current.length === 0 &&
-    ofKind(target, 'ghost').every((tombstone) => tombstone.time < written);
+    ofKind(target, TOMBSTONE).every((tombstone) => tombstone.time < written);
   if (isDefault(first) && current.length > 0) return skip();
   if (isFree || isDefault(current[0])) return copy(versions, false);
   if (stateOf(current) === state) {

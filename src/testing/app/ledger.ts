@@ -25,7 +25,7 @@ import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { parsePath, type Path, SYSTEM } from '../../../crdts/encoding/path.ts';
-import { type Entry, namesOf } from '../../../crdts/records/record.ts';
+import { type Entry, namesOf, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { EDITED, ID, TRASHED } from '../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
@@ -287,7 +287,7 @@ export class Ledger {
     if (entry === undefined) return;
     const coverage = engine.coverage(engine.read(path), path);
     const earlier = this.byPath.get(path) ?? [];
-    const isReset = isCounter(path) && added.some((each) => each.kind === 'ghost' && !isUndoTombstone(each));
+    const isReset = isCounter(path) && added.some((each) => each.kind === TOMBSTONE && !isUndoTombstone(each));
     const { key, fields } = parsePath(path);
     // A follower tab also sees its own earlier batches, which may have no dots yet.
     const isSeen = ({ batch: other, entry: { actor, n } }: Write): boolean =>
@@ -394,7 +394,7 @@ export class Ledger {
  * 3. A member judges Bob's edit after Ann's undo, and removes the restored "x" too.
  */
 function alsoRemovesRestored({ batch, entry, key, path, seen, isJudged }: Write, restored: Write): boolean {
-  if (entry.kind !== 'ghost' || isCounter(path) || batch.author === restored.batch.author) return false;
+  if (entry.kind !== TOMBSTONE || isCounter(path) || batch.author === restored.batch.author) return false;
   // The batch that is being judged has no number yet, and comes after all that have one.
   const verdictNumber = batch.verdictNumber ?? (isJudged ? Infinity : 0);
   return (

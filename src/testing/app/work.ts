@@ -2,6 +2,7 @@
  * Law 5, for one device. Each durable batch of the user must end up on a member, or in the device's list of refused or
  * withheld writes. That must already be so whenever the status says that nothing is only on the device.
  */
+import { TOMBSTONE } from '../../../crdts/records/record.ts';
 import { documentOf, isMarker } from '../../../crdts/documents/chunk-path.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import { typeOf } from '../../../crdts/encoding/path.ts';
@@ -237,7 +238,7 @@ export class Work {
       const { path, entry, after } = own[last] as Write;
       if (isDocument(path)) return true;
       // A reset has no value, unless its batch also adds to the counter.
-      if (isCounter(path) && entry.kind === 'ghost') return value === undefined;
+      if (isCounter(path) && entry.kind === TOMBSTONE) return value === undefined;
       if (isCounter(path)) {
         const first = own.slice(index, last + 1).findLast(({ isReset }) => isReset) ?? write;
         const sums = sumsOf(own.slice(0, last + 1), first);

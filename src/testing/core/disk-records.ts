@@ -1,7 +1,7 @@
 /** Reads the records and indexes of a simulated disk directly, so that checks do not depend on a running replica. */
 import { DotIndex } from '../../../crdts/engine/dot-index.ts';
 import { Engine } from '../../../crdts/engine/engine.ts';
-import { EMPTY_RECORD, expiryOf, type StoredRecord } from '../../../crdts/records/record.ts';
+import { EMPTY_RECORD, expiryOf, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { verify } from '../../core/inspect/verify.ts';
 import { rowIn, type SimulatedDisk } from './disk.ts';
 import { cheapHash } from '../kit/random.ts';
@@ -59,7 +59,7 @@ export function tombstonesOf(disk: SimulatedDisk, withMarks = true, withCausalCo
     const id = key.slice(TOMBSTONES.length);
     const { entries, causalContext } = rowOf(disk.get(ROWS + (dots.get(id) ?? '')));
     if (!withCausalContext && causalContext !== null) continue;
-    const isMark = entries.some((entry) => entry.kind === 'ghost' && entry.body.length > 0 && idOf(entry) === id);
+    const isMark = entries.some((entry) => entry.kind === TOMBSTONE && entry.body.length > 0 && idOf(entry) === id);
     if (!isMark || (withMarks && !entries.some(({ kind }) => kind === 'live'))) count++;
   }
   return count;

@@ -9,7 +9,7 @@
 import { Reader } from '../../../crdts/encoding/bytes.ts';
 import type { Clock } from '../../../crdts/causality/clock.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
-import type { Entry, StoredRecord } from '../../../crdts/records/record.ts';
+import { type Entry, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { type DotId, dotId, type SimulatedEvent } from './event.ts';
 
 /** The expected result of a set of events. */
@@ -47,7 +47,7 @@ export function countingOf(
   before: StoredRecord,
   replaced: readonly Entry[],
 ): Pick<SimulatedEvent, 'chain' | 'delta' | 'seen'> {
-  if (entry.kind === 'ghost') {
+  if (entry.kind === TOMBSTONE) {
     const seen = before.entries.filter(({ kind }) => kind === 'live').map((e) => ({ chain: chainOf(e).name, n: e.n }));
     return { seen };
   }

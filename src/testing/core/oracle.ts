@@ -15,7 +15,7 @@ import { numberOfKey } from '../../../crdts/engine/engine.ts';
 import { deletedNames } from '../../../crdts/records/deleted-names.ts';
 import { isPresent } from '../../../crdts/handles/handles.ts';
 import { type Path, parsePath, SYSTEM } from '../../../crdts/encoding/path.ts';
-import { type Entry, expiryOf, ofKind, type StoredRecord } from '../../../crdts/records/record.ts';
+import { type Entry, expiryOf, ofKind, type StoredRecord, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
 import { NODES } from '../../core/cluster/node-record.ts';
@@ -69,7 +69,7 @@ export class Oracle {
    */
   firstTombstoneOf(event: SimulatedEvent): SimulatedEvent | undefined {
     const { actor, n, path, entry } = event;
-    if (entry.kind !== 'ghost' || event.replaces.length > 0) return undefined;
+    if (entry.kind !== TOMBSTONE || event.replaces.length > 0) return undefined;
     for (let distance = 1; distance < n; distance++) {
       const earlier = this.eventOf(dotId(actor, n - distance));
       if (earlier.path !== path) return undefined;
@@ -91,7 +91,7 @@ export class Oracle {
   }
 
   isDelete(id: DotId): boolean {
-    return this.#events.get(id)?.entry.kind === 'ghost';
+    return this.#events.get(id)?.entry.kind === TOMBSTONE;
   }
 
   /** The dots that an event replaced. */
@@ -261,7 +261,7 @@ export class Oracle {
   checkOwnWork(event: SimulatedEvent, disk: SimulatedDisk, wallMs: number): void {
     if (event.path.startsWith(SYSTEM) || isTransferPath(event.path)) return;
     const expires = expiryOf(rowOf(disk.before(ROWS + event.path)).entries);
-    if (event.entry.kind === 'ghost' && expires !== 0 && expires + this.#expiryGraceMs <= wallMs) return;
+    if (event.entry.kind === TOMBSTONE && expires !== 0 && expires + this.#expiryGraceMs <= wallMs) return;
     failure(
       'UninvitedWrite',
       `${event.run.name} wrote ${this.nameOf(event.id)} unprompted to a record that has not expired.`,

@@ -5,6 +5,7 @@
  * Only a split batch may be refused, and a member may correct only its records. A correction copies a value unchanged,
  * or removes such a copy. A counter must have the value that it would have without the refused events and corrections.
  */
+import { TOMBSTONE } from '../../../crdts/records/record.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { SYSTEM } from '../../../crdts/encoding/path.ts';
 import { isCounter } from '../../core/replica/rules/judging/rule.ts';
@@ -49,7 +50,7 @@ export class SplitBatches {
     const replaced = events.filter((each) => each.entry.kind === 'live' && event.replaces.includes(each.id));
     const { kind, time, expires, body } = event.entry;
     const isValid =
-      kind === 'ghost'
+      kind === TOMBSTONE
         ? time === CORRECTION_TIME && replaced.every((each) => this.#corrections.has(each.id))
         : replaced.some(({ entry }) => entry.time === time && entry.expires === expires && isSame(entry.body, body));
     if (isValid || isCounter(path)) this.#corrections.add(id);

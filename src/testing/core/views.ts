@@ -10,6 +10,7 @@
  * token has changed. The same goes for the causes of their events. A corrupted record is no cause, because a node that
  * syncs with that disk may never get it (F134).
  */
+import { TOMBSTONE } from '../../../crdts/records/record.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../crdts/causality/dot.ts';
 import type { Edit } from '../../../crdts/engine/engine.ts';
@@ -129,7 +130,7 @@ export class Views {
       if (path.startsWith(SYSTEM) || !isPathHeld(interests, path)) continue;
       if (edited.has(path) || removals.notes.isAbout(path)) continue;
       // A tombstone may have been dropped, or replaced by one that was.
-      const isDropped = entry.kind === 'ghost' && engine.clock.has(actor, n);
+      const isDropped = entry.kind === TOMBSTONE && engine.clock.has(actor, n);
       const isApplied = shown.has(id) || replaced.has(id) || isDropped || showsOwnOff(node, view, event);
       if (isApplied) for (const each of replaces) replaced.add(each);
       if (!needed.has(actor, n) || this.#mayBeMissing(event)) continue;

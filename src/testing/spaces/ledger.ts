@@ -13,7 +13,7 @@ import { type Dot, formatDot } from '../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../crdts/engine/engine.ts';
 import { isCounterPath } from '../../../crdts/engine/large-counters.ts';
 import type { Path } from '../../../crdts/encoding/path.ts';
-import { type Entry, entryOf, ofKind } from '../../../crdts/records/record.ts';
+import { type Entry, entryOf, ofKind, TOMBSTONE } from '../../../crdts/records/record.ts';
 import { chainBegin, counterValue } from '../../../crdts/types/counter.ts';
 import { failure } from '../kit/failure.ts';
 
@@ -68,7 +68,7 @@ export class Ledger {
   /** Describes a write. `earlier` are the writes of the same replica that have not reached a commit. */
   describe(dot: Dot, path: Path, before: readonly Entry[], after: readonly Entry[], earlier: readonly Write[]): Write {
     this.paths.add(path);
-    const isRemoval = after.some((entry) => entry.kind === 'ghost' && keyOf(entry) === keyOf(dot));
+    const isRemoval = after.some((entry) => entry.kind === TOMBSTONE && keyOf(entry) === keyOf(dot));
     const isCounter = isCounterPath(path);
     const seen = isCounter && !isRemoval ? [] : ofKind(before, 'live');
     const isSeen = ({ actor, n }: Write): boolean =>

@@ -3,7 +3,7 @@ import { Reader } from '../../../../crdts/encoding/bytes.ts';
 import { documentsAt } from '../../../../crdts/documents/chunk-path.ts';
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { type ParsedPath, parsePath } from '../../../../crdts/encoding/path.ts';
-import { type Entry, readStoredRecord } from '../../../../crdts/records/record.ts';
+import { type Entry, readStoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { dotOfKey } from '../../../../crdts/records/records.ts';
 import type { Key, OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { chainOf } from '../../../../crdts/types/counter.ts';
@@ -83,7 +83,7 @@ export function* withheldIn(
 }
 
 function changeOf(type: ParsedPath['type'], entry: Entry, element?: Value): Pick<WithheldWrite, 'value' | 'isDelete'> {
-  const isDelete = entry.kind === 'ghost';
+  const isDelete = entry.kind === TOMBSTONE;
   if (element !== undefined) return { value: element, isDelete: isDelete || isOff(entry) };
   if (type.startsWith('flag')) return { value: !isDelete && !isOff(entry), isDelete: false };
   if (isDelete) return { value: undefined, isDelete };

@@ -16,7 +16,7 @@
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import { removalsUnder } from '../../../../crdts/handles/host.ts';
 import { endOfName, type Path } from '../../../../crdts/encoding/path.ts';
-import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
+import { type Entry, ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { ID_SUFFIX, PURGED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { rivals } from '../../../../crdts/types/register.ts';
@@ -168,7 +168,7 @@ export class OrphanRows implements OrphanFinder {
   #wasDeletedBefore(map: Path, entry: Entry): boolean {
     const ids = this.#table.hub.source.entries(map + ID_SUFFIX);
     if (!isEntered(entry) || rivals(ids, Date.now()).length > 0) return false;
-    return ofKind(ids, 'ghost').some(({ time }) => time < entry.time);
+    return ofKind(ids, TOMBSTONE).some(({ time }) => time < entry.time);
   }
 
   #idsOf(id: string): readonly Entry[] {

@@ -9,7 +9,7 @@
  * The id stays so that a delete by the same device counts, although that device has never seen the first seed.
  */
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
-import { ofKind } from '../../../../crdts/records/record.ts';
+import { ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { markerPathOf } from '../../../../crdts/rows/seed-marker.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
@@ -43,7 +43,7 @@ export function acceptsLateSeed(row: ProposedRow, batch: ProposedBatch, mayInser
 function addsOneValue({ path, before, after, added }: Change): boolean {
   const [value, other] = ofKind(added, 'live');
   if (value?.expires !== 0 || other !== undefined || stockRecordAt(path) !== null) return false;
-  if (isCounter(path) && !ofKind(added, 'ghost').every(isUndoTombstone)) return false;
+  if (isCounter(path) && !ofKind(added, TOMBSTONE).every(isUndoTombstone)) return false;
   return except(ofKind(before, 'live'), after).length === 0;
 }
 

@@ -4,7 +4,7 @@
  * notice another writer's reset. Reading all dots is slow, so only a reset does that.
  */
 import type { Actor } from '../../../../crdts/causality/dot.ts';
-import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
+import { type Entry, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { isSummary } from '../../../../crdts/types/counter.ts';
 
 /** A summary that a write has reset keeps the dots that it stood for. */
@@ -26,7 +26,7 @@ export function narrowSummary(
   return entries.flatMap((entry) => {
     if (!isSummary(entry)) return entry;
     const record: StoredRecord = entry.whole ? { entries: entry.whole, causalContext: null } : read();
-    const tombstones = record.tombstones?.() ?? ofKind(record.entries, 'ghost');
+    const tombstones = record.tombstones?.() ?? ofKind(record.entries, TOMBSTONE);
     const liveOf = (actor: Actor): readonly Entry[] =>
       record.liveOf?.(actor) ?? record.entries.filter((each) => each.kind === 'live' && each.actor === actor);
     return tombstones.concat([...new Set([...actors(), ...tombstones.map(({ actor }) => actor)])].flatMap(liveOf));

@@ -16,7 +16,7 @@
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor, Dot } from '../../../../crdts/causality/dot.ts';
 import { type Path, typeOf } from '../../../../crdts/encoding/path.ts';
-import { type Entry, liveEntries, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
+import { type Entry, liveEntries, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { isTrashMark, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { DEFAULT, isEntered, rankOf } from '../../../../crdts/causality/timestamp.ts';
 import {
@@ -87,13 +87,13 @@ export const isSameBody = ({ body: a }: Entry, { body: b }: Entry): boolean =>
 /** Whether the change has reset a counter. A delete that runs in slices has made no tombstone yet. */
 export const isReset = ({ seen, made, after }: Change): boolean =>
   isCounterPresent(seen) &&
-  (!isCounterPresent(after) || ofKind(made, 'ghost').some((entry) => !isUndoTombstone(entry)));
+  (!isCounterPresent(after) || ofKind(made, TOMBSTONE).some((entry) => !isUndoTombstone(entry)));
 
 /** Returns the entry with the timestamp that it has in the store, or would get at `nowMs`. */
 export const withStoredTime = (entry: TracedEntry, nowMs = 0): Entry =>
   entry.pending ? { ...entry, time: appliedTime(entry, entry.pending.currentTime ?? nowMs * 1_000) } : entry;
 
-const isCorrection = ({ kind, time }: Entry): boolean => kind === 'ghost' && time === 0;
+const isCorrection = ({ kind, time }: Entry): boolean => kind === TOMBSTONE && time === 0;
 
 const isAmong = (entries: readonly Entry[], entry: Entry): boolean => entries.some((each) => isSameDot(each, entry));
 
@@ -216,7 +216,7 @@ export abstract class Trace {
    */
   protected mayBeReissue(entry: Entry, entries: readonly Entry[]): boolean {
     const previous = { actor: entry.actor, n: entry.n - 1 };
-    const isRestore = ofKind(entries, 'ghost').some((each) => isSameDot(each, previous) && !isCorrection(each));
+    const isRestore = ofKind(entries, TOMBSTONE).some((each) => isSameDot(each, previous) && !isCorrection(each));
     return isEntered(entry) || (!isRestore && this.lookups.isMember(entry.actor));
   }
 
@@ -329,7 +329,7 @@ class CounterTrace extends Trace {
       last.applied ??= ofKind(entries, 'live').filter(isApplied).map(copyOf)[0];
     }
     const added = entries.filter((entry) => !isAmong(this.#observed, entry) && !this.isOwn(entry));
-    const resets = ofKind(added, 'ghost').filter((entry) => !isCorrection(entry) && !isUndoTombstone(entry));
+    const resets = ofKind(added, TOMBSTONE).filter((entry) => !isCorrection(entry) && !isUndoTombstone(entry));
     // A correction's tombstone may be dropped before this call. Its reissue is then recognised by the timestamp of an
     // entry that has gone without a reset.
     const gone = ofKind([...this.#observed, ...(last?.made ?? [])], 'live').filter((entry) => !isAmong(entries, entry));

@@ -28,7 +28,7 @@ import type { Edit } from '../../../../crdts/engine/engine.ts';
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
-import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
+import { type Entry, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import type { Core } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -97,7 +97,7 @@ export class DocumentRescue {
     for (const name of has) if (!had.has(name)) this.#added.add(name);
     // A member has refused what it removes here. Writing that again would get around the rule.
     if (
-      ofKind(after.entries, 'ghost').some(
+      ofKind(after.entries, TOMBSTONE).some(
         (tombstone) => tombstone.time === CORRECTION_TIME && !had.has(nameOf(tombstone)),
       )
     )

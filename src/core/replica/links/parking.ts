@@ -20,7 +20,7 @@
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
-import { type StoredRecord, without } from '../../../../crdts/records/record.ts';
+import { type StoredRecord, without, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { isAuthorNote } from '../../cluster/authors.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from '../../cluster/node-record.ts';
 import type { Message } from '../../protocol/messages.ts';
@@ -250,7 +250,7 @@ export class Parking implements ParkingHooks {
   changed(path: Path, before: StoredRecord, after: StoredRecord, source: Link | null): void {
     const isAdded = without(after.entries, before.entries).length > 0;
     // Dropping a tombstone means nothing to a leaf.
-    if (!isAdded && without(before.entries, after.entries).every(({ kind }) => kind === 'ghost')) return;
+    if (!isAdded && without(before.entries, after.entries).every(({ kind }) => kind === TOMBSTONE)) return;
     const isForAll = path.startsWith(SYSTEM) && !path.startsWith(NOTICES) && !this.#isOfLeaf(path, before, after);
     if (isForAll && !path.startsWith(NODES) && !path.startsWith(REMOVALS)) return;
     for (const link of isForAll ? this.#parked.keys() : this.#index.at(path)) {

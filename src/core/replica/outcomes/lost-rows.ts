@@ -9,7 +9,7 @@ import { documentOf } from '../../../../crdts/documents/chunk-path.ts';
 import type { Engine } from '../../../../crdts/engine/engine.ts';
 import { type Host, isPresent, removalsUnder } from '../../../../crdts/handles/host.ts';
 import { endOfPrefix, parsePath, type Path, typeOf } from '../../../../crdts/encoding/path.ts';
-import { type Entry, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import {
   EDITED,
@@ -50,7 +50,7 @@ export function editsIn(path: Path, entries: readonly Entry[]): LostEdit[] {
   const { key, fields, type, element } = parsePath(path);
   if ([EDITED, ORDER, PURGED].includes(fields[0] ?? '') || documentOf(path) !== null || isLedgerPath(path)) return [];
   const place = { path, key, fields, type, slot: '', element: element === undefined ? NO_BYTES : encodeValue(element) };
-  const resets = ofKind(entries, 'ghost');
+  const resets = ofKind(entries, TOMBSTONE);
   const valueIn = (entry: Entry): Uint8Array | null => {
     if (fields[0] === TRASHED && type === 'register' && isTrashMark(decodeValue(entry.body))) return null;
     if (type === 'register') return Uint8Array.from(entry.body);

@@ -19,7 +19,7 @@ import { fromByteString, Reader, Writer } from '../../../../crdts/encoding/bytes
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Engine, HeldDot } from '../../../../crdts/engine/engine.ts';
 import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
-import { type Entry, writeStoredRecord } from '../../../../crdts/records/record.ts';
+import { type Entry, writeStoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { dotOfKey, keyOfDot } from '../../../../crdts/records/records.ts';
 import type { OrderedStore } from '../../../../crdts/ordered/store.ts';
 import { DEFAULT, isEntered, rankOf } from '../../../../crdts/causality/timestamp.ts';
@@ -191,8 +191,8 @@ function keep(engine: Engine, dot: HeldDot, state: number): boolean {
   const entry = engine.storedEntry(dot.path, dot);
   if (!entry || engine.store.get(key) !== undefined) return false;
   // The tombstone before a restored value is no delete (crdts/records/origin.ts). Of a delete's several, the last is listed.
-  const next = entry.kind === 'ghost' && engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n + 1 });
-  if (next && (!isEntered(next) || next.kind === 'ghost')) return false;
+  const next = entry.kind === TOMBSTONE && engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n + 1 });
+  if (next && (!isEntered(next) || next.kind === TOMBSTONE)) return false;
   // An insert's default is nobody's work, so it is not listed. One that an undo has restored follows a tombstone.
   const isDefault = rankOf(entry.time) === DEFAULT && !engine.storedEntry(dot.path, { actor: dot.actor, n: dot.n - 1 });
   // A seed is nobody's work either.

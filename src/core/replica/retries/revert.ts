@@ -16,7 +16,7 @@ import type { Edit, Engine } from '../../../../crdts/engine/engine.ts';
 import { isPresent, removalOf } from '../../../../crdts/handles/host.ts';
 import { isCounterPath } from '../../../../crdts/engine/large-counters.ts';
 import { endOfPrefix, type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
-import { entryOf, NO_BYTES, ofKind } from '../../../../crdts/records/record.ts';
+import { entryOf, NO_BYTES, ofKind, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { spanOfAddition, takeBack } from '../../../../crdts/records/restore.ts';
 import { linePath, stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { addToCounter, resetCounter } from '../../../../crdts/types/counter.ts';
@@ -150,7 +150,7 @@ const removeDot = (path: Path, dot: Dot): Edit => ({
   path,
   decide: (seen) => {
     const keep = seen.filter(({ actor, n }) => actor !== dot.actor || n !== dot.n);
-    return { keep, kind: 'ghost', body: NO_BYTES, expires: 0 };
+    return { keep, kind: TOMBSTONE, body: NO_BYTES, expires: 0 };
   },
 });
 

@@ -22,7 +22,7 @@
  */
 import type { Clock } from '../../../../crdts/causality/clock.ts';
 import { type Actor, type Dot, formatDot } from '../../../../crdts/causality/dot.ts';
-import { type Entry, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
+import { type Entry, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { type Chain, chainBegin, readMark } from '../../../../crdts/types/counter.ts';
 import type { Core, Now } from '../core.ts';
 import type { Link } from '../link.ts';
@@ -198,4 +198,4 @@ export class ResetTombstones {
 const newClaim = (): Omit<Claim, 'lacking'> => ({ known: new Map(), passedOn: new Map(), dropped: new Map() });
 
 /** Whether the entry is a reset tombstone: a tombstone that names chains. */
-export const isMark = ({ kind, body }: Entry): boolean => kind === 'ghost' && body.length > 0;
+export const isMark = ({ kind, body }: Entry): boolean => kind === TOMBSTONE && body.length > 0;

@@ -19,7 +19,7 @@
 import { Clock, dotsOf } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import { type Entry, namesOf, ofKind, type StoredRecord } from '../../../../crdts/records/record.ts';
+import { type Entry, namesOf, ofKind, type StoredRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import type { Core, Now } from '../core.ts';
 import type { Link } from '../link.ts';
 import { decodeClock, encodeClock } from '../clocks/wire-clock.ts';
@@ -205,7 +205,7 @@ export class Tombstones {
     const { engine } = this.#core;
     if (this.#last?.path === path && this.#last.revision === engine.revision) return this.#last;
     const row = engine.read(path);
-    const entries = row.tombstones?.() ?? ofKind(row.entries, 'ghost');
+    const entries = row.tombstones?.() ?? ofKind(row.entries, TOMBSTONE);
     const tombstones = new Map(entries.map((entry) => [entry.actor + entry.n, entry]));
     this.#last = { path, row, tombstones, revision: engine.revision };
     return this.#last;

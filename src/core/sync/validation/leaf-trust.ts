@@ -17,7 +17,7 @@ import { Clock, type DotSet } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
 import type { HeldDot } from '../../../../crdts/engine/engine.ts';
 import { PARSED_BYTES_A_DOT, SplitRecord } from '../../../../crdts/engine/large-counters.ts';
-import { type Entry, ofKind, type StoredRecord, type SentRecord } from '../../../../crdts/records/record.ts';
+import { type Entry, ofKind, type StoredRecord, type SentRecord, TOMBSTONE } from '../../../../crdts/records/record.ts';
 import { type Path, SYSTEM } from '../../../../crdts/encoding/path.ts';
 import { WideContext } from '../../../../crdts/engine/wide-context.ts';
 import type { Authors } from '../../cluster/authors.ts';
@@ -53,7 +53,7 @@ const WALK_DOTS = 2_000;
  * tombstones and system records are parsed at every change.
  */
 function costOf(path: Path, { entries }: StoredRecord, kept: readonly Entry[]): number {
-  const parsed = path.startsWith(SYSTEM) ? entries : ofKind(entries, 'ghost');
+  const parsed = path.startsWith(SYSTEM) ? entries : ofKind(entries, TOMBSTONE);
   return entries.length + payloadBytesOf(parsed) / PARSED_BYTES_A_DOT + payloadBytesOf(kept) / VALUE_BYTES_A_DOT;
 }
 
@@ -127,9 +127,9 @@ export class LeafTrust implements Trust {
       return kind === 'omitted' || (kind === undefined && !covered.has(actor, n));
     });
     // A join keeps the tombstones that the leaf has replaced. They pile up while a member is away, so their limit is high.
-    const tombstones = ofKind(row.entries, 'ghost');
+    const tombstones = ofKind(row.entries, TOMBSTONE);
     const isPiledUp =
-      added.some(({ kind }) => kind === 'ghost') && tombstones.length + addedCount > LEAF_TOMBSTONES_MAX;
+      added.some(({ kind }) => kind === TOMBSTONE) && tombstones.length + addedCount > LEAF_TOMBSTONES_MAX;
     this.#rewrites.charge(path, costOf(path, row, kept) + (heldCount ?? 0), asSent);
     const bytes = payloadBytesOf(kept) + payloadBytesOf(entries);
     return (
@@ -184,7 +184,7 @@ export class LeafTrust implements Trust {
   #dismissalsIn(records: readonly SentRecord[]): SentRecord[] {
     const node = this.#link.info?.node ?? '';
     const isOwnDelete = ({ kind, actor }: Entry): boolean =>
-      kind === 'ghost' && this.#core.identity.nodeOf(actor) === node;
+      kind === TOMBSTONE && this.#core.identity.nodeOf(actor) === node;
     return records
       .filter(({ path, entries }) => path.startsWith(noticesOf(node)) && entries.every(isOwnDelete))
       .map(({ path, entries }) => ({ path, entries, causalContext: null }));

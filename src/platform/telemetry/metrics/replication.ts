@@ -58,11 +58,11 @@ export const SYNC: readonly Metric[] = [
     'Completed scrubs: background passes that read all records and found them intact.',
     count('scrub: all records read'),
   ),
-  gauge('ghosts', 'Tombstones stored, as of the last full scan.', ({ measures }) => measures.ghosts),
+  gauge('ghosts', 'Tombstones stored, as of the last full scan.', ({ measures }) => measures.tombstones),
   gauge(
     'ghosts_blocked',
     'Tombstones that cannot be pruned until some member has seen them.',
-    ({ measures }) => measures.ghostsBlocked,
+    ({ measures }) => measures.blockedTombstones,
   ),
   gauge(
     'ghosts_blocking_members',

@@ -15,7 +15,7 @@ import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import { isHidden } from '../../../../../crdts/records/hidden.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/engine/engine.ts';
-import { type Entry, namesOf, ofKind, type SentRecord } from '../../../../../crdts/records/record.ts';
+import { type Entry, namesOf, ofKind, type SentRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { replaceChunks } from '../../../../../crdts/types/chunks.ts';
 import { removeChains, resetCounter } from '../../../../../crdts/types/counter.ts';
@@ -149,7 +149,7 @@ export class Corrections {
     const { path, added, held, writerOf } = preJoinState;
     const before = this.#lastEvent;
     if (!isCounter(path)) this.#values.follow(preJoinState);
-    else if (added.some(({ kind }) => kind === 'ghost')) this.#counters.settle(path);
+    else if (added.some(({ kind }) => kind === TOMBSTONE)) this.#counters.settle(path);
     const last = this.#lastEvent;
     if (last === null || isSameDot(last, before)) return;
     // This member has just removed a reissue, or part of its amount. The writer of the concurrent write may still show
@@ -192,7 +192,7 @@ export class Corrections {
 const removedBy = ({ before, after }: Change): Entry[] => except(ofKind(before, 'live'), after);
 
 /** Returns null unless the change has a delete or a reset. */
-const lastTombstoneOf = ({ added }: Change): Dot | null => dotOf(ofKind(added, 'ghost').at(-1));
+const lastTombstoneOf = ({ added }: Change): Dot | null => dotOf(ofKind(added, TOMBSTONE).at(-1));
 
 const dotOf = (entry: Entry | undefined): Dot | null =>
   entry === undefined ? null : { actor: entry.actor, n: entry.n };

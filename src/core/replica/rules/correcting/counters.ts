@@ -24,7 +24,7 @@ import { Writer } from '../../../../../crdts/encoding/bytes.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, ofKind } from '../../../../../crdts/records/record.ts';
+import { type Entry, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import {
   type Chain,
   chainOf,
@@ -100,7 +100,7 @@ class Chains {
 const chainsIn = (entries: readonly Entry[]): Chains => new Chains(ofKind(entries, 'live').map(chainOf));
 /** Returns the totals that the tombstones among `entries` subtract from each chain. */
 const subtractedIn = (entries: readonly Entry[]): Chains =>
-  new Chains(ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body)));
+  new Chains(ofKind(entries, TOMBSTONE).flatMap(({ body }) => readMark(body)));
 
 /**
  * An amount that a refused write has removed, and that must be reissued. `stretch` is a part of the `original` chain.
@@ -265,7 +265,7 @@ export class CounterCorrections {
    *    reset of the 7 instead.
    */
   settled(change: Change): Change {
-    const [reset] = ofKind(change.added, 'ghost');
+    const [reset] = ofKind(change.added, TOMBSTONE);
     if (reset === undefined) return change;
     const { raised, dropped } = this.#settlementOf(change.after, change.added);
     return {
@@ -282,7 +282,7 @@ export class CounterCorrections {
    * that reset. It does count if it is among `evaluated`, the events that the rules are judging now.
    */
   #settlementOf(entries: readonly Entry[], evaluated: readonly Entry[]): { raised: Chain[]; dropped: Entry[] } {
-    const resets = ofKind(entries, 'ghost').filter(
+    const resets = ofKind(entries, TOMBSTONE).filter(
       (tombstone) => tombstone.time !== CORRECTION_TIME && !isUndoTombstone(tombstone),
     );
     const [subtracted, reset] = [subtractedIn(entries), subtractedIn(resets)];
@@ -339,7 +339,7 @@ export class CounterCorrections {
   #subtract(path: Path, subtracted: readonly Chain[], dropped: readonly Entry[]): void {
     const body = bodyOf(subtracted);
     this.#write(
-      { path, decide: (seen) => ({ keep: except(seen, dropped), kind: 'ghost', body, expires: 0 }) },
+      { path, decide: (seen) => ({ keep: except(seen, dropped), kind: TOMBSTONE, body, expires: 0 }) },
       CORRECTION_TIME,
     );
   }

@@ -14,7 +14,7 @@
 import { isDotName } from '../../../../../crdts/records/deleted-names.ts';
 import { endOfName, type Path, SYSTEM } from '../../../../../crdts/encoding/path.ts';
 import { isCounterPath } from '../../../../../crdts/engine/large-counters.ts';
-import { type Entry, NO_BYTES, ofKind, type SentRecord } from '../../../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, ofKind, type SentRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import { EDITED_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { restoredTime } from '../../../../../crdts/causality/timestamp.ts';
@@ -28,7 +28,7 @@ export function repeatedRemoval(core: Core, leaf: string, record: SentRecord): E
   const restored = restoredIn(core, leaf, record, (path) => core.engine.read(path).entries);
   if (restored.length === 0) return null;
   const { path } = record;
-  return { path, decide: (seen) => ({ keep: except(seen, restored), kind: 'ghost', body: NO_BYTES, expires: 0 }) };
+  return { path, decide: (seen) => ({ keep: except(seen, restored), kind: TOMBSTONE, body: NO_BYTES, expires: 0 }) };
 }
 
 /** Adds to the changes of a batch what `repeatedRemoval` will do if it is accepted. The rules must see that. */
@@ -52,7 +52,7 @@ function restoredIn(
   { path, entries }: SentRecord,
   read: (path: Path) => readonly Entry[],
 ): Entry[] {
-  if (entries.some(({ kind }) => kind !== 'ghost') || path[0] === SYSTEM || isCounterPath(path)) return [];
+  if (entries.some(({ kind }) => kind !== TOMBSTONE) || path[0] === SYSTEM || isCounterPath(path)) return [];
   const isOwn = ({ actor }: Entry): boolean => identity.nodeOf(actor) === leaf;
   const removal = entries.findLast((entry) => entry.expires !== 0 && isOwn(entry));
   if (removal === undefined) return [];

@@ -22,7 +22,7 @@ import { dotNameOf, isDotName } from '../../../../../crdts/records/deleted-names
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import type { Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, namesOf, NO_BYTES, ofKind } from '../../../../../crdts/records/record.ts';
+import { type Entry, namesOf, NO_BYTES, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import type { TimedValue } from '../../../../../crdts/records/records.ts';
 import { isEntered, rankOf, RESTORED } from '../../../../../crdts/causality/timestamp.ts';
 import { type Reissue, isSameDot, type Notes, type Write } from './correction-notes.ts';
@@ -178,7 +178,7 @@ export class ValueCorrections {
     const latest = latestOf(added);
     // The sender holds a value that is in this member's clock but is not stored here, such as a refused one.
     const holdsDiscardedValue = except(sent, added).some(
-      ({ kind, actor, n }) => kind !== 'ghost' && this.#engine.pathOf(actor, n) === null,
+      ({ kind, actor, n }) => kind !== TOMBSTONE && this.#engine.pathOf(actor, n) === null,
     );
     // Ann's "b" is refused, and "a" is reissued. Before the reissue reaches her, she writes "c". That replaces only
     // "b", but she had seen "a" too. So the reissue is outdated, whatever timestamp her wall clock gave "c".
@@ -205,7 +205,7 @@ export class ValueCorrections {
       const isCauseUnclear = holdsDiscardedValue || originals.has(nameOf(original));
       // In that case a delete counts only if it names the value. For an overwrite there is only an estimate.
       const hadSeen = (event: Entry, dot: Dot): boolean =>
-        event.kind === 'ghost' ? event.expires === entry.time && !isMissedBy(event) : mayHaveSeen(event, dot);
+        event.kind === TOMBSTONE ? event.expires === entry.time && !isMissedBy(event) : mayHaveSeen(event, dot);
       return !isCauseUnclear || later.some((each) => hadSeen(each, original));
     };
   }
@@ -228,7 +228,7 @@ export class ValueCorrections {
       (entry) => !isEntered(entry) && (sent.has(nameOf(entry)) || !id.theirCoverage.has(entry.actor, entry.n)),
     );
     const survives = this.outdatedAmong(restored, id).length < restored.length;
-    const batches = new Set(survives ? ofKind(id.added, 'ghost').map(batchOf) : []);
+    const batches = new Set(survives ? ofKind(id.added, TOMBSTONE).map(batchOf) : []);
     this.#deletesThatMissCache.set(id, batches);
     return batches;
   }
@@ -264,7 +264,7 @@ export class ValueCorrections {
 
   #remove(path: Path, entries: readonly Entry[]): void {
     this.#write(
-      { path, decide: (seen) => ({ keep: except(seen, entries), kind: 'ghost', body: NO_BYTES, expires: 0 }) },
+      { path, decide: (seen) => ({ keep: except(seen, entries), kind: TOMBSTONE, body: NO_BYTES, expires: 0 }) },
       CORRECTION_TIME,
     );
   }
@@ -279,7 +279,7 @@ const batchOf = ({ actor, time }: Entry): string => actor + time;
  * of a restored value also names its dot, in a further tombstone among `events` (crdts/records/deleted-names.ts).
  */
 function namesOtherDots(tombstone: Entry, events: readonly Entry[], { original, copies = [] }: Reissue): boolean {
-  const named = ofKind(events, 'ghost').filter(
+  const named = ofKind(events, TOMBSTONE).filter(
     (each) => isDotName(each.expires) && batchOf(each) === batchOf(tombstone),
   );
   const own = [original, ...copies].map(dotNameOf);
@@ -302,7 +302,7 @@ const latestOf = (entries: readonly Entry[]): Entry[] =>
  * which the note names the last.
  */
 const mayHaveReplaced = (event: Entry, entry: Entry, { refused }: Reissue): boolean =>
-  event.time > entry.time && !(event.kind === 'ghost' && event.actor === refused?.actor && event.n <= refused.n);
+  event.time > entry.time && !(event.kind === TOMBSTONE && event.actor === refused?.actor && event.n <= refused.n);
 
 /** Returns the `entries` whose dots are not among `others`. */
 export function except(entries: readonly Entry[], others: readonly Dot[]): Entry[] {

@@ -9,7 +9,7 @@
  */
 import type { Clock } from '../../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
-import { ofKind } from '../../../../../crdts/records/record.ts';
+import { ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import { chainKey, chainOf, greatest, readMark } from '../../../../../crdts/types/chains.ts';
 import { isUndoTombstone, readUndoTombstone } from '../../../../../crdts/types/counter-undo.ts';
 import { type Change, isCounter } from './rule.ts';
@@ -52,10 +52,10 @@ export function resetsFutureAdditions(
   mayKnowMore: MayKnowMore,
 ): boolean {
   // An undo tombstone is read as a reset too.
-  const marks = isCounter(path) ? ofKind(added, 'ghost').flatMap(({ body }) => readMark(body)) : [];
+  const marks = isCounter(path) ? ofKind(added, TOMBSTONE).flatMap(({ body }) => readMark(body)) : [];
   if (marks.length === 0) return false;
   const chains = greatest(ofKind([...before, ...added], 'live').map(chainOf));
-  const known = greatest([...chains.values(), ...ofKind(before, 'ghost').flatMap(({ body }) => readMark(body))]);
+  const known = greatest([...chains.values(), ...ofKind(before, TOMBSTONE).flatMap(({ body }) => readMark(body))]);
   return marks.some((mark) => {
     const { plus, minus } = known.get(chainKey(mark)) ?? { plus: 0, minus: 0 };
     const mayGrow = chains.has(chainKey(mark)) || mark.begin > clock.max(mark.actor);

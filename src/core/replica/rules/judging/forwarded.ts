@@ -14,7 +14,7 @@
  * (`#mayCarryLostCorrection` in judge.ts).
  */
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
-import { type Entry, ofKind } from '../../../../../crdts/records/record.ts';
+import { type Entry, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import { isEntered } from '../../../../../crdts/causality/timestamp.ts';
 import { chainBegin, readMark } from '../../../../../crdts/types/counter.ts';
 import { isUndoTombstone } from '../../../../../crdts/types/counter-undo.ts';
@@ -64,7 +64,7 @@ const timeOf = (events: readonly Entry[]): number =>
  * cancels, so that the rules do not see the refused amount.
  */
 function batchesOf(events: Entry[]): Part[] {
-  const isCorrection = ({ kind, time }: Entry): boolean => kind === 'ghost' && time === CORRECTION_TIME;
+  const isCorrection = ({ kind, time }: Entry): boolean => kind === TOMBSTONE && time === CORRECTION_TIME;
   const parts: Part[] = [];
   const latest = new Map<Actor | undefined, Part>();
   for (const event of events.sort((a, b) => Number(isCorrection(a)) - Number(isCorrection(b)) || byDot(a, b))) {
@@ -114,7 +114,7 @@ function* splitChange(
 
 export const chainNameOf = (entry: Entry): string => entry.actor + chainBegin(entry);
 
-const isReset = (entry: Entry): boolean => entry.kind === 'ghost' && !isUndoTombstone(entry);
+const isReset = (entry: Entry): boolean => entry.kind === TOMBSTONE && !isUndoTombstone(entry);
 
 /** Whether the change removes a chain of a counter. Its correction would include a reissue of that chain. */
 export function endsChain({ path, before, after }: Change): boolean {

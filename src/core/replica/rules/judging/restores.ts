@@ -25,7 +25,7 @@ import { isDotName } from '../../../../../crdts/records/deleted-names.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import { endOfPrefix, type Path, SYSTEM, typeOf } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, namesOf, ofKind, type StoredRecord } from '../../../../../crdts/records/record.ts';
+import { type Entry, namesOf, ofKind, type StoredRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { isEntered } from '../../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../../crdts/types/counter.ts';
@@ -325,7 +325,7 @@ export class Restores {
   #seenByDevice({ path, before, after, added }: Change, incarnation: string): Digest | Digest[] {
     if (isCounter(path)) return this.#digests.ofAmount(path, counterValue(before) - counterValue(after));
     const held = new Set(ofKind(before, 'live').map(({ time }) => time));
-    return ofKind(added, 'ghost').flatMap(({ expires: name }) => {
+    return ofKind(added, TOMBSTONE).flatMap(({ expires: name }) => {
       const isUnknown = name !== 0 && !isDotName(name) && !held.has(name);
       return (
         this.#replaced.find(path, incarnation, name) ?? (isUnknown ? this.#digests.ofOrigin(path, incarnation) : [])

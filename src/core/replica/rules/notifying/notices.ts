@@ -16,7 +16,7 @@ import { crc32 } from '../../../../../crdts/encoding/crc32.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
 import type { Engine } from '../../../../../crdts/engine/engine.ts';
 import { endOfPrefix, parsePath, type Path } from '../../../../../crdts/encoding/path.ts';
-import { type Entry, NO_BYTES, ofKind, type StoredRecord } from '../../../../../crdts/records/record.ts';
+import { type Entry, NO_BYTES, ofKind, type StoredRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import { DEFAULT, rankOf, wallMsOf } from '../../../../../crdts/causality/timestamp.ts';
 import { counterValue } from '../../../../../crdts/types/counter.ts';
 import { encodeValue, overwrite, removeRecord } from '../../../../../crdts/types/register.ts';
@@ -283,11 +283,11 @@ function recordsOf(changes: readonly Change[], nowMs: number): RefusedRecord[] {
     if (rankOf(event.time) === DEFAULT && change.added.every(({ kind }) => kind === 'live')) return [];
     const { key, fields, type, element, oldValue, newValue } = write;
     // A reset has no value, even if concurrent additions outlast it.
-    const written = type === 'counter' && event.kind === 'ghost' ? undefined : newValue;
+    const written = type === 'counter' && event.kind === TOMBSTONE ? undefined : newValue;
     const isAddition = type === 'counter' && written !== undefined;
     // Additions after their writer's reset or link start new chains, which hold just those amounts.
     const own = change.added.filter(({ actor }) => actor === event.actor);
-    const isAfterReset = ofKind(own, 'ghost').length > 0;
+    const isAfterReset = ofKind(own, TOMBSTONE).length > 0;
     const amount = (): number =>
       isAfterReset ? Number(counterValue(ofKind(own, 'live'))) : Number(newValue) - Number(oldValue ?? 0);
     const value = isAddition ? amount() : written;

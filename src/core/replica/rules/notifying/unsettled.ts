@@ -17,7 +17,7 @@
 import { Writer } from '../../../../../crdts/encoding/bytes.ts';
 import { Clock } from '../../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
-import { ofKind, type SentRecord } from '../../../../../crdts/records/record.ts';
+import { ofKind, type SentRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import type { Key } from '../../../../../crdts/ordered/store.ts';
 import { endOfKeys } from '../../../../../crdts/ordered/stored-map.ts';
 import { readChecksummed, withChecksum } from '../../../sync/checksummed.ts';
@@ -54,9 +54,9 @@ export class Unsettled {
   around({ peer }: Link, records: readonly SentRecord[], join: () => void): void {
     const { engine, identity } = this.#core;
     const corrected = records.flatMap(({ path, entries, causalContext }) => {
-      if (!isCounter(path) || !entries.some(({ kind }) => kind === 'ghost')) return [];
+      if (!isCounter(path) || !entries.some(({ kind }) => kind === TOMBSTONE)) return [];
       const added = entries.filter(({ actor, n }) => !engine.clock.has(actor, n));
-      const corrections = ofKind(added, 'ghost').filter(({ time }) => time === CORRECTION_TIME);
+      const corrections = ofKind(added, TOMBSTONE).filter(({ time }) => time === CORRECTION_TIME);
       return corrections.map(({ actor }) => ({ corrector: actor, dots: ofKind(added, 'live'), causalContext }));
     });
     join();

@@ -4,7 +4,7 @@
  */
 import { type Clock, clockOf, type DotSet } from '../../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../../crdts/causality/dot.ts';
-import { type Entry, ofKind, type SentRecord } from '../../../../../crdts/records/record.ts';
+import { type Entry, ofKind, type SentRecord, TOMBSTONE } from '../../../../../crdts/records/record.ts';
 import { ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
@@ -99,4 +99,4 @@ export class PreJoinStates {
 }
 
 const mayDeleteRow = ({ path, entries }: SentRecord): boolean =>
-  path.endsWith(ID_SUFFIX) && path === unitOf(path) + ID_SUFFIX && entries.some(({ kind }) => kind === 'ghost');
+  path.endsWith(ID_SUFFIX) && path === unitOf(path) + ID_SUFFIX && entries.some(({ kind }) => kind === TOMBSTONE);
