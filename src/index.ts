@@ -100,8 +100,8 @@ export type {
 export type { DetectorOptions } from './core/cluster/detector.ts';
 export type { MemberEntry, MemberStatus } from './core/cluster/membership.ts';
 export type { ListedToken, TokenEntry } from './core/cluster/tokens.ts';
-export type { SpaceReader } from './core/replica/rules/judging/reader.ts';
-export type { AnyRule, BatchRule, ProposedWrite, ReadingRule, Rule } from './core/replica/rules/judging/rule.ts';
+export type { SpaceReader } from './core/replica/rules/validation/reader.ts';
+export type { AnyRule, BatchRule, ProposedWrite, ReadingRule, Rule } from './core/replica/rules/validation/rule.ts';
 export type { AppClaims } from './core/cluster/grants.ts';
 export type { Receipt, ReplicatedOptions, Replication, Write } from './runtime/node/write.ts';
 export {

@@ -36,7 +36,7 @@ export async function move(options: MoveOptions): Promise<void> {
       const { code, message } = failureOf(error);
       if (code === 'WriteRefused') note(RULES_WARNING);
       else if (message.includes("unknown field 'stopsAtRules'"))
-        note('The member is of an earlier release. If it has write rules, they do not judge the moved records.');
+        note('The member is of an earlier release. If it has write rules, they do not validate the moved records.');
       else throw error;
       return attempt(undefined);
     })
@@ -48,7 +48,7 @@ export async function move(options: MoveOptions): Promise<void> {
 }
 
 const RULES_WARNING =
-  'The members have write rules, which do not judge the moved records. Check the data in the space. --skip-rules omits this warning.';
+  'The members have write rules, which do not validate the moved records. Check the data in the space. --skip-rules omits this warning.';
 
 /** The errors after which the same command may succeed. */
 const PASSING = ['QuorumNotReached', 'OutcomeUnknown', 'SpaceUnavailable', 'Overloaded', 'Closing', 'Unreachable'];

@@ -87,7 +87,7 @@ async function run(from: readonly string[], flags: LostClusterOptions): Promise<
 
 const WINDOW_TEXT = [
   'Devices may hold saved work that is newer than the backup. A recovery window lets them return it.',
-  'While it is open, write rules do not judge that work, so a modified client could write anything that its token permits.',
+  'While it is open, write rules do not validate that work, so a modified client could write anything that its token permits.',
 ];
 
 function recoveryOf({ recoveryWindow, recoveryUser }: LostClusterOptions): RecoveryOptions | undefined {

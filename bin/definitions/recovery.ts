@@ -26,7 +26,7 @@ export function defineRecovery(program: Command): void {
     .addHelpText(
       'after',
       `
-Write rules do not judge what devices return. While the window is open, a
+Write rules do not validate what devices return. While the window is open, a
 modified client can therefore write anything that its token permits. See
 docs/lan/RECOVERY.md.`,
     )

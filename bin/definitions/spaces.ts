@@ -82,7 +82,7 @@ export function defineSpaces(program: Command): void {
       ).choices(['source', 'target']),
     )
     .option('--add-counters', 'add a counter or stock to one that the space has of its own')
-    .option('--skip-rules', 'do not warn that write rules do not judge moved records')
+    .option('--skip-rules', 'do not warn that write rules do not validate moved records')
     .option('--timeout <duration>', 'how long each step waits for other members; default: 5s', parseTimeout(10))
     .addHelpText(
       'after',

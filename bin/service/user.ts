@@ -1,4 +1,4 @@
-/** The user that a service runs as, and which files that user can open. It judges by modes, and ignores access lists. */
+/** The user that a service runs as, and which files that user can open. It goes by modes, and ignores access lists. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';

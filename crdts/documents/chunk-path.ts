@@ -24,7 +24,7 @@ export const chunksPrefix = (map: Path, kind: string): Path => `${map}${MARK}${k
 export const slotPath = (map: Path, kind: string, writer: string, slot: number): Path =>
   typed(fieldPrefix(map, `${CHUNKS}${kind}:${writer}.${slot.toString(36)}`), 'register');
 
-/** Adds to a writer's name the timestamp of the latest refusal that it knows (src/core/replica/rules/judging/document-barriers.ts). */
+/** Adds to a writer's name the timestamp of the latest refusal that it knows (src/core/replica/rules/validation/document-barriers.ts). */
 export const writerAfter = (writer: string, refusalTime: number): string => `${writer}@${refusalTime.toString(36)}`;
 
 /** Returns that timestamp from the path of a slot, or null if its writer gave none. */

@@ -52,7 +52,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     replay: [1, 2, 3],
     patches: [
       [
-        'core/replica/rules/judging/judge',
+        'core/replica/rules/validation/batch-validator',
         'this.#runChecks(changed, batch, reason, scope)',
         '(this.#runChecks(changed, batch, reason, scope), null)',
       ],
@@ -373,7 +373,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: STOCKS,
     seed: 1,
     replay: [32],
-    patches: [TAKE_WITHOUT_SHARE, ['core/replica/rules/judging/judge', 'overreach !== null', 'false']],
+    patches: [TAKE_WITHOUT_SHARE, ['core/replica/rules/validation/batch-validator', 'overreach !== null', 'false']],
   },
   {
     law: 'Law4',

@@ -155,7 +155,7 @@ export interface BoardOptions extends Pick<AppTestOptions, 'tabs' | 'faults' | '
   readonly space?: string;
   readonly spaces?: AppTestOptions['spaces'];
   readonly members?: number;
-  /** Without rules there is no quota either, so members judge nothing. */
+  /** Without rules there is no quota either, so members validate nothing. */
   readonly hasRules?: boolean;
   readonly hasUndo?: boolean;
   /** Users only vote, so a refused step is often the latest one. */

@@ -5,7 +5,7 @@ import { setWindow } from '../../src/core/cluster/recovery-window.ts';
 import type { ReplicaOptions } from '../../src/core/replica/contract.ts';
 import { refusalsIn } from '../../src/core/replica/outcomes/stored-refusals.ts';
 import { roleInNodeWith } from '../../src/core/replica/roles.ts';
-import type { Rule } from '../../src/core/replica/rules/judging/rule.ts';
+import type { Rule } from '../../src/core/replica/rules/validation/rule.ts';
 import { type WireNode, World } from './wire.ts';
 
 export const FORBIDDEN = 'forbidden';

@@ -1030,7 +1030,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
       patch(
-        'src/core/replica/rules/judging/judge.ts',
+        'src/core/replica/rules/validation/batch-validator.ts',
         'if (refusal !== null) this.#revert(changed, refusal);\n    else {',
         '{',
       ),
@@ -1055,7 +1055,11 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'RefusedSeen',
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
-      patch('src/core/replica/rules/judging/rule-runner.ts', 'return { path, key, reason: FAILED };', 'return null;'),
+      patch(
+        'src/core/replica/rules/validation/rule-runner.ts',
+        'return { path, key, reason: FAILED };',
+        'return null;',
+      ),
     ],
   },
   {
@@ -1209,8 +1213,8 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'refusal-follows',
     without: 'a reset is judged with its effect on copies',
     failure: 'NotReverted',
-    ruled: 'a reset of the original is judged by what it does to the copy',
-    patches: [patch('src/core/replica/rules/judging/rule-runner.ts', 'counters.settled(each)', 'each')],
+    ruled: 'a reset of the original is validated by what it does to the copy',
+    patches: [patch('src/core/replica/rules/validation/rule-runner.ts', 'counters.settled(each)', 'each')],
   },
   {
     rule: 'refusal-once',
@@ -1235,7 +1239,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a write that a leaf only forwards is not refused',
     patches: [
       patch(
-        'src/core/replica/rules/judging/missing-events.ts',
+        'src/core/replica/rules/validation/missing-events.ts',
         "if (missing.isEmpty) return 'proceed';",
         "return 'proceed';",
       ),
@@ -1248,7 +1252,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 'a refusal restores a value that the member had not received',
     patches: [
       patch(
-        'src/core/replica/rules/judging/missing-events.ts',
+        'src/core/replica/rules/validation/missing-events.ts',
         "wait.state === 'answered' && hasTimedOut",
         'hasTimedOut',
       ),
@@ -1258,9 +1262,9 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'refusal-removals',
     without: "the dead dots of a leaf's full round are judged",
     failure: 'NotReverted',
-    ruled: 'a delete without a tombstone is judged',
+    ruled: 'a delete without a tombstone is validated',
     patches: [
-      patch('src/core/sync/receiver.ts', 'this.gate?.judgeRemovals(round.dead, isInTarget) === false', 'false'),
+      patch('src/core/sync/receiver.ts', 'this.gate?.validateRemovals(round.dead, isInTarget) === false', 'false'),
     ],
   },
   {
@@ -1276,10 +1280,10 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'refusal-removals',
     without: 'a record without a new event is judged',
     failure: 'Diverged',
-    ruled: 'a delete by an empty record is judged',
+    ruled: 'a delete by an empty record is validated',
     patches: [
       patch(
-        'src/core/replica/rules/judging/judge.ts',
+        'src/core/replica/rules/validation/batch-validator.ts',
         'if (path === undefined) return null;',
         'if (path === undefined || changes.every(({ added }) => added.length === 0)) return null;',
       ),

@@ -113,15 +113,15 @@ export const RECORDED_STORIES: readonly RecordedStory[] = [
     ],
   },
   {
-    name: 'a vote is judged apart from those that a stopped member has passed only to devices',
+    name: 'a vote is validated apart from those that a stopped member has passed only to devices',
     options: { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] },
     seed: 3,
     replay: [7, 8, 9, 10, 11, 12, 13, 14, 15],
     law: 'Law1',
-    patches: [['core/replica/rules/judging/forwarded', 'parts.length < 2', 'true']],
+    patches: [['core/replica/rules/validation/forwarded', 'parts.length < 2', 'true']],
   },
   {
-    name: 'the votes of a device that has restarted are judged one by one while a member is away',
+    name: 'the votes of a device that has restarted are validated one by one while a member is away',
     options: { hasUndo: false, isOnlyVoting: true, members: 2, faults: ['outage'] },
     seed: 53,
     replay: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18],

@@ -29,7 +29,7 @@ interface Batch {
   readonly isCause: boolean;
   /** Its own undo or redo was refused twice. */
   isGivenUp?: boolean;
-  isJudged: boolean;
+  isValidated: boolean;
   isSkipped: boolean;
 }
 
@@ -53,7 +53,7 @@ export class UndoModel {
   readonly #all: Batch[] = [];
 
   get #batches(): Batch[] {
-    return this.#all.filter(({ isDoomed, isJudged }) => !(isDoomed && isJudged));
+    return this.#all.filter(({ isDoomed, isValidated }) => !(isDoomed && isValidated));
   }
 
   get row(): object | undefined {
@@ -61,10 +61,10 @@ export class UndoModel {
     return id === undefined ? undefined : { title, votes, tags: Object.values(tags).sort((a = 0, b = 0) => a - b) };
   }
 
-  judge(): void {
-    const before = fieldsAfter(this.#batches.filter(({ isJudged }) => isJudged));
-    const turn = this.#all.filter(({ isJudged }) => !isJudged);
-    for (const batch of turn) batch.isJudged = true;
+  validate(): void {
+    const before = fieldsAfter(this.#batches.filter(({ isValidated }) => isValidated));
+    const turn = this.#all.filter(({ isValidated }) => !isValidated);
+    for (const batch of turn) batch.isValidated = true;
     for (const { reverts: step } of turn)
       if (step && this.#all.filter(({ reverts, isCause }) => reverts === step && isCause).length > 1)
         step.isSkipped = step.isGivenUp = true;
@@ -98,7 +98,7 @@ export class UndoModel {
         reverts,
         isDoomed,
         isCause: isBad && !buildsOnRefusal,
-        isJudged: false,
+        isValidated: false,
         isSkipped: false,
       });
       return true;
@@ -108,8 +108,8 @@ export class UndoModel {
     if (verb === 'edit') return add({ writes: { ...removing(now, 'tag'), ...values }, votes: 2 ** n });
     if (verb === 'delete') {
       // A refusal must not bring a field back into the deleted row.
-      const unjudged = this.#all.filter(({ isJudged }) => !isJudged).map(({ writes }) => writes);
-      return add({ writes: removing(Object.assign({}, now, ...unjudged)), votes: 0 });
+      const unvalidated = this.#all.filter(({ isValidated }) => !isValidated).map(({ writes }) => writes);
+      return add({ writes: removing(Object.assign({}, now, ...unvalidated)), votes: 0 });
     }
     for (const step of this.stack(user, verb)) {
       const effect = this.#reversal(step, now);
@@ -146,7 +146,7 @@ export class UndoModel {
 }
 
 /** With `isPrompt`, each verdict arrives before the next action. Otherwise only before the other user's. */
-export const isJudgedBefore = (story: readonly Action[], index: number, isPrompt: boolean): boolean =>
+export const isValidatedBefore = (story: readonly Action[], index: number, isPrompt: boolean): boolean =>
   isPrompt || story[index]?.user !== story[index - 1]?.user;
 
 /** Yields every story of 1 to `lengthMax` actions in which user 0 begins, and each action is offered to its user. */
@@ -155,10 +155,10 @@ export function* stories(lengthMax: number, isPrompt: boolean, start: readonly A
   for (const user of start.length === 0 ? ([0] as const) : ([0, 1] as const)) {
     const model = new UndoModel();
     for (const [index, action] of start.entries()) {
-      if (isJudgedBefore(start, index, isPrompt)) model.judge();
+      if (isValidatedBefore(start, index, isPrompt)) model.validate();
       model.act(action, index + 1);
     }
-    if (isPrompt || user !== start.at(-1)?.user) model.judge();
+    if (isPrompt || user !== start.at(-1)?.user) model.validate();
     const writes: Verb[] = model.row === undefined ? ['insert'] : ['edit', 'delete'];
     const reversals = (['undo', 'redo'] as const).filter((verb) => model.stack(user, verb).length > 0);
     for (const verb of [...writes, ...reversals]) {

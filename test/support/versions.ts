@@ -12,11 +12,14 @@ const yes = (): true => true;
 /** What the view shows of the collection `jobs`. A query would also remove leftovers, which tests look for. */
 const jobsIn = (store: Store): unknown => Array.from(store.keys('jobs/'), (key) => live(store.map(key)).get());
 
-export async function openVersions(...judged: Definition[]) {
+export async function openVersions(...validated: Definition[]) {
   const key = generateKey();
   let isLocked = false;
   const update = (): true | string => !isLocked || 'Locked.';
-  const validate = judged.flatMap((each) => [schemaRule(each), rowRules(each, { insert: yes, update, delete: yes })]);
+  const validate = validated.flatMap((each) => [
+    schemaRule(each),
+    rowRules(each, { insert: yes, update, delete: yes }),
+  ]);
   const { member, proxy } = await openProxied({
     key,
     ...(validate.length > 0 && { validate }),

@@ -21,7 +21,7 @@ const byAdmin = ({ user, reader }: { user: string | null; reader: SpaceReader })
 
 const teamRules = defineRules(teamSchema, {
   projects: { insert: byAdmin, update: byAdmin, delete: byAdmin },
-  // These also judge a task's files.
+  // These also validate a task's files.
   tasks: {
     insert({ user, after, reader }) {
       const role = roleOf(user, reader);
@@ -35,7 +35,7 @@ const teamRules = defineRules(teamSchema, {
       if (after.author !== before.author) return 'The author of a task cannot change.';
       return canEdit(role) || (before.assignee === user && changed.every((name) => name === 'done')) || READ_ONLY;
     },
-    // This judges the whole trash: `action` is 'trash', 'restore' or 'erase'. The comments follow their task.
+    // This validates the whole trash: `action` is 'trash', 'restore' or 'erase'. The comments follow their task.
     delete: ({ user, before, reader, action }) =>
       canDelete(roleOf(user, reader), before.author === user) ||
       `Only its author or an admin can ${action === 'restore' ? 'restore' : 'delete'} a task.`,
@@ -62,7 +62,7 @@ const userRules = defineRules(userSchema, {
   notifications: { update: ({ changed }) => changed.every((name) => name === 'isRead') },
 });
 
-/** A file that was attached while its task was being deleted has no row whose rules could judge it. */
+/** A file that was attached while its task was being deleted has no row whose rules could validate it. */
 const fileRule: ReadingRule = ({ key, token }, reader) =>
   !/^tasks\/[^/]+\/files\//.test(key) || canEdit(roleOf(token?.user ?? null, reader)) || READ_ONLY;
 

@@ -16,7 +16,7 @@ export interface MoveOptions extends CallOptions {
   /** Adds a counter or stock to one that the space has of its own. By default, that is a conflict. */
   readonly addsCounters?: boolean | undefined;
   /**
-   * Write rules do not judge moved records. With this option, the move throws `WriteRefused` instead if the members have
+   * Write rules do not validate moved records. With this option, the move throws `WriteRefused` instead if the members have
    * rules and there are records to move. A member of 0.3.0 or earlier answers it with `InvalidRequest`.
    */
   readonly stopsAtRules?: boolean | undefined;

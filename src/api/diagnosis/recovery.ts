@@ -3,7 +3,7 @@ import type { RecoveryStatus, TurnedAway } from '../types/recovery.ts';
 import { counted } from './text.ts';
 
 export const RECOVERY_RISK =
-  'Write rules do not judge what devices return, so a modified client can write anything that its token permits.';
+  'Write rules do not validate what devices return, so a modified client can write anything that its token permits.';
 
 /** `2 devices have returned, 1 is awaited`. */
 export function returnsText({ returnedCount, awaitedCount, users }: RecoveryStatus): string {

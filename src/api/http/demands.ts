@@ -19,7 +19,7 @@ import { HearsayError } from '../../../crdts/errors/error.ts';
 import { Place } from '../../../crdts/handles/handles.ts';
 import { Refusal } from '../../core/quorum/operations.ts';
 import type { Level } from '../../core/protocol/terms.ts';
-import { awaitsIndex } from '../../core/replica/rules/judging/reader.ts';
+import { awaitsIndex } from '../../core/replica/rules/validation/reader.ts';
 import type { Written } from '../types/hosts.ts';
 import type { ApiPlaces, ApiSession, ApiView, Waiting } from '../types/api-store.ts';
 import type { Json } from './json.ts';

@@ -30,7 +30,7 @@ export const UNREAD_BYTES_MAX = 64 * 2 ** 20;
 export const WAITING_REPLIES_MAX = 256;
 export const WAITING_BYTES_MAX = 2 ** 20;
 
-/** *Work* counts 1 for each record and each KiB that is read, and more for what is slow to decode or judge. */
+/** *Work* counts 1 for each record and each KiB that is read, and more for what is slow to decode or validate. */
 export const WORK_MAX = 50_000;
 
 /** A command that can continue later gives way after this much work, or this many items. */
@@ -38,7 +38,7 @@ export const PAGE_WORK = 10_000;
 export const PAGE_ITEMS = 1_000;
 
 /** Under rules or a quota, a delete in slices takes a key of this size whole. The longest paths still fit in a batch. */
-export const JUDGED_KEY_RECORDS = 5_000;
+export const VALIDATED_KEY_RECORDS = 5_000;
 
 /** The lists of a space whose lengths stay in memory. Every push replies with the length. */
 export const COUNTED_LISTS_MAX = 4_096;

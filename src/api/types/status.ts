@@ -49,7 +49,7 @@ export interface LeafStatus {
    * ever been. After a crash, it can be about a minute early.
    */
   readonly offlineSinceMs: number | null;
-  /** Present while the next write cannot be judged until these members answer or are removed: their ids. */
+  /** Present while the next write cannot be validated until these members answer or are removed: their ids. */
   readonly waitingFor?: readonly string[];
   /**
    * Present while this leaf may show writes of other devices that the members have lost, as after a restore from a backup.

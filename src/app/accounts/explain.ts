@@ -69,7 +69,7 @@ export function explainRow(
 }
 
 /**
- * Makes the change again, as a new write that members judge anew. `values` replace some of its values, such as a reference to
+ * Makes the change again, as a new write that members validate anew. `values` replace some of its values, such as a reference to
  * a deleted row. It does not dismiss the item. Throws `InvalidOption` unless `canSaveAgain`, and the errors of the collection's write.
  *
  * For a row whose action has `erased`, it writes all of that, and dismisses the other items that the copy includes. It throws `RowExists` while the purge still reserves an id.

@@ -2,7 +2,7 @@
  * Keeps the chunks of one editor clear of the refusals of another editor on the same leaf. A part of keeper.ts.
  *
  * A member refuses a chunk if its name has an earlier timestamp than the leaf's latest refused chunk of the document
- * (src/core/replica/rules/judging/document-barriers.ts). An editor that writes while the log has a chunk that it does not hold
+ * (src/core/replica/rules/validation/document-barriers.ts). An editor that writes while the log has a chunk that it does not hold
  * therefore *skips* that chunk: it names the chunk's timestamp from then on. The barrier then no longer covers the
  * earlier chunks that the editor does hold, so the write names those in `Edit.dependsOn`.
  *

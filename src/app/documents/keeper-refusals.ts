@@ -3,7 +3,7 @@
  *
  * A member may refuse a chunk long after it was written. No library can take a change back, so a keeper whose document
  * holds a refused chunk *stops*: it writes nothing more to the log, and hands later changes back (refused-edits.ts).
- * Members refuse what it wrote before it knew (src/core/replica/rules/judging/document-barriers.ts).
+ * Members refuse what it wrote before it knew (src/core/replica/rules/validation/document-barriers.ts).
  *
  * A lost right has the same effect if it withholds a chunk. A change that the store rejects for lack of a right is not
  * in the log, so the keeper carries on. It keeps a copy among the withheld writes until a later attempt succeeds.
@@ -25,7 +25,7 @@ import {
   withheldDots,
 } from './refused-edits.ts';
 
-/** How long the report of a refusal waits for the verdicts on later changes. A document that is opened before them is refused again. */
+/** How long the report of a refusal waits for the validation results on later changes. A document that is opened before them is refused again. */
 const REFUSAL_REPORT_DELAY_MS = 3_000;
 
 /** Longer: more editors begin with a rewrite. Shorter: a delete at a full quota is more often refused once before it works. */

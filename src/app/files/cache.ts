@@ -6,7 +6,7 @@
  * The limit drops a listed file only after a member has said that it has the contents. After a restore from a backup, this
  * may be their last copy (returner.ts).
  *
- * A delete frees nothing until a member has judged it, because a refusal brings the file back. Contents that are *kept*
+ * A delete frees nothing until a member has validated it, because a refusal brings the file back. Contents that are *kept*
  * for an undo outlive their key by a day, within a size limit of their own. Those of a moved row share that limit, and stay as long
  * as its copy (src/api/store/space/moved-copies.ts).
  */

@@ -10,7 +10,7 @@ import { listText } from '../../api/diagnosis/text.ts';
 
 /**
  * How this node reaches a member. `indirect`: only through another member. `unreachable`: neither it nor any member
- * that it hears does. `off`: it is only switched off. `unknown`: it has no link, and no reports to judge by.
+ * that it hears does. `off`: it is only switched off. `unknown`: it has no link, and no reports to go by.
  */
 export type Reach = 'self' | 'direct' | 'indirect' | 'unreachable' | 'off' | 'unknown';
 

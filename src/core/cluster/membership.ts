@@ -13,7 +13,7 @@ import type { Role } from '../protocol/terms.ts';
  * writes the right entry with a higher incarnation.
  *
  * Only an operator sets `removed`, and it is final for that node id, whatever the incarnation: a node that returns
- * takes a new id. No node is removed for being unreachable. *Down* is a temporary, local judgement of each node's
+ * takes a new id. No node is removed for being unreachable. *Down* is a temporary, local conclusion of each node's
  * failure detector and is not in this table.
  *
  * The table is replicated as ordinary records at system paths (src/core/cluster/identity.ts). It therefore needs no separate

@@ -335,7 +335,7 @@ export interface RefusalAhead {
   readonly dots: Uint8Array;
 }
 
-/** From a member to a leaf: the batch with `dots` has no verdict yet, so send it again. It waits for `members`, if any. */
+/** From a member to a leaf: the batch with `dots` has no validation result yet, so send it again. It waits for `members`, if any. */
 export interface Postponed {
   readonly type: 'postponed';
   readonly shard: number;

@@ -1,6 +1,6 @@
 /**
  * The role of a member (role.ts). A member monitors other members, answers reads, forwards writes and schedules expiry.
- * It also serves connected leaves: it checks their rights, validates their input, judges their writes, finds the records
+ * It also serves connected leaves: it checks their rights, checks their input, validates their writes, finds the records
  * that they hold and those that were removed, and stores their writer ids for reuse.
  */
 import { Clock } from '../../../crdts/causality/clock.ts';
@@ -48,8 +48,8 @@ import { Recovery } from './recovery/recovery.ts';
 import { Duplicates } from './retries/duplicates.ts';
 import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
 import { TABLE_REQUEST } from './members/roster.ts';
-import type { AnyRule } from './rules/judging/rule.ts';
-import { INQUIRY_REQUEST } from './rules/judging/inquiries.ts';
+import type { AnyRule } from './rules/validation/rule.ts';
+import { INQUIRY_REQUEST } from './rules/validation/inquiries.ts';
 import { ruleFeaturesOf } from './rule-features.ts';
 import { Rules, type RulesParts } from './rules/rules.ts';
 import { StockAudits } from './stock/audits.ts';

@@ -5,7 +5,7 @@ import { LeafRole } from './leaf-role.ts';
 import { MemberRole } from './member-role.ts';
 import { Monitor, type MonitorParts } from './members/monitor.ts';
 import type { RoleMaker, RoleParts } from './role.ts';
-import type { AnyRule } from './rules/judging/rule.ts';
+import type { AnyRule } from './rules/validation/rule.ts';
 import { WallClock } from './checks/wall-clock.ts';
 
 /** Creates the role that `ReplicaOptions.role` names. A member applies these write rules. */

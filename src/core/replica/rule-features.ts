@@ -1,12 +1,12 @@
-/** Wires stocks, deadlines and the trash to a member's write rules. rules/judging/features.ts explains each question. */
+/** Wires stocks, deadlines and the trash to a member's write rules. rules/validation/features.ts explains each question. */
 import { isAllowancePath, isLedgerPath, isTransferPath } from '../../../crdts/stocks/stock-path.ts';
 import { BatchDeadlines, checkNewDeadlines, HAS_EXPIRED } from './deadlines/batch-deadlines.ts';
 import { mayConcernDeadlines } from './deadlines/deadline-writes.ts';
 import type { RoleParts } from './role.ts';
-import type { Features } from './rules/judging/features.ts';
-import type { RecordSource } from './rules/judging/reader.ts';
+import type { Features } from './rules/validation/features.ts';
+import type { RecordSource } from './rules/validation/reader.ts';
 import type { HappenedTakes } from './stock/happened-takes.ts';
-import { checkLedgers, writesIn } from './stock/stock-judging.ts';
+import { checkLedgers, writesIn } from './stock/stock-validation.ts';
 import { withoutTrashMarks } from './trash/trash-quota.ts';
 
 export function ruleFeaturesOf({ core, shares, shown, shownAt }: RoleParts, happenedTakes: HappenedTakes): Features {
@@ -15,7 +15,7 @@ export function ruleFeaturesOf({ core, shares, shown, shownAt }: RoleParts, happ
   const stored: Pick<RecordSource, 'entries'> = { entries: (path) => shown(path, engine.read(path)) };
   return {
     // Stocks
-    isAlwaysJudged: isLedgerPath,
+    isAlwaysValidated: isLedgerPath,
     // Moving a share changes no amount, and a refusal would strand the share on the device.
     isExempt: isTransferPath,
     checkLeafBatch: (leaf, changes) => checkLedgers(shares, leaf, changes),

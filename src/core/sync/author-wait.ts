@@ -2,7 +2,7 @@
  * Lets a leaf keep other leaves' writes that the members have lost, until their authors send them again.
  *
  * A cluster is restored from a backup that lacks Ann's latest row. Bob's leaf reconnects first, and forwards that row. The
- * rules judge it with Bob's token, and a refusal would delete it on Ann's device too. So Bob's leaf says that it *awaits
+ * rules validate it with Bob's token, and a refusal would delete it on Ann's device too. So Bob's leaf says that it *awaits
  * authors*, and the member *declines* the row: it neither stores nor corrects it (../replica/rules/correcting/declines.ts).
  *
  *     off ──a member declines──▶ on ──a review completes, and nothing in it was declined──▶ off

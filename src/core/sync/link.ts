@@ -155,7 +155,7 @@ export class Link {
   // sender.ts
   /** On a leaf: the events of others that this member has declined (author-wait.ts). */
   declined: Clock | null = null;
-  /** On a leaf: the events of others that this member cannot judge until another member answers. */
+  /** On a leaf: the events of others that this member cannot validate until another member answers. */
   deferred: Clock | null = null;
 
   // src/core/replica/recovery

@@ -87,12 +87,12 @@ interface Round {
   readonly recovery: RecoveryRound | null;
 }
 
-/** On a member: a leaf's round that restores lost data (src/core/replica/recovery/recovery.ts). Its removals are not judged. */
+/** On a member: a leaf's round that restores lost data (src/core/replica/recovery/recovery.ts). Its removals are not validated. */
 export interface RecoveryRound {
   /** For a return: the leaf's events that the round says nothing about. Null if the leaf only forwards. */
   readonly pending: Clock | null;
   /** Divides a message's records. Those in neither list are ignored. Throws `NotPermitted`. */
-  select(records: readonly SentRecord[]): { unjudged: readonly SentRecord[]; judged: readonly SentRecord[] };
+  select(records: readonly SentRecord[]): { unvalidated: readonly SentRecord[]; validated: readonly SentRecord[] };
   completed(removedCount: number): void;
 }
 
@@ -121,11 +121,11 @@ export interface Gate {
   readonly hasRules: boolean;
   /** Called when the clocks have been compared. */
   compared(): void;
-  /** The number of held dots at a path, or null if the peer's writes are not judged. */
+  /** The number of held dots at a path, or null if the peer's writes are not validated. */
   heldCountAt(path: Path): number | null;
-  /** Takes a message's records. It passes to `apply` those that need no verdict, and may hold the others. */
+  /** Takes a message's records. It passes to `apply` those that need no validation result, and may hold the others. */
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void;
-  /** Joins records without a verdict. `covered` is what their sender had seen. */
+  /** Joins records without a validation result. `covered` is what their sender had seen. */
   joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void;
   /** Joins or reverts a whole batch at once. Returns false if it is postponed. */
   batch(batch: Batch, seen: Seen, apply: Apply): boolean;
@@ -135,7 +135,7 @@ export interface Gate {
    * Decides about the dead dots of a full round, and takes those out of `dead` that must stay. Without `isOwn`, others
    * deleted them. Returns false if the round must fail.
    */
-  judgeRemovals(dead: Clock, isOwn: boolean): boolean;
+  validateRemovals(dead: Clock, isOwn: boolean): boolean;
   /** Acknowledges a message as soon as neither it nor an earlier one is held. */
   acknowledge(number: number, isRefused: boolean): void;
 }
@@ -247,11 +247,11 @@ export class Receiver {
     if (isRefused) valid = valid.filter(({ path }) => documentsAt(path) === null);
     this.#trust.checkRecords(valid, returned !== undefined);
     const apply: Apply = (records, mayBeRefused = isRefused) => this.#apply(records, mayBeRefused, returned);
-    const { unjudged, judged } = round?.recovery?.select(valid) ?? { unjudged: [], judged: valid };
-    if (unjudged.length > 0)
-      this.gate?.joinAll(unjudged, (records) => apply(records, true), returned?.covered ?? this.#link.peer);
-    if (this.gate === undefined) apply(judged);
-    else if (returned === undefined) this.gate.records(judged, this.#number, message.records.length, apply);
+    const { unvalidated, validated } = round?.recovery?.select(valid) ?? { unvalidated: [], validated: valid };
+    if (unvalidated.length > 0)
+      this.gate?.joinAll(unvalidated, (records) => apply(records, true), returned?.covered ?? this.#link.peer);
+    if (this.gate === undefined) apply(validated);
+    else if (returned === undefined) this.gate.records(validated, this.#number, message.records.length, apply);
     if (isRefused) this.#link.refused = this.#number;
     if (round !== null) {
       if (isRefused) round.hasFailed = true;
@@ -450,7 +450,7 @@ export class Receiver {
     const hasLostDelete = (): boolean => !isInTarget && engine.walk(round.dead.clone(), 1).length > 0;
     // A member would deliver the delete with its causes. The leaf's own writes do not wait for that.
     if (round.target.isEmpty && hasLostDelete() && this.#mayMemberDeliver()) return this.#acknowledge(true);
-    if (this.gate?.judgeRemovals(round.dead, isInTarget) === false) return this.#acknowledge(true);
+    if (this.gate?.validateRemovals(round.dead, isInTarget) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
     const isLostDelete = hasLostDelete();
     this.#core.confirmed()?.removed(round.dead, '', PATHS_END);

@@ -1,7 +1,7 @@
 /**
  * Limits the disk space that a user with a quota can occupy with contents that no key describes.
  *
- * The quota counts descriptions (replica/rules/judging/quota.ts), so a delete makes room at once. But unfinished uploads and
+ * The quota counts descriptions (replica/rules/validation/quota.ts), so a delete makes room at once. But unfinished uploads and
  * deleted files stay on disk until the sweeper frees them. This table has the blobs that each user has begun on this
  * member and that are not freed yet. It is in memory, and is empty after a restart. Like the quota, the limit applies
  * to each space separately.

@@ -6,7 +6,7 @@
  * and a member never has to wonder whether a description is still on its way from an offline leaf.
  *
  * After a restore from a backup, devices resend descriptions whose contents the members lack. A device may then *return*
- * the contents. That writes no description, so no rule judges it, and the described hash admits only the original bytes.
+ * the contents. That writes no description, so no rule validates it, and the described hash admits only the original bytes.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';

@@ -1,5 +1,5 @@
 /**
- * Frees the contents that no key describes: deleted and replaced files, and abandoned uploads. use.ts judges each blob.
+ * Frees the contents that no key describes: deleted and replaced files, and abandoned uploads. use.ts decides that for each blob.
  *
  * The replica that received an upload (its *owner*) frees it. The owner wrote the description, so if that is gone here, it
  * was deleted or replaced. Any other replica might just not have received it yet. If the owner is gone, another one takes

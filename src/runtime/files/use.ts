@@ -1,5 +1,5 @@
 /**
- * Whether a blob of a file's contents is in use, judged by the records of one replica. It changes nothing.
+ * Whether a blob of a file's contents is in use, according to the records of one replica. It changes nothing.
  *
  * Wall clocks decide only when an unfinished upload is discarded, and how long contents are kept for an undo. At worst,
  * that upload starts again, or that undo fails.

@@ -1,7 +1,7 @@
 /**
  * Turns away the leaves whose app is older than a member's `minAppVersion`, and lists them for the operator.
  *
- * A connection is closed before any data passes, so to the leaf's replica it is like being offline: nothing is judged,
+ * A connection is closed before any data passes, so to the leaf's replica it is like being offline: nothing is validated,
  * refused or evicted. Channels need no check, because they run inside connections that have passed.
  *
  * Members state no version, and must pass. So the check waits until the peer is known to be a leaf:

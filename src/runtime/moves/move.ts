@@ -110,7 +110,7 @@ export async function moveStep(source: Side, target: Side, options: MoveOptions)
   const [first] = records;
   if (first === undefined) return { moved: 0, files: 0, left: [], next };
   if (options.refusesRecords) {
-    const reason = 'The members have write rules, but neither rules nor quotas judge the records of a move.';
+    const reason = 'The members have write rules, but neither rules nor quotas validate the records of a move.';
     throw new HearsayError('WriteRefused', reason, { key: parsePath(first.path).key, reason });
   }
   await target.node.quorum.pull(EVERYTHING, quorum);

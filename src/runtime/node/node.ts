@@ -344,7 +344,7 @@ export class Node extends ReplicaView {
     return durable === undefined ? read() : durable.value;
   }
 
-  /** On a leaf: the ids of the members that must answer before its next batch can be judged. */
+  /** On a leaf: the ids of the members that must answer before its next batch can be validated. */
   awaitedMembers(): string[] {
     return this.#state === 'open' ? (this.#replica.outcomes?.awaitedMembers ?? []) : [];
   }

@@ -14,7 +14,7 @@ import type { OidcOptions } from '../leaves/oidc/options.ts';
 import type { BackupsOptions } from './backups.ts';
 import type { ServerFunctions } from './functions.ts';
 import type { Authorize } from '../spaces/rights/authorize.ts';
-import type { AnyRule } from '../../core/replica/rules/judging/rule.ts';
+import type { AnyRule } from '../../core/replica/rules/validation/rule.ts';
 import { NAME_CHARS_MAX } from '../../core/protocol/messages.ts';
 import type { Pace, Role } from '../../core/protocol/terms.ts';
 import { type Level, requiredCount } from '../../core/quorum/levels.ts';

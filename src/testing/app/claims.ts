@@ -14,7 +14,7 @@ import { readingOf } from '../../app/collections/schema/validation.ts';
 import { readRows } from '../../app/collections/rules/read-rows.ts';
 import { hostOf } from '../../../crdts/handles/host-owner.ts';
 import { sourceOf } from '../../app/live/source.ts';
-import { SpaceReader } from '../../core/replica/rules/judging/reader.ts';
+import { SpaceReader } from '../../core/replica/rules/validation/reader.ts';
 import type { Version } from './options.ts';
 import { printed } from './values.ts';
 

@@ -85,7 +85,7 @@ export class Copy {
   constructor(parts: CopyParts) {
     this.#parts = parts;
     this.space = parts.space;
-    this.work = new Work(parts.who, parts.space.verdicts, parts.isOffline);
+    this.work = new Work(parts.who, parts.space.results, parts.isOffline);
     this.forwarded = new Forwarded(parts.space.ledger, (batch, leader) => this.#applied(batch, leader));
   }
 
@@ -160,7 +160,7 @@ export class Copy {
     this.#acknowledged.add(batch);
     // A quorum hastens the sync, so some batches go without one.
     if (batch.number % 3 !== 0)
-      this.#parts.note(null, `quorums ${await checkReceipt(batch, receipt, this.space.verdicts)}`);
+      this.#parts.note(null, `quorums ${await checkReceipt(batch, receipt, this.space.results)}`);
   }
 
   /** A write may go without an event only if the values that its tab had are gone anyway. */
@@ -238,7 +238,7 @@ export class Copy {
     if (tab.globals === undefined || isFinal) this.work.checkSaved(claim, isKnown);
     else this.work.checkBatches(claim, isKnown);
     if (tab.globals !== undefined && this.work.hasUnsaved((batch) => !isKnown(batch)))
-      this.space.verdicts.excuse('F133');
+      this.space.results.excuse('F133');
   }
 
   /** Law 5. Call when the store says that members have everything, including what is not durable yet. */

@@ -11,7 +11,7 @@ export function isHiddenByDelete(ledger: Ledger, write: Write): boolean {
   const isValue = entry.kind === 'live' && isEntered(entry) && !isEditedFlag(write) && fields[0] !== ORDER;
   if (!isValue || isTrashing(write) || isDocument(path) || !batch.isAccepted || !isUpdateOf(batch, key)) return false;
   const ids = idsOf(ledger, key).filter((id) => id.batch.isStored);
-  const isEarlier = (id: Write): boolean => (id.batch.verdictNumber ?? Infinity) < (batch.verdictNumber ?? 0);
+  const isEarlier = (id: Write): boolean => (id.batch.resultNumber ?? Infinity) < (batch.resultNumber ?? 0);
   const deletes = ids.filter((id) => id.after === NOTHING && id.batch.isAccepted && isEarlier(id));
   if (deletes.length === 0 || ids.some((id) => id.after !== NOTHING && !deletes.some(({ seen }) => seen.has(id))))
     return false;
@@ -55,9 +55,9 @@ export const isRestoredWithRow = ({ batch, key }: Write): boolean =>
 export function mayBeSavedBeforeDelete(ledger: Ledger, write: Write, parentKey: string, isOneMember: boolean): boolean {
   const ids = idsOf(ledger, parentKey).filter(({ batch }) => batch.isStored);
   const inForce = deletesInForce(ids);
-  // With several members, the order of the verdicts does not say what the device's member had.
+  // With several members, the order of the validation results does not say what the device's member had.
   const mayFollow = (second: Write, first: Write): boolean =>
-    !isOneMember || (second.batch.verdictNumber ?? 0) > (first.batch.verdictNumber ?? Infinity);
+    !isOneMember || (second.batch.resultNumber ?? 0) > (first.batch.resultNumber ?? Infinity);
   const isOlder = ({ entry }: Write): boolean => isEntered(write.entry) && entry.time < write.entry.time;
   const later = inForce.filter((id) => !isOlder(id) && mayFollow(id, write));
   const isHarmless = (id: Write): boolean => later.some((other) => other === id || mayFollow(id, other));
@@ -72,7 +72,7 @@ export function hasMissedDeletes(
   isMissed: (batch: Batch) => boolean,
 ): boolean {
   const deletes = deletesInForce(idsOf(ledger, parentKey).filter(({ batch }) => batch.isStored));
-  const isLater = (batch: Batch): boolean => (batch.verdictNumber ?? 0) > (write.batch.verdictNumber ?? Infinity);
+  const isLater = (batch: Batch): boolean => (batch.resultNumber ?? 0) > (write.batch.resultNumber ?? Infinity);
   return deletes.length > 0 && deletes.every(({ batch }) => isLater(batch) && isMissed(batch));
 }
 

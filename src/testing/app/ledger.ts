@@ -7,7 +7,7 @@
  * 1. `follow` records it when a store writes it. `record` does so for what a member writes without a store.
  * 2. A follower tab's batch has no dots yet. forwarded.ts calls `bind` when a leader tab has applied it.
  * 3. If a process crashes before the batch is durable, copy.ts calls `erase`, or `unbind` if its tab is still alive.
- * 4. verdicts.ts sets the flags that say whether members have stored or refused it.
+ * 4. validation-results.ts sets the flags that say whether members have stored or refused it.
  *
  * The ledger does not know what a device has handed back to its app. work.ts tracks that for each device.
  *
@@ -70,7 +70,7 @@ export interface Write {
   readonly isReset: boolean;
   amount: bigint;
   /** A member has put it to the rules. */
-  isJudged: boolean;
+  isValidated: boolean;
   /** A member has stored it, or has refused it. Both are true if two members have disagreed. */
   isStored: boolean;
   isRefused: boolean;
@@ -124,10 +124,10 @@ export class Batch {
   isApplied = true;
   /** It was lost in a crash, was rejected by the leader tab, or changed nothing there. */
   isErased = false;
-  /** Its place in the order in which batches first got a verdict. */
-  verdictNumber: number | undefined;
-  /** The wall clock time of that verdict. */
-  verdictMs: number | undefined;
+  /** Its place in the order in which batches first got a validation result. */
+  resultNumber: number | undefined;
+  /** The wall clock time of that validation result. */
+  resultMs: number | undefined;
   /** The rules have refused it. False if it was refused only with an earlier batch, or for a lost right. */
   isAgainstRules = false;
   /** If it deletes rows: the moves that it may depend on. */
@@ -304,7 +304,7 @@ export class Ledger {
       after: shown(path, after),
       isReset,
       amount: isCounter(path) ? counterValue(after) - (isReset ? 0n : counterValue(before)) : 0n,
-      isJudged: false,
+      isValidated: false,
       isStored: false,
       isRefused: false,
     };
@@ -391,14 +391,14 @@ export class Ledger {
  *
  * 1. A task has the tag "x". Ann deletes the task and undoes that, which restores "x" under a new dot.
  * 2. Bob has seen neither. He edits the task to remove "x", which removes only the old dot.
- * 3. A member judges Bob's edit after Ann's undo, and removes the restored "x" too.
+ * 3. A member validates Bob's edit after Ann's undo, and removes the restored "x" too.
  */
-function alsoRemovesRestored({ batch, entry, key, path, seen, isJudged }: Write, restored: Write): boolean {
+function alsoRemovesRestored({ batch, entry, key, path, seen, isValidated }: Write, restored: Write): boolean {
   if (entry.kind !== TOMBSTONE || isCounter(path) || batch.author === restored.batch.author) return false;
-  // The batch that is being judged has no number yet, and comes after all that have one.
-  const verdictNumber = batch.verdictNumber ?? (isJudged ? Infinity : 0);
+  // The batch that is being validated has no number yet, and comes after all that have one.
+  const resultNumber = batch.resultNumber ?? (isValidated ? Infinity : 0);
   return (
-    (restored.batch.verdictNumber ?? Infinity) < verdictNumber &&
+    (restored.batch.resultNumber ?? Infinity) < resultNumber &&
     batch.writes.some((write) => write.key === key && isEditedFlag(write) && write.after !== NOTHING) &&
     [...seen].some((original) => restoredTime(original.entry.time) === restored.entry.time)
   );

@@ -7,7 +7,7 @@ import { parsePath, type Path } from '../../../crdts/encoding/path.ts';
 import { PURGED_SUFFIX } from '../../../crdts/rows/row-layout.ts';
 import { Purge } from '../../api/store/features/trash-purge.ts';
 import type { LocalSpace } from '../../api/store/space/local-space.ts';
-import type { Change } from '../../core/replica/rules/judging/rule.ts';
+import type { Change } from '../../core/replica/rules/validation/rule.ts';
 import { isRestoredWithRow } from './deleted-rows.ts';
 import { violation } from './laws.ts';
 import { type Batch, isRowId, isTrashing, type Ledger, type Write } from './ledger.ts';
@@ -55,7 +55,7 @@ export function checkPurge(
   const rows = new StoredRows((path) => engine.read(path).entries);
   const isDue = (row: RowName): boolean => {
     const mark = rows.markOf(row);
-    const sinceMs = mark && (ledger.writeOf(mark)?.batch.verdictMs ?? 0);
+    const sinceMs = mark && (ledger.writeOf(mark)?.batch.resultMs ?? 0);
     return sinceMs !== undefined && Date.now() >= sinceMs + (row.definition.trash?.retentionMs ?? 0);
   };
   for (const path of paths) {

@@ -3,22 +3,22 @@ import { HearsayError, hasCode } from '../../../crdts/errors/error.ts';
 import type { Receipt } from '../../runtime/node/write.ts';
 import { violation } from './laws.ts';
 import type { Batch } from './ledger.ts';
-import type { Verdicts } from './verdicts.ts';
+import type { ValidationResults } from './validation-results.ts';
 
 /** Checks a confirmation by `count` members. */
-export function checkConfirmed(batch: Batch, count: number, verdicts: Verdicts): void {
+export function checkConfirmed(batch: Batch, count: number, results: ValidationResults): void {
   if (count === 0) return;
   if (batch.isRefused && !batch.isStored) throw violation(8, `A quorum confirms ${batch.name}, which was refused.`);
-  const actual = verdicts.holderCountOf(batch);
+  const actual = results.holderCountOf(batch);
   if (actual < count) throw violation(8, `A receipt says that ${count} members have ${batch.name}, but ${actual} do.`);
 }
 
 /** Resolves with the kind of the answer. */
-export async function checkReceipt(batch: Batch, receipt: Receipt, verdicts: Verdicts): Promise<string> {
-  checkConfirmed(batch, receipt.acknowledged.length, verdicts);
+export async function checkReceipt(batch: Batch, receipt: Receipt, results: ValidationResults): Promise<string> {
+  checkConfirmed(batch, receipt.acknowledged.length, results);
   return receipt.replicated({ copies: batch.number % 2 === 0 ? 1 : 'quorum' }).then(
     ({ acknowledged }) => {
-      checkConfirmed(batch, Math.max(1, acknowledged.length), verdicts);
+      checkConfirmed(batch, Math.max(1, acknowledged.length), results);
       return 'confirmed';
     },
     (error: unknown) => {

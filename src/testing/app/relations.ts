@@ -90,9 +90,9 @@ export class RelationCheck {
     }
   }
 
-  /** Call on the only member, for the collections that its rules judge. */
-  checkNoDuplicates(judged: readonly Definition[]): void {
-    for (const definition of judged) {
+  /** Call on the only member, for the collections that its rules validate. */
+  checkNoDuplicates(validated: readonly Definition[]): void {
+    for (const definition of validated) {
       if (this.#hasTrash) this.#checkKeptValues(definition);
       const [{ field, ids } = {}] = this.#groupsOf(definition).filter(({ ids }) => ids.length > 1);
       if (ids !== undefined)

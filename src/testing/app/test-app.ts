@@ -28,7 +28,7 @@ export interface AppTestReport {
   readonly runs: number;
   /** The seed of the first run. */
   readonly seed: number;
-  /** How often each action, fault and verdict occurred, such as `batches refused` or `takes refused while enough was left`. It shows what the runs have covered. */
+  /** How often each action, fault and validation result occurred, such as `batches refused` or `takes refused while enough was left`. It shows what the runs have covered. */
   readonly counts: Readonly<Record<string, number>>;
   /** How often a check passed only because a known fault can explain the result, by the fault's id, such as `F4`. */
   readonly excused?: Readonly<Record<string, number>>;

@@ -10,7 +10,7 @@ import type { Store } from '../../api/store/store.ts';
 import { violation } from './laws.ts';
 import { engineOf, Ledger } from './ledger.ts';
 import { dataOf, nameOf, NOTHING } from './values.ts';
-import { Verdicts, type VerdictsParts } from './verdicts.ts';
+import { ValidationResults, type ValidationResultsParts } from './validation-results.ts';
 
 /** A copy of the space, with the key prefixes that it should have. */
 export interface Holding {
@@ -25,17 +25,17 @@ export class TestedSpace {
   /** For messages, such as " in team:7". */
   readonly where: string;
   readonly ledger = new Ledger();
-  readonly verdicts: Verdicts;
+  readonly results: ValidationResults;
   /** The copy of each member. */
   readonly members: (Store | Space)[] = [];
   /** What `authorize` answers now, by user. */
   readonly rights = new Map<string, Authorization>();
   isDeleted = false;
 
-  constructor(name: string | undefined, parts: Omit<VerdictsParts, 'ledger'>) {
+  constructor(name: string | undefined, parts: Omit<ValidationResultsParts, 'ledger'>) {
     this.name = name;
     this.where = name === undefined ? '' : ` in ${name}`;
-    this.verdicts = new Verdicts({ ...parts, ledger: this.ledger });
+    this.results = new ValidationResults({ ...parts, ledger: this.ledger });
   }
 
   /** The copy of the first member. */

@@ -33,7 +33,7 @@ import { type Batch, isRowId, type Ledger, type Write } from './ledger.ts';
 import type { IsKept } from './options.ts';
 import type { Orphan } from './relations.ts';
 import { isCounter, isDocument, nameOf, NOTHING, stockChangeOf, textOfBody } from './values.ts';
-import type { Verdicts } from './verdicts.ts';
+import type { ValidationResults } from './validation-results.ts';
 
 interface Item {
   readonly key: string;
@@ -52,20 +52,20 @@ interface Expectation {
 
 export class Work {
   readonly #user: string;
-  readonly #verdicts: Verdicts;
+  readonly #results: ValidationResults;
   /** The user's batches, oldest first. */
   #batches: Batch[] = [];
   /** Everything that the lists have ever shown, with the dot that its id names. The app may dismiss items. */
   readonly #items = new Map<Item, Dot>();
   readonly #withheldKeys = new Set<string>();
   #expectations: Expectation[] = [];
-  /** The batches that got their verdict while this device was offline. */
+  /** The batches that got their validation result while this device was offline. */
   readonly #missed = new WeakSet<Batch>();
 
-  constructor(user: string, verdicts: Verdicts, isOffline: () => boolean) {
+  constructor(user: string, results: ValidationResults, isOffline: () => boolean) {
     this.#user = user;
-    this.#verdicts = verdicts;
-    verdicts.listeners.push((batch) => isOffline() && this.#missed.add(batch));
+    this.#results = results;
+    results.listeners.push((batch) => isOffline() && this.#missed.add(batch));
   }
 
   add(batch: Batch): void {
@@ -104,7 +104,7 @@ export class Work {
   }
 
   isWithheld(batch: Batch): boolean {
-    return batch.verdictNumber === undefined && batch.writes.some(({ key }) => this.#withheldKeys.has(key));
+    return batch.resultNumber === undefined && batch.writes.some(({ key }) => this.#withheldKeys.has(key));
   }
 
   /** Call when the device has nothing more to send. `isKnown` selects the batches that it can know of. */
@@ -137,14 +137,14 @@ export class Work {
   /** Call in the end, if the device has the space open. */
   checkDeletedRows(ledger: Ledger): void {
     // A device that loses the right to read a row never gets its delete.
-    const rights = this.#verdicts.newRights.filter(({ user }) => `${this.#user} `.startsWith(`${user} `));
+    const rights = this.#results.newRights.filter(({ user }) => `${this.#user} `.startsWith(`${user} `));
     const wasEvicted = ({ key }: Write): boolean =>
       rights.some(({ read }) => !read.some((prefix) => key.startsWith(prefix)));
     for (const write of this.#batches.flatMap(({ writes }) => writes)) {
       if (!isHiddenByDelete(ledger, write) || this.#isHandedBackOrExempt(write)) continue;
       if (!wasEvicted(write))
         throw violation(5, `${write.batch.name} edits a deleted row, but ${nameOf(write.path)} was not handed back.`);
-      this.#verdicts.excuse('F2');
+      this.#results.excuse('F2');
     }
     for (const [{ reason }, dot] of this.#items) {
       const write = reason === ROW_DELETED ? ledger.writeOf(dot) : undefined;
@@ -166,14 +166,14 @@ export class Work {
       if (hasParentTrash || !write.batch.writes.some((each) => each.key === key && isRowId(each)))
         throw violation(11, text);
       if (mayBeSavedBeforeDelete(ledger, write, parentKey, true)) continue;
-      if (!mayBeSavedBeforeDelete(ledger, write, parentKey, this.#verdicts.isOneMember))
+      if (!mayBeSavedBeforeDelete(ledger, write, parentKey, this.#results.isOneMember))
         throw violation(
           11,
           text,
           hasMissedDeletes(ledger, write, parentKey, (batch) => this.#missed.has(batch)) ? 'F4' : undefined,
         );
-      // The order of the verdicts makes this a lost row, but the device's member may have had another order.
-      this.#verdicts.excuse('F4');
+      // The order of the validation results makes this a lost row, but the device's member may have had another order.
+      this.#results.excuse('F4');
     }
     for (const { id, key, reason } of refusedWrites(store).get()) {
       const [actor, n] = dotOfId(id);
@@ -211,7 +211,7 @@ export class Work {
   #lostOf(batch: Batch): Write | undefined {
     if (batch.isStored) return undefined;
     return batch.writes.find(
-      (write) => !(!batch.isRefused && this.#verdicts.isReplaced(write)) && !this.#isHandedBackOrExempt(write),
+      (write) => !(!batch.isRefused && this.#results.isReplaced(write)) && !this.#isHandedBackOrExempt(write),
     );
   }
 

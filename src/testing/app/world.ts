@@ -5,7 +5,7 @@ import type { IssueOptions } from '../../platform/auth/issuer.ts';
 import { ClusterKey } from '../../platform/auth/key.ts';
 import { unreachable } from '../../core/protocol/unreachable.ts';
 import { roleInNodeWith } from '../../core/replica/roles.ts';
-import { judgedIn } from '../../app/collections/rules/schema-rules.ts';
+import { validatedIn } from '../../app/collections/rules/schema-rules.ts';
 import type { Authorize } from '../../runtime/spaces/rights/authorize.ts';
 import { type Environment, openIn } from '../../api/store/open-in.ts';
 import { replacePositions } from '../../api/writes/positions.ts';
@@ -210,7 +210,7 @@ export class World {
     // With scripts, the ledger follows all writes of the members already.
     const stop = this.#scripts
       ? undefined
-      : space.ledger.follow(space.data, `setup${space.where}`, (batch) => space.verdicts.writtenOnMember(batch));
+      : space.ledger.follow(space.data, `setup${space.where}`, (batch) => space.results.writtenOnMember(batch));
     await this.#onMember('`setup`', space, (member) => this.#app.setup?.(member));
     stop?.();
   }
@@ -223,7 +223,7 @@ export class World {
     const roleWith: Environment['roleWith'] = (given) => (parts) => {
       const role = roleInNodeWith(given)(parts);
       if (role.rules !== undefined)
-        this.#spaceNamed(parts.core.space?.name)?.verdicts.watch(name, role.rules, parts.core.engine);
+        this.#spaceNamed(parts.core.space?.name)?.results.watch(name, role.rules, parts.core.engine);
       return role;
     };
     const loadPurge = async () => this.#purgeOf(name);
@@ -238,7 +238,7 @@ export class World {
       listen: { port: Number(new URL(addressOf(index)).port) },
       addresses: [addressOf(index)],
       join: index === 0 ? [] : [addressOf(0)],
-      validate: rules && [this.#spaces.map(({ verdicts }) => verdicts.rule), rules].flat(),
+      validate: rules && [this.#spaces.map(({ results }) => results.rule), rules].flat(),
       authorize: spaces.size === 0 ? undefined : authorize,
     };
     replacePositions(new Positions(process.random.bytes(8)));
@@ -252,7 +252,7 @@ export class World {
     return watchedPurge(({ replica }, paths, write) => {
       const space = this.#spaceNamed(replica.spaceName);
       if (space === undefined) return write();
-      const { ledger, verdicts, where } = space;
+      const { ledger, results, where } = space;
       try {
         checkPurge(member + where, ledger, replica.engine, this.#app.versions[0], paths);
       } catch (error) {
@@ -260,7 +260,7 @@ export class World {
         this.#scheduler.fail(error);
       }
       const batch = ledger.record(replica.engine, `the purge of ${member}${where}`, paths, write);
-      if (batch !== undefined) verdicts.writtenOnMember(batch, 'purges by members');
+      if (batch !== undefined) results.writtenOnMember(batch, 'purges by members');
     });
   }
 
@@ -410,7 +410,7 @@ export class World {
 
   #followWrites({ name }: Member, space: TestedSpace, data: Store | Space): void {
     space.ledger.follow(data, name + space.where, (batch) => {
-      space.verdicts.writtenOnMember(batch);
+      space.results.writtenOnMember(batch);
       this.#scripts?.written(space, data, batch);
     });
   }
@@ -418,15 +418,15 @@ export class World {
   /** Laws 11 and 12. Only the rules of a single member see every value that is taken. */
   #followRelations({ name }: Member, space: TestedSpace, data: Store | Space): void {
     const { rules = [], members, versions } = this.#app;
-    const judged = members > 1 ? [] : judgedIn([rules].flat(), space.name ?? this.#app.space);
+    const validated = members > 1 ? [] : validatedIn([rules].flat(), space.name ?? this.#app.space);
     const relations = new RelationCheck(`The store of ${name}${space.where}`, data, versions[0]);
     if (relations.isIdle) return;
     // A member that reads a collection also removes its leftovers.
     if (this.#scripts === undefined)
-      space.ledger.follow(data, name + space.where, (batch) => space.verdicts.writtenOnMember(batch), true);
+      space.ledger.follow(data, name + space.where, (batch) => space.results.writtenOnMember(batch), true);
     relations.follow(
       () => !space.isDeleted,
-      () => relations.checkNoDuplicates(judged),
+      () => relations.checkNoDuplicates(validated),
     );
   }
 
@@ -459,7 +459,7 @@ export class World {
 
   async #interrupt(owner: string, device: Device, messageCount: number, isLost: boolean): Promise<void> {
     const { who: user, line } = device;
-    const waitingCount = (): number => device.batches.filter(({ verdictNumber }) => verdictNumber === undefined).length;
+    const waitingCount = (): number => device.batches.filter(({ resultNumber }) => resultNumber === undefined).length;
     const before = waitingCount();
     let left = messageCount;
     this.#note(`${user} is online, on a slow line`);
@@ -498,7 +498,7 @@ export class World {
     const right = this.#app.spaces.get(name)?.get(user)?.[index];
     const couldRead = space.readableBy(user).length > 0;
     space.rights.set(user, right);
-    space.verdicts.newRights.push({ user, write: accessFrom(right).write, read: space.readableBy(user) });
+    space.results.newRights.push({ user, write: accessFrom(right).write, read: space.readableBy(user) });
     const isLost = space.readableBy(user).length === 0;
     this.#note(`${user} gets ${isLost ? 'no right' : `the right ${printed(right)}`} in ${name}`, 'changes of rights');
     for (const device of couldRead && isLost ? this.#devicesOf(user) : []) {
@@ -519,7 +519,7 @@ export class World {
     this.#rights.set(user, rights);
     const write = this.#app.space === undefined ? (rights.write ?? []) : [];
     const read = this.#app.space === undefined ? [...(rights.read ?? []), ...write] : [];
-    this.#spaces[0]?.verdicts.newRights.push({ user, write, read });
+    this.#spaces[0]?.results.newRights.push({ user, write, read });
     if (isRevoked) await this.#administer((store) => store.revokeUser(user));
     for (const { process, store } of this.#devicesOf(user)) await process.run(() => store.renewToken());
   }
@@ -611,11 +611,11 @@ export class World {
       throw new SimulationFailure('Stuck', `The script \`${script}\` has not finished. It must not await real I/O.`);
     for (const space of this.#existing) space.checkSeparate(name, space.data, this.#spaces);
     for (const device of devices) device.checkSeparate();
-    for (const { verdicts } of this.#spaces) verdicts.checkWhole();
+    for (const { results } of this.#spaces) results.checkWhole();
     for (const device of devices) this.#checkFinished(device);
     for (const { space, batches, work } of copies)
-      space.verdicts.checkOrder(batches.filter((batch) => !work.isWithheld(batch)));
-    for (const { verdicts, where, data } of this.#existing) verdicts.checkData(name + where, dataOf(data));
+      space.results.checkOrder(batches.filter((batch) => !work.isWithheld(batch)));
+    for (const { results, where, data } of this.#existing) results.checkData(name + where, dataOf(data));
     const divergence = this.#divergence();
     if (divergence !== undefined) throw violation(1, `In the end, ${divergence}.`);
     for (const { members, where } of this.#existing)
@@ -636,9 +636,9 @@ export class World {
         tab,
       );
     for (const space of this.#used) {
-      const verdict = await this.#onMember('`invariant`', space, (member) => invariant?.(member));
-      if (verdict !== false && typeof verdict !== 'string') continue;
-      const text = `The invariant does not hold${space.where}${verdict ? `: ${verdict}` : '.'}`;
+      const result = await this.#onMember('`invariant`', space, (member) => invariant?.(member));
+      if (result !== false && typeof result !== 'string') continue;
+      const text = `The invariant does not hold${space.where}${result ? `: ${result}` : '.'}`;
       throw new SimulationFailure('Invariant', text);
     }
   }

@@ -66,12 +66,12 @@ export function checkNoticed(cluster: Cluster, withinMs: number): void {
   const isAwake = (node: SimulatedNode): boolean => node.core !== null && !processes.isPaused(node);
   for (const endMs = cluster.nowMs + withinMs; ; cluster.run(Math.min(LOOK_MS, endMs - cluster.nowMs))) {
     const members = cluster.membership.currentMembers();
-    const wrong = members.filter(isAwake).flatMap((judge) =>
+    const wrong = members.filter(isAwake).flatMap((observer) =>
       members.flatMap((member) => {
-        const isUnheard = !isAwake(member) || directions.isHeld(member.index, judge.index);
-        if (member === judge || (!isUnheard && directions.isHeld(judge.index, member.index))) return [];
-        if (judge.core?.admin.isSuspect(member.id) === isUnheard) return [];
-        return `${judge.name} ${isUnheard ? 'does not suspect' : 'suspects'} ${member.name}`;
+        const isUnheard = !isAwake(member) || directions.isHeld(member.index, observer.index);
+        if (member === observer || (!isUnheard && directions.isHeld(observer.index, member.index))) return [];
+        if (observer.core?.admin.isSuspect(member.id) === isUnheard) return [];
+        return `${observer.name} ${isUnheard ? 'does not suspect' : 'suspects'} ${member.name}`;
       }),
     );
     if (wrong.length === 0) return;

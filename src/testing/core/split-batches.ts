@@ -8,7 +8,7 @@
 import { TOMBSTONE } from '../../../crdts/records/record.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
 import { SYSTEM } from '../../../crdts/encoding/path.ts';
-import { isCounter } from '../../core/replica/rules/judging/rule.ts';
+import { isCounter } from '../../core/replica/rules/validation/rule.ts';
 import { CORRECTION_TIME } from '../../core/replica/rules/correcting/values.ts';
 import { refusedDotsOf, stateIn } from '../../core/replica/outcomes/stored-refusals.ts';
 import { failure } from '../kit/failure.ts';

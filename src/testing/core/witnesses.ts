@@ -27,33 +27,33 @@ export class Witnesses {
   }
 
   /**
-   * Checks that `judge` was right to mark node `id` down.
+   * Checks that `observer` was right to mark node `id` down.
    *
-   * ⚑ down-grounds: a responsive node is never marked down if the judge could hear it the whole time. Nor is it if
+   * ⚑ down-grounds: a responsive node is never marked down if the observer could hear it the whole time. Nor is it if
    * another member could hear it, and fewer than `confirmationsMin` other members could not. If enough other members
    * cannot hear it either, as in a partition, marking it down is correct.
    */
-  checkDown(judge: SimulatedNode, id: string, reason: string): void {
+  checkDown(observer: SimulatedNode, id: string, reason: string): void {
     const { detector, disasters, membership, processes } = this.#parts;
     const sinceMs = processes.nowMs - 1_000 * (detector.downAfterS - detector.pauseS);
     const node = processes.nodes.find((each) => each.id === id);
-    if (node === undefined || disasters.hasCloned || judge.isDiskHeld) return;
+    if (node === undefined || disasters.hasCloned || observer.isDiskHeld) return;
     // Its peers' heartbeats may wait behind other messages.
-    if (judge.starvedUntilMs > sinceMs) return;
-    if (membership.isOut(node) || membership.isOut(judge) || node.isLeaving) return;
+    if (observer.starvedUntilMs > sinceMs) return;
+    if (membership.isOut(node) || membership.isOut(observer) || node.isLeaving) return;
     if (!this.#hasAnswered(node, sinceMs)) return;
-    const others = membership.currentMembers().filter((other) => other !== node && other !== judge);
+    const others = membership.currentMembers().filter((other) => other !== node && other !== observer);
     // A leaving member stops being a witness at some unknown moment.
     const hearing = others.filter(
       (other) =>
         !other.isLeaving &&
         this.#hasAnswered(other, sinceMs) &&
         this.#couldHear(other, node, sinceMs) &&
-        this.#couldHear(other, judge, sinceMs),
+        this.#couldHear(other, observer, sinceMs),
     );
     const isHeardEnough = hearing.length > 0 && others.length - hearing.length < detector.confirmationsMin;
-    if (this.#couldHear(node, judge, sinceMs) || isHeardEnough)
-      failure('WronglyDown', `${judge.name} marked ${node.name} down although it responds: ${reason}`);
+    if (this.#couldHear(node, observer, sinceMs) || isHeardEnough)
+      failure('WronglyDown', `${observer.name} marked ${node.name} down although it responds: ${reason}`);
   }
 
   #couldHear(a: SimulatedNode, b: SimulatedNode, sinceMs: number): boolean {

@@ -32,7 +32,7 @@ import { Machine } from './machine.ts';
 import { Member, type Platform } from './member.ts';
 import { Network } from './network.ts';
 
-/** The interval at which members dial, gossip and judge each other. */
+/** The interval at which members dial, gossip and check each other's liveness. */
 const STEP_MS = 50;
 /** A member is suspected after this long without a message. */
 const SUSPECT_MS = 400;

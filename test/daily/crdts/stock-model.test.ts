@@ -139,7 +139,7 @@ class Model {
         if (other !== holder) this.#requests.push({ giver: other, asker: holder, amount, total, given: 0 });
       },
       serve: () => this.#requests.length > 0 && this.#serve(random.pick(this.#requests)),
-      judge: () => this.judge(random.chance(0.3)),
+      validate: () => this.validate(random.chance(0.3)),
       correct: () => this.correct(),
       refreshTab: () => (this.#tab = new Map(this.disk(LEAF))),
       takeInTab: () => this.#takeInTab(amount),
@@ -157,7 +157,7 @@ class Model {
       deliver: 12,
       ask: 3,
       serve: 5,
-      judge: 3,
+      validate: 3,
       correct: 1,
       refreshTab: 1,
       takeInTab: 3,
@@ -193,7 +193,7 @@ class Model {
   }
 
   /** The member has what the leaf had seen, because it postpones the verdict until then. */
-  judge(isRefusedByRule: boolean): boolean {
+  validate(isRefusedByRule: boolean): boolean {
     const edits = this.#uploads.shift();
     if (edits === undefined) return false;
     const after: Disk = new Map();
@@ -261,7 +261,7 @@ class Model {
 
   /** Delivers everything, and opens every generation. */
   heal(): Ledger {
-    while (this.judge(false) || this.correct());
+    while (this.validate(false) || this.correct());
     for (const path of new Set(this.sent.map((version) => version.path)))
       if (lineAt(path) === null) this.sent.push({ path, run: 0, time: ++this.#time, amount: 1 });
     for (const holder of this.disks.keys()) this.catchUp(holder);

@@ -165,7 +165,7 @@ test.each(['answers', 'closes without answering'])(
 );
 
 describe("a follower's removal that has not seen the leader's writes", () => {
-  /** The tabs are offline until `judge` is called, so no verdict overtakes an order. */
+  /** The tabs are offline until `validate` is called, so no verdict overtakes an order. */
   async function lagging(prepare: (leader: Store) => unknown, name = `orders ${++count}`) {
     const { member } = await setUp();
     const [leader] = await newTab({ name });
@@ -173,14 +173,14 @@ describe("a follower's removal that has not seen the leader's writes", () => {
     await prepare(leader);
     await arrival(leader, follower);
     ofFollower.incoming = [];
-    const judge = async (): Promise<void> => {
+    const validate = async (): Promise<void> => {
       const last = follower.flag('last').enable();
       ofFollower.release('incoming');
       await last;
       leader.join(member.address as string);
       await until(() => member.flag('last').get());
     };
-    return { member, leader, follower, judge };
+    return { member, leader, follower, validate };
   }
 
   test.each([
@@ -188,10 +188,10 @@ describe("a follower's removal that has not seen the leader's writes", () => {
     [[500], undefined],
     [[2, 500], 2],
   ])('of %j leaves %s', async (values, left) => {
-    const { member, leader, follower, judge } = await lagging((tab) => tab.register('x').set(1));
+    const { member, leader, follower, validate } = await lagging((tab) => tab.register('x').set(1));
     for (const value of values) await leader.register('x').set(value);
     void follower.register('x').delete();
-    await judge();
+    await validate();
     expect(member.register('x').get()).toBe(left);
   });
 
@@ -202,11 +202,11 @@ describe("a follower's removal that has not seen the leader's writes", () => {
     await earlier.counter('n').add(5);
     await earlier.close();
     const prepare = (tab: Store) => Promise.all([tab.counter('n').reset(), tab.counter('n').add(2)]);
-    const { member, leader, follower, judge } = await lagging(prepare, name);
+    const { member, leader, follower, validate } = await lagging(prepare, name);
     if (unseen > 0) await leader.counter('n').add(unseen);
     await leader.batch(() => [leader.counter('n').reset(), leader.register('bad').set(500)]);
     void follower.counter('n').reset();
-    await judge();
+    await validate();
     const amount = member.counter('n').get();
     // The unseen addition must stay. The shown one, of 2, can stay with it.
     if (unseen > 0 && amount === unseen + 2) excuse('F38');
@@ -214,13 +214,13 @@ describe("a follower's removal that has not seen the leader's writes", () => {
   });
 
   test("is not undone on top of the correction of the leader's refused reset", async () => {
-    const { member, leader, follower, judge } = await lagging((tab) => tab.counter('n').add(5));
+    const { member, leader, follower, validate } = await lagging((tab) => tab.counter('n').add(5));
     const history = undoHistory(follower);
     await leader.counter('n').add(1);
     await leader.batch(() => [leader.counter('n').reset(), leader.register('bad').set(500)]);
     void follower.counter('n').reset();
     expect(history.undo()).toBeDefined();
-    await judge();
+    await validate();
     expect(member.counter('n').get()).toBe(6);
   });
 });

@@ -23,7 +23,7 @@ import { decodeSession } from '../../../src/core/quorum/session.ts';
 import type { ReplicaOptions } from '../../../src/core/replica/contract.ts';
 import { decodePosition } from '../../../src/core/replica/data/feed.ts';
 import { roleInNodeWith } from '../../../src/core/replica/roles.ts';
-import type { Rule } from '../../../src/core/replica/rules/judging/rule.ts';
+import type { Rule } from '../../../src/core/replica/rules/validation/rule.ts';
 import { refusalsIn, stateIn } from '../../../src/core/replica/outcomes/stored-refusals.ts';
 import { KEY_SPACES } from '../../../src/core/sync/key-spaces.ts';
 import { openReadOnly } from '../../../src/api/store/read-only.ts';

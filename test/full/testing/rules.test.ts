@@ -54,7 +54,7 @@ describe('uploads', () => {
     },
   );
 
-  test('offline batches are judged one by one, and arrive whole', { timeout: 300_000 }, () => {
+  test('offline batches are validated one by one, and arrive whole', { timeout: 300_000 }, () => {
     let refusedCount = 0;
     for (const seed of Array.from({ length: runs(20) }, (_, at) => 1_000 * (SEED - 1) + at))
       expect(() => (refusedCount += simulateUploads(seed).get('rules: refused') ?? 0), `seed ${seed}`).not.toThrow();

@@ -22,7 +22,7 @@ import { addToCounter, counterValue, resetCounter } from '../../../crdts/types/c
 import { isUndoTombstone } from '../../../crdts/types/counter-undo.ts';
 import { registerConflicts, registerValue, removeRecord, setRegister } from '../../../crdts/types/register.ts';
 import { Clock } from '../../../crdts/causality/clock.ts';
-import { namesFutureAdditions } from '../../../src/core/replica/rules/judging/counter-tombstones.ts';
+import { namesFutureAdditions } from '../../../src/core/replica/rules/validation/counter-tombstones.ts';
 
 const NOW = 1_800_000_000_000_000;
 

@@ -120,7 +120,7 @@ const WIRING = [
 /**
  * The features that give records a meaning of their own. `importers` are the other files of the core that import one.
  * These lists may only shrink. A file that needs to know something about a feature gets the answer from the wiring, as
- * the write rules do (src/core/replica/rules/judging/features.ts).
+ * the write rules do (src/core/replica/rules/validation/features.ts).
  */
 const FEATURES = [
   {
@@ -144,7 +144,7 @@ const FEATURES = [
       'src/core/replica/outcomes/lost-rows.ts',
       'src/core/replica/outcomes/withholding.ts',
       'src/core/replica/retries/revert.ts',
-      'src/core/replica/rules/judging/reader.ts',
+      'src/core/replica/rules/validation/reader.ts',
       'src/core/replica/rules/receiving/held-records.ts',
       'src/core/spaces/guests.ts',
     ],
@@ -162,7 +162,7 @@ const FEATURES = [
       'src/core/replica/data/import-items.ts',
       'src/core/replica/data/pending-removals.ts',
       'src/core/replica/data/shown-records.ts',
-      'src/core/replica/rules/judging/client-edits.ts',
+      'src/core/replica/rules/validation/client-edits.ts',
     ],
   },
   {

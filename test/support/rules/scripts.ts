@@ -237,7 +237,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.end('OtherUndone', KEY, 'unseen');
   },
 
-  'a reset of the original is judged by what it does to the copy'(stage) {
+  'a reset of the original is validated by what it does to the copy'(stage) {
     stage.write(stage.a, [addToCounter(KEPT_COUNT, 5)]);
     stage.wait();
     stage.disconnect(stage.other);
@@ -300,7 +300,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.end('OtherUndone', KEY, 'new');
   },
 
-  'a delete without a tombstone is judged'(stage) {
+  'a delete without a tombstone is validated'(stage) {
     stage.write(stage.a, [set(KEPT, 'old'), set(KEY, 'old'), addToCounter(KEPT_COUNT, 5)]);
     stage.wait();
     stage.disconnect(stage.writer);
@@ -312,7 +312,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.expect('Stalled', stage.b, KEY, '');
   },
 
-  'a delete by an empty record is judged'(stage) {
+  'a delete by an empty record is validated'(stage) {
     const { a, writer, cluster } = stage;
     stage.write(a, [set(KEPT, 'old')]);
     stage.write(writer, [set(KEY, 'first')]);
@@ -351,7 +351,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.onStep = () => {};
     // A leaf that uploads sends no round while B may still deliver those writes.
     if (writer.core?.history) {
-      if (hasRefused()) failure('Misjudged', `${a.name} has judged without the earlier batch.`);
+      if (hasRefused()) failure('Misjudged', `${a.name} has validated without the earlier batch.`);
       cluster.directions.hold(b.index, a.index, false, cluster.nowMs);
       return stage.end('Diverged', KEY, 'first');
     }

@@ -18,7 +18,7 @@ import { noticesOf } from '../../../src/core/cluster/notices.ts';
 import { refusedAt } from '../../../src/core/replica/outcomes/notice-reading.ts';
 import { roleInNodeWith } from '../../../src/core/replica/roles.ts';
 import { Replica } from '../../../src/core/replica/replica.ts';
-import type { AnyRule, Rule } from '../../../src/core/replica/rules/judging/rule.ts';
+import type { AnyRule, Rule } from '../../../src/core/replica/rules/validation/rule.ts';
 import { refusalsIn, refusedDotsOf, stateIn } from '../../../src/core/replica/outcomes/stored-refusals.ts';
 import { Cluster } from '../../../src/testing/core/cluster.ts';
 import { failure } from '../../../src/testing/kit/failure.ts';

@@ -2,7 +2,7 @@
  * Simulates a leaf that writes offline and then uploads, and checks two laws against a model that takes one batch at a
  * time (src/core/sync/upload/):
  *
- * - Offline equals online: members judge the batches one by one, in the order written. A refused one leaves no trace.
+ * - Offline equals online: members validate the batches one by one, in the order written. A refused one leaves no trace.
  * - A batch is whole or absent on the member that receives it, at every moment, so also if the device is lost.
  *
  * The rule depends on the old value, so merging or reordering two batches changes the outcome.
@@ -13,7 +13,7 @@ import type { Path } from '../../../crdts/encoding/path.ts';
 import { addToCounter, resetCounter } from '../../../crdts/types/counter.ts';
 import { removeRecord } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/encoding/value.ts';
-import type { Rule } from '../../../src/core/replica/rules/judging/rule.ts';
+import type { Rule } from '../../../src/core/replica/rules/validation/rule.ts';
 import { failure } from '../../../src/testing/kit/failure.ts';
 import { Random } from '../../../src/testing/kit/random.ts';
 import { BAD, counter, engineOf, register, RuledCluster, set } from './simulate.ts';
@@ -49,18 +49,18 @@ function editOf([path, value]: Operation): Edit {
   return typeof value === 'number' ? addToCounter(path, value) : set(path, value);
 }
 
-function after(state: State, batch: readonly Operation[], isJudged: boolean): State {
+function after(state: State, batch: readonly Operation[], isValidated: boolean): State {
   const next = new Map(state);
   for (const [path, value] of batch)
     next.set(path, typeof value === 'number' ? Number(next.get(path) ?? 0) + value : value);
-  return !isJudged || batch.every(([path]) => isAllowed(state.get(path), next.get(path))) ? next : state;
+  return !isValidated || batch.every(([path]) => isAllowed(state.get(path), next.get(path))) ? next : state;
 }
 
 /** Runs one seed, and returns the replicas' counts. Throws `SimulationFailure`. */
 export function simulateUploads(seed: number, tell?: (line: string) => void): ReadonlyMap<string, number> {
   const random = Random.of(seed, 10);
-  const isJudged = random.chance(0.7);
-  const ruled = new RuledCluster(seed, Array(random.pick([1, 1, 2, 3])).fill(isJudged ? RULE : null), { tell });
+  const isValidated = random.chance(0.7);
+  const ruled = new RuledCluster(seed, Array(random.pick([1, 1, 2, 3])).fill(isValidated ? RULE : null), { tell });
   const { cluster, members } = ruled;
   const [first] = members as [SimulatedNode];
   const writer = cluster.processes.add('leaf');
@@ -90,7 +90,7 @@ export function simulateUploads(seed: number, tell?: (line: string) => void): Re
       const batch = PATHS.filter(() => random.chance(0.3)).map(operationAt);
       tell?.(`${written.length}. ${JSON.stringify(batch.map(([path, value]) => [path, String(value).slice(0, 20)]))}`);
       const dots = cluster.writes.write(writer, batch.map(editOf)) ?? [];
-      written.push({ dots, state: after((written.at(-1) as Written).state, batch, isJudged) });
+      written.push({ dots, state: after((written.at(-1) as Written).state, batch, isValidated) });
       cluster.processes.syncAll(writer);
     }
   };

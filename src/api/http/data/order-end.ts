@@ -8,7 +8,7 @@ import { hasCode } from '../../../../crdts/errors/error.ts';
 import { endOfPrefix, keysPrefix, nameAt, type Path } from '../../../../crdts/encoding/path.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { ORDER, ORDER_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import { indexNotReady } from '../../../core/replica/rules/judging/reader.ts';
+import { indexNotReady } from '../../../core/replica/rules/validation/reader.ts';
 import { appliedIn, type LookupSpace, registerAt } from './rows/lookups.ts';
 
 /** For one space. Writers choose the prefixes of collections. */

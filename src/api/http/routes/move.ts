@@ -46,7 +46,7 @@ export const MOVE_ROUTE: Route = {
     'stopsAtRules?': {
       ...BOOLEAN,
       description:
-        'Fail with `WriteRefused` if there are records to move and the holder has write rules, which would not judge them.',
+        'Fail with `WriteRefused` if there are records to move and the holder has write rules, which would not validate them.',
     },
     'after?': { ...TEXT, description: 'The `next` value of the previous step.' },
   }),

@@ -45,7 +45,7 @@ export const RECOVERY_ROUTES: readonly Route[] = [
     method: 'PUT',
     path: '/v1/recovery',
     /**
-     * Devices then [return what a restored cluster lacks](docs/lan/RECOVERY.md), and write rules do not judge that. A
+     * Devices then [return what a restored cluster lacks](docs/lan/RECOVERY.md), and write rules do not validate that. A
      * modified client can meanwhile write anything that its token permits. If the window is open already, this replaces
      * its end and its users.
      */

@@ -49,7 +49,7 @@ const del: Command = {
     (call, names) => {
       const keys = Array.from(new Set(names), (name) => call.key(name));
       const count = keys.filter((key) => key.has()).length;
-      for (const key of keys) key.remove(keys.length === 1 && call.isAlone && !call.keyspace.isJudged);
+      for (const key of keys) key.remove(keys.length === 1 && call.isAlone && !call.keyspace.isValidated);
       return count;
     },
     KEYS.all,

@@ -1,9 +1,9 @@
 /**
  * Deletes any number of keys, for `FLUSHDB` and for a `DEL` that exceeds one batch. Outside `MULTI`, each *slice* is a batch of its
- * own, which rules and quotas judge, and other work runs in between (job.ts).
+ * own, which rules and quotas validate, and other work runs in between (job.ts).
  *
  * A slice has whole keys, so that no reader or rule sees half of one. A large key has a slice to itself, in which the store hides it at
- * once and removes it in the background. The rules cannot judge that. Under them, a key that exceeds a batch goes in parts, and its
+ * once and removes it in the background. The rules cannot validate that. Under them, a key that exceeds a batch goes in parts, and its
  * deadline goes last.
  */
 import { deadlinePath } from '../../../../crdts/deadlines/deadline-path.ts';
@@ -12,7 +12,7 @@ import { isPresent, removalOf } from '../../../../crdts/handles/host.ts';
 import type { Edit } from '../../../../crdts/records/records.ts';
 import { Key } from '../data/key.ts';
 import type { Transaction } from '../data/transaction.ts';
-import { JUDGED_KEY_RECORDS, PAGE_ITEMS, PAGE_WORK } from '../limits.ts';
+import { VALIDATED_KEY_RECORDS, PAGE_ITEMS, PAGE_WORK } from '../limits.ts';
 import type { Reply } from '../replies.ts';
 import type { Call, Paged } from './command.ts';
 
@@ -56,7 +56,7 @@ function fillSlice<Position>(
   edits: Edit[],
 ): boolean {
   const { transaction } = call;
-  const mayHide = call.isAlone && !call.keyspace.isJudged;
+  const mayHide = call.isAlone && !call.keyspace.isValidated;
   const workMax = transaction.work + PAGE_WORK;
   let visitedCount = 0;
   for (const [position, prefix] of targets(call, progress.after)) {
@@ -69,7 +69,7 @@ function fillSlice<Position>(
         transaction,
         prefix,
         from,
-        isFirst && !mayHide ? JUDGED_KEY_RECORDS : PAGE_ITEMS,
+        isFirst && !mayHide ? VALIDATED_KEY_RECORDS : PAGE_ITEMS,
       );
       if (rest !== undefined && !isFirst) return false;
       if (from === prefix && new Key(transaction, prefix).has()) progress.count++;

@@ -15,7 +15,7 @@ import { Transaction, type TransactionParts } from './transaction.ts';
 import { nameOf } from './values.ts';
 
 /** Asking the rules about a record costs about as much as reading so many. */
-const JUDGING_WORK = 7;
+const VALIDATION_WORK = 7;
 
 export interface KeyspaceParts extends TransactionParts {
   readonly caller: Caller;
@@ -38,8 +38,8 @@ export class Keyspace {
     this.#demand = caller.token === null && !hasRules ? undefined : { w, scope: { token: caller.token } };
   }
 
-  /** Rules and quotas judge whole batches, so they rule out a delete in slices. */
-  get isJudged(): boolean {
+  /** Rules and quotas validate whole batches, so they rule out a delete in slices. */
+  get isValidated(): boolean {
     return this.parts.replica.rules?.evaluator.appliesTo(this.parts.caller.token) === true;
   }
 
@@ -56,7 +56,7 @@ export class Keyspace {
     if (!hasRules) return new Key(transaction, prefix);
     return new Key(transaction, prefix, ({ cell }) => {
       const removals = cell.removals();
-      transaction.spend(JUDGING_WORK * removals.length);
+      transaction.spend(VALIDATION_WORK * removals.length);
       replica.rules?.clientEdits.check(
         removals,
         caller.token,
@@ -98,7 +98,7 @@ export class Keyspace {
     const { host, replica, beforeWrite } = this.parts;
     const { edits, largeRemoval, retimed } = transaction;
     beforeWrite();
-    const deadlines = this.isJudged ? edits.filter(({ path }) => isDeadlinePath(path)) : [];
+    const deadlines = this.isValidated ? edits.filter(({ path }) => isDeadlinePath(path)) : [];
     for (const edit of deadlines) replica.rules?.clientEdits.allowDeadline(edit, retimed.get(edit.path) ?? []);
     return largeRemoval === undefined ? host.write(edits, this.#demand) : host.removeUnder(largeRemoval, this.#demand);
   }

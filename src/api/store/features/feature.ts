@@ -9,7 +9,7 @@
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import type { FileAnswer, FileRequest } from '../../../core/protocol/files.ts';
-import type { RuleIndexes } from '../../../core/replica/rules/judging/reader.ts';
+import type { RuleIndexes } from '../../../core/replica/rules/validation/reader.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import type { Connection, DialOnce } from '../../../platform/transport/contract.ts';
 import type { SealSelf } from '../../../platform/transport/seal-dialer.ts';

@@ -1,7 +1,7 @@
 /** The option `validate`. Only members have it, so it is checked here and not in the code that web pages load. */
 import { check } from '../../../platform/system/checks.ts';
 import type { OpenOptions } from '../../../runtime/options/options.ts';
-import { type AnyRule, isRule } from '../../../core/replica/rules/judging/rule.ts';
+import { type AnyRule, isRule } from '../../../core/replica/rules/validation/rule.ts';
 import type { Platform } from '../platform.ts';
 import type { IndexedSpace } from '../space/context.ts';
 import type { IndexesFeature } from './feature.ts';

@@ -1,7 +1,7 @@
 /** Gives a member its schema, and publishes that of its rules for the members and commands that run without them. */
 import { toByteString } from '../../../../crdts/encoding/bytes.ts';
 import { encodeValue } from '../../../../crdts/types/register.ts';
-import type { AnyRule } from '../../../core/replica/rules/judging/rule.ts';
+import type { AnyRule } from '../../../core/replica/rules/validation/rule.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import { KnownSchema } from '../../../core/schema/known-schema.ts';
 import { publish, publishedEntry } from '../../../core/schema/published.ts';

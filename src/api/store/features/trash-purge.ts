@@ -50,7 +50,7 @@ import { PURGE_CLOCKS, type Seen } from '../../../core/replica/trash/purge-clock
 import type { TrashNotes } from '../../../core/replica/trash/trash-notes.ts';
 import type { Horizon } from '../../../core/replica/members/horizon.ts';
 import { reissueAt } from '../../../core/replica/rules/correcting/correction-notes.ts';
-import { awaitsIndex } from '../../../core/replica/rules/judging/reader.ts';
+import { awaitsIndex } from '../../../core/replica/rules/validation/reader.ts';
 import { except } from '../../../core/replica/rules/correcting/values.ts';
 import { type Belongings, belongingsAt } from '../../../core/schema/belongings.ts';
 import { type CascadeStep, planCascade, stepsOf } from '../../../core/schema/cascade.ts';

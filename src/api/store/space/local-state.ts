@@ -33,7 +33,7 @@ export interface LocalItems {
   /** The copy of a moved row (moved-copies.ts). `isReturned`: the device has written the row again from it. */
   readonly moved: Item &
     Timed & { readonly bytes: Uint8Array; readonly isComplete: boolean; readonly isReturned: boolean };
-  /** A move by an undo that has no verdict yet (undone-moves.ts). `field` is the stored name of the reference. */
+  /** A move by an undo that has no validation result yet (undone-moves.ts). `field` is the stored name of the reference. */
   readonly undone: Item & Timed & { readonly field: string; readonly parent: string };
   /** An orphan that was listed (orphans.ts). `digest` changes with its values. */
   readonly orphan: Required<Item> & { readonly reason: string; readonly digest: string };

@@ -72,6 +72,6 @@ export const filesIn = ({ records }: Copy): CopiedFile[] =>
     return description === undefined ? [] : { key, description };
   });
 
-/** Returns the files of all copies, also of those whose move has no verdict yet. */
+/** Returns the files of all copies, also of those whose move has no validation result yet. */
 export const copiedFilesIn = (refusals: Refusals): CopiedFile[] =>
   copiesIn(refusals).all().map(copyIn).flatMap(filesIn);

@@ -218,10 +218,10 @@ export class StoreHost implements Host<Write> {
 
   /** See `BatchingHost`. */
   askRules({ scope }: Demand): void {
-    this.#judge(this.#drafting.draft?.edits ?? [], scope);
+    this.#validate(this.#drafting.draft?.edits ?? [], scope);
   }
 
-  #judge(edits: readonly Edit[], scope: Demand['scope']): void {
+  #validate(edits: readonly Edit[], scope: Demand['scope']): void {
     this.#rules?.clientEdits.check(edits, scope?.token, (path) => unhide(this.#read(path)), this.nowMs());
   }
 
@@ -329,7 +329,7 @@ export class StoreHost implements Host<Write> {
       operationId === undefined ||
       (this.#rules?.evaluator.appliesTo(scope?.token) && !this.#operations.earlier(operationId, edits, this.nowMs()))
     )
-      this.#judge(edits, scope);
+      this.#validate(edits, scope);
     const user = scope?.token ? userOf(scope.token) : undefined;
     const done =
       operationId === undefined

@@ -2,7 +2,7 @@
  * Hands back the orphans of a leaf: its rows whose parent is missing (orphan-rows.ts), and its files and documents whose row is
  * (orphan-files.ts, orphan-documents.ts). With rules, a member that already has the delete refuses them. This covers those that it accepted.
  *
- *     orphan ──all writes have a verdict──▶ listed ──the app dismisses it──▶ removed
+ *     orphan ──all writes have a validation result──▶ listed ──the app dismisses it──▶ removed
  *                                             ├──it is edited──▶ listed anew
  *                                             └──the parent returns──▶ no longer listed
  *
@@ -80,7 +80,7 @@ export class Orphans {
   readonly #state: LocalState<'orphan'>;
   readonly #cursor: Cursor;
   readonly #suspects = new Set<string>();
-  /** The orphans that wait for the verdicts. */
+  /** The orphans that wait for the validation results. */
   readonly #waiting = new Set<string>();
   /** The orphans that have a note, or their items, may have changed. */
   #areNotesDue = true;

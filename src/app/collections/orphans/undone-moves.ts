@@ -65,7 +65,7 @@ export class UndoneMoves {
     await this.#state.change([], items);
   }
 
-  /** Lists or removes the items that have a verdict. A move counts as saved once it is `savedMs` old, and the leaf is in sync. */
+  /** Lists or removes the items that have a validation result. A move counts as saved once it is `savedMs` old, and the leaf is in sync. */
   async decide(savedMs: number): Promise<void> {
     const { definition, hub } = this.#table;
     if (hub.source.isClosed) return;

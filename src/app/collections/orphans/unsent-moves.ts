@@ -1,5 +1,5 @@
 /**
- * Finds the moves of a leaf that members have yet to judge. A *move* changes a cascading reference of a row that exists.
+ * Finds the moves of a leaf that members have yet to validate. A *move* changes a cascading reference of a row that exists.
  *
  * Offline, a user moves the tasks out of a project and deletes the emptied project. If a member refuses the moves, the tasks are
  * back in that project, and its delete must not stand. So the delete depends on those moves (`Edit.dependsOn`).
@@ -32,13 +32,13 @@ import type { Table } from '../reading/table.ts';
 const PRUNED_FROM = 1_000;
 
 interface Move {
-  /** The parents that the row has left since its last judged move. Null if they are not known. */
+  /** The parents that the row has left since its last validated move. Null if they are not known. */
   readonly left: readonly string[] | null;
   /** Undefined for a move that was found in the store. */
   readonly write: Write | undefined;
 }
 
-interface Unjudged extends Pick<Move, 'left'> {
+interface Unvalidated extends Pick<Move, 'left'> {
   readonly dots: readonly Dot[];
 }
 
@@ -48,7 +48,7 @@ export class UnsentMoves {
   readonly #table: Table;
   readonly #references: readonly Reference[];
   readonly #onMove: ((id: string) => void) | undefined;
-  /** By the path of the reference. It may have moves that are judged by now. */
+  /** By the path of the reference. It may have moves that are validated by now. */
   readonly #moves = new Map<Path, Move>();
   /** The unsent events that were searched for moves. */
   #searched = new Clock();
@@ -138,24 +138,24 @@ export class UnsentMoves {
       const isReference = path.startsWith(this.#table.prefix) && suffixes.includes(path.slice(endOfName(path, 0) + 1));
       if (!isReference || this.#moves.get(path)?.write?.hasMade(dot) === true) continue;
       // Neither the delete of a moved row nor its undo is another move.
-      const isOtherMoveStored = this.#unjudgedAt(path, unsent)?.left === null;
+      const isOtherMoveStored = this.#unvalidatedAt(path, unsent)?.left === null;
       if (isOtherMoveStored || this.#madeAt(path, unsent) === undefined) this.#moves.set(path, UNKNOWN);
     }
   }
 
   #prune(unsent: Clock): void {
     for (const path of this.#moves.keys())
-      if ((this.#unjudgedAt(path, unsent) ?? this.#madeAt(path, unsent)) === undefined) this.#moves.delete(path);
+      if ((this.#unvalidatedAt(path, unsent) ?? this.#madeAt(path, unsent)) === undefined) this.#moves.delete(path);
     this.#pruneAt = Math.max(PRUNED_FROM, 2 * this.#moves.size);
   }
 
   /** Returns the move of a reference that a delete has to depend on. */
-  #countingAt(path: Path, unsent: Clock): Unjudged | undefined {
-    return this.#unjudgedAt(path, unsent) ?? this.#restoredAt(path, unsent);
+  #countingAt(path: Path, unsent: Clock): Unvalidated | undefined {
+    return this.#unvalidatedAt(path, unsent) ?? this.#restoredAt(path, unsent);
   }
 
   /** Returns the last move of a reference, unless a member has it, or has replaced it with a correction. */
-  #unjudgedAt(path: Path, unsent: Clock): Unjudged | undefined {
+  #unvalidatedAt(path: Path, unsent: Clock): Unvalidated | undefined {
     const { source } = this.#table.hub;
     const ids = source.entries(idPathOf(path));
     if (!ids.some(({ kind }) => kind === 'live')) return undefined;
@@ -170,14 +170,14 @@ export class UnsentMoves {
   }
 
   /** Returns this tab's last move of a reference if no member has it, even if the row was erased since. */
-  #madeAt(path: Path, unsent: Clock): Unjudged | undefined {
+  #madeAt(path: Path, unsent: Clock): Unvalidated | undefined {
     const { left, write } = this.#moves.get(path) ?? UNKNOWN;
     const dots = write?.currentDots.slice(-1) ?? [];
     return dots.some(({ actor, n }) => unsent.has(actor, n)) ? { left, dots } : undefined;
   }
 
   /** Returns that move if the device has erased the row and brought it back. */
-  #restoredAt(path: Path, unsent: Clock): Unjudged | undefined {
+  #restoredAt(path: Path, unsent: Clock): Unvalidated | undefined {
     const { source } = this.#table.hub;
     const ids = source.entries(idPathOf(path)).filter(({ kind, actor, n }) => kind === 'live' && unsent.has(actor, n));
     const isRestored = source.entries(path).some((value) => !isEntered(value) && ids.some((id) => cameWith(value, id)));

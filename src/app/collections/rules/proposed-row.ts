@@ -9,9 +9,9 @@ import { EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, suffixOf, TRASHED_SUFFIX } from
 import { hasOutlivedDelete } from '../../../../crdts/rows/seed-marker.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { byPrecedence, decodeValue } from '../../../../crdts/types/register.ts';
-import type { SpaceReader, PathEntries } from '../../../core/replica/rules/judging/reader.ts';
-import type { Change, RestoreOf } from '../../../core/replica/rules/judging/rule.ts';
-import { hasHappenedIn } from '../../../core/replica/stock/stock-judging.ts';
+import type { SpaceReader, PathEntries } from '../../../core/replica/rules/validation/reader.ts';
+import type { Change, RestoreOf } from '../../../core/replica/rules/validation/rule.ts';
+import { hasHappenedIn } from '../../../core/replica/stock/stock-validation.ts';
 import { except } from '../../../core/replica/rules/correcting/values.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import { recordsOf } from './read-rows.ts';

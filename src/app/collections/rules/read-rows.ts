@@ -2,7 +2,7 @@
  * Typed rows for write rules: a collection as a rule's `SpaceReader` shows it. Nothing is kept beyond one batch.
  *
  * An index describes the batches that the member has accepted. It only proposes rows, which are then read and tested. The rows of the
- * judged batch, and those without entries, are searched in memory.
+ * validated batch, and those without entries, are searched in memory.
  *
  * Invariant: the result is that of a scan.
  */
@@ -20,7 +20,7 @@ import {
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { isId, suffixOf } from '../../../../crdts/rows/row-layout.ts';
 import { registerValue } from '../../../../crdts/types/register.ts';
-import { indexNotReady, type PathEntries, type SpaceReader } from '../../../core/replica/rules/judging/reader.ts';
+import { indexNotReady, type PathEntries, type SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
 import { columnIn, type Condition, conditionsOf, equality, meetsAll } from '../queries/conditions.ts';
 import type { Definition } from '../schema/definition.ts';
 import type { Fields, Row } from '../schema/fields.ts';
@@ -62,12 +62,12 @@ export interface ReadRows<F extends Fields> {
 }
 
 export interface ReadRowsOptions {
-  /** Also returns the rows that a trash hides, so that a rule can judge an edit which has met a delete. Default: false. */
+  /** Also returns the rows that a trash hides, so that a rule can validate an edit which has met a delete. Default: false. */
   readonly includesTrash?: boolean | undefined;
 }
 
 /**
- * Returns the rows of a collection in the space that a rule judges. Throws `InvalidOption`.
+ * Returns the rows of a collection in the space that a rule validates. Throws `InvalidOption`.
  *
  *     readRows(reader, projects).get(after.project)?.owner === user
  */
@@ -78,7 +78,7 @@ export function readRows<F extends Fields>(
 ): ReadRows<F> {
   if (reader?.records === undefined || !(definition?.columns instanceof Map))
     throw new HearsayError('InvalidOption', "readRows() takes a rule's reader and the result of defineCollection().");
-  const rows = judgedRows(reader, definition, options?.includesTrash === true ? 'restorable' : 'shown');
+  const rows = validatedRows(reader, definition, options?.includesTrash === true ? 'restorable' : 'shown');
   const matching = (where: RowFilter<F>): Iterable<Row<F>> =>
     (typeof where === 'function'
       ? rows.matching([], where as (row: AnyRow) => boolean)
@@ -97,7 +97,7 @@ export function readRows<F extends Fields>(
 
 /** Like `filter`, but it also returns orphans and what a trash hides. */
 export const storedRowsWith = (reader: SpaceReader, definition: Definition, where: object): AnyRow[] => [
-  ...judgedRows(reader, definition, 'stored').matching(conditionsIn(definition, where)),
+  ...validatedRows(reader, definition, 'stored').matching(conditionsIn(definition, where)),
 ];
 
 export const recordsOf = (reader: SpaceReader, map: Path): PathEntries[] => [
@@ -117,15 +117,15 @@ function conditionsIn(definition: Definition, where: object): Condition[] {
 /** With 'restorable', every trash is ignored. With 'stored', orphans are rows too, and references are as they are stored. */
 type Shows = 'shown' | 'restorable' | 'stored';
 
-const judged = { shown: new WeakMap(), restorable: new WeakMap(), stored: new WeakMap() } as Record<
+const validated = { shown: new WeakMap(), restorable: new WeakMap(), stored: new WeakMap() } as Record<
   Shows,
-  WeakMap<SpaceReader, Map<Definition, JudgedRows>>
+  WeakMap<SpaceReader, Map<Definition, ValidatedRows>>
 >;
 
-function judgedRows(reader: SpaceReader, definition: Definition, shows: Shows): JudgedRows {
-  const known = judged[shows].get(reader) ?? new Map<Definition, JudgedRows>();
+function validatedRows(reader: SpaceReader, definition: Definition, shows: Shows): ValidatedRows {
+  const known = validated[shows].get(reader) ?? new Map<Definition, ValidatedRows>();
   if (!known.has(definition))
-    judged[shows].set(reader, known.set(definition, new JudgedRows(reader, definition, shows)));
+    validated[shows].set(reader, known.set(definition, new ValidatedRows(reader, definition, shows)));
   return known.get(definition)!;
 }
 
@@ -137,8 +137,8 @@ interface Indexed extends Usable {
   readonly ranges: Map<string, readonly string[]>;
 }
 
-/** One collection as one reader shows it. Nothing changes while a batch is judged, so nothing is read twice. */
-class JudgedRows {
+/** One collection as one reader shows it. Nothing changes while a batch is validated, so nothing is read twice. */
+class ValidatedRows {
   readonly #reader: SpaceReader;
   readonly #definition: Definition;
   readonly #prefix: Path;

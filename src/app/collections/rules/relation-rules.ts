@@ -2,7 +2,7 @@
  * What references and unique fields add to the rules of a row (row-rules.ts).
  *
  * Whoever may delete a row may also delete its children and clear the references to it, and whoever brings it back may
- * bring those back. So the parent's rules judge a cascade and its undo, and the child's functions are not asked.
+ * bring those back. So the parent's rules validate a cascade and its undo, and the child's functions are not asked.
  *
  * A refusal takes the whole batch, so the undo of a large delete must not fail for one row:
  *
@@ -15,8 +15,8 @@ import { EDITED_SUFFIX, ID_SUFFIX, isId } from '../../../../crdts/rows/row-layou
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { isEntered } from '../../../../crdts/causality/timestamp.ts';
 import { decodeValue, rivals } from '../../../../crdts/types/register.ts';
-import type { SpaceReader } from '../../../core/replica/rules/judging/reader.ts';
-import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/judging/rule.ts';
+import type { SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
+import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
 import { except } from '../../../core/replica/rules/correcting/values.ts';
 import type { Definition, Reference } from '../schema/definition.ts';
 import { isSame } from '../schema/equality.ts';

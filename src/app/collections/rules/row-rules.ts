@@ -1,6 +1,6 @@
 /**
  * Write rules per row. A member receives records, not calls of `insert` or `update`. So the operation follows from what
- * the batch does to the row's `id` (definition.ts), and a raw write is judged like one from a collection:
+ * the batch does to the row's `id` (definition.ts), and a raw write is validated like one from a collection:
  *
  *     the row exists    before   after   asked
  *                       no       yes     insert
@@ -9,25 +9,25 @@
  *                       no       no      nothing: a removal or a take is allowed, and a value is refused
  *
  * The last line lets any device remove leftovers (leftovers.ts). It refuses an edit that has met a delete, because no
- * function could judge its values, and they would become part of the next row with that id. A second `id` outlives a
+ * function could validate its values, and they would become part of the next row with that id. A second `id` outlives a
  * concurrent delete, which is why writing it needs the right to insert.
  *
  * `update` is not asked about a write of `id` that leaves every value as it is. Two users have then inserted the same row, or one
  * of them takes that back.
  *
- * `restore` is asked first about a row that returns (src/core/replica/rules/judging/restores.ts). It can only allow more.
+ * `restore` is asked first about a row that returns (src/core/replica/rules/validation/restores.ts). It can only allow more.
  *
  * relation-rules.ts adds what references and unique fields need, trash-rules.ts what a trash does, and seed-rules.ts what seeds do.
  *
- * Known limit: a member judges against its own copy. Batches that two members accept at the same time are both kept.
+ * Known limit: a member validates against its own copy. Batches that two members accept at the same time are both kept.
  */
 import { HearsayError } from '../../../../crdts/errors/error.ts';
 import { addToGroup } from '../../../../crdts/ordered/groups.ts';
 import { EDITED_SUFFIX, ORDER } from '../../../../crdts/rows/row-layout.ts';
 import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import type { AppClaims, Grant } from '../../../core/cluster/grants.ts';
-import type { SpaceReader } from '../../../core/replica/rules/judging/reader.ts';
-import type { BatchRule, Change, ProposedBatch, Question } from '../../../core/replica/rules/judging/rule.ts';
+import type { SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
+import type { BatchRule, Change, ProposedBatch, Question } from '../../../core/replica/rules/validation/rule.ts';
 import type { Column, Definition } from '../schema/definition.ts';
 import type { Fields, Row } from '../schema/fields.ts';
 import { keepIndexes } from '../indexes/member-indexes.ts';
@@ -105,7 +105,7 @@ export interface RowRules<F extends Fields> {
 }
 
 export interface RowRulesOptions {
-  /** Also judges the rows of `definition.under(prefix)`, for every prefix that ends with a slash. Default: true. */
+  /** Also validates the rows of `definition.under(prefix)`, for every prefix that ends with a slash. Default: true. */
   readonly isUnderAnyPrefix?: boolean | undefined;
   /**
    * Also asks `restore` about a row that returns without an edit that had met its delete. A device can use that to take
@@ -118,7 +118,7 @@ const PARTICIPLES = { insert: 'inserted', update: 'changed', delete: 'deleted', 
 const NO_CLAIMS: AppClaims = Object.freeze({});
 
 /**
- * Returns a rule for the option `validate` that judges whole rows. Before it calls a function, it refuses a row that
+ * Returns a rule for the option `validate` that validates whole rows. Before it calls a function, it refuses a row that
  * lacks a required field, is given an invalid value, or whose cascading reference leads to no row. It also refuses a
  * unique value that is taken. Throws `InvalidOption`.
  *
@@ -153,7 +153,7 @@ export function rowRules<F extends Fields>(
   };
 }
 
-/** Judges the rows of one collection in one batch. An answer is whatever the app's function returned. */
+/** Validates the rows of one collection in one batch. An answer is whatever the app's function returned. */
 class RowChecker {
   readonly #definition: Definition;
   readonly #rules: RowRules<Fields>;
@@ -253,7 +253,7 @@ class RowChecker {
     return answer === true ? checkUnique(row, after.row, this.#batch) : answer;
   }
 
-  /** Returns false if it is no restore. Other writes under the row are judged as if they came in the next batch. */
+  /** Returns false if it is no restore. Other writes under the row are validated as if they came in the next batch. */
   #checkRestore(row: ProposedRow, { row: after }: RowState): unknown {
     const { restoreOf } = this.#batch;
     const restore = this.#rules.restore && restoreOf && row.restoreBy(restoreOf);

@@ -1,5 +1,5 @@
 /** Turns the schema of a collection into a write rule for members. */
-import type { ProposedWrite, Rule } from '../../../core/replica/rules/judging/rule.ts';
+import type { ProposedWrite, Rule } from '../../../core/replica/rules/validation/rule.ts';
 import { isPosition } from '../../../../crdts/lists/positions.ts';
 import { EDITED, ID, ORDER, PURGED, TRASHED } from '../../../../crdts/rows/row-layout.ts';
 import type { Definition } from '../schema/definition.ts';

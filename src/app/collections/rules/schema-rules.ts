@@ -1,10 +1,10 @@
 /**
  * The write rules of a whole schema (schema.ts). They are closed: each entry needs its rules, and a write that belongs
- * to no entry is refused. A batch is judged in three passes, so that a later one sees only what an earlier one allows:
+ * to no entry is refused. A batch is validated in three passes, so that a later one sees only what an earlier one allows:
  *
  *     1. each record    Is its key in the schema, and does it have the declared type?
  *     2. each value     `schemaRule` for the field of a row, or the function of the entry
- *     3. each row       `rowRules`, which also judge the row's documents and files
+ *     3. each row       `rowRules`, which also validate the row's documents and files
  *
  * Under a row, the removal of an undeclared key and the undo of that removal pass the first test. Another version of the
  * app may declare the key, and its delete of the row must not fail.
@@ -17,7 +17,7 @@ import { nameAt, parsePath } from '../../../../crdts/encoding/path.ts';
 import { MARKER_KEY_END } from '../../../../crdts/rows/seed-marker.ts';
 import type { AppClaims } from '../../../core/cluster/grants.ts';
 import { descriptionIn, type FileDescription } from '../../../core/protocol/files.ts';
-import type { SpaceReader } from '../../../core/replica/rules/judging/reader.ts';
+import type { SpaceReader } from '../../../core/replica/rules/validation/reader.ts';
 import {
   type AnyRule,
   type BatchRule,
@@ -27,8 +27,8 @@ import {
   proposedWrites,
   type Question,
   type Rule,
-} from '../../../core/replica/rules/judging/rule.ts';
-import { writesIn } from '../../../core/replica/stock/stock-judging.ts';
+} from '../../../core/replica/rules/validation/rule.ts';
+import { writesIn } from '../../../core/replica/stock/stock-validation.ts';
 import type { KnownCollection } from '../../../core/schema/description.ts';
 import type { Definition } from '../schema/definition.ts';
 import type { Fields } from '../schema/fields.ts';
@@ -74,7 +74,7 @@ export interface KeyRule<Request = KeyRequest> {
 
 /** The functions of `rowRules`, with its options and those of `schemaRule`. */
 export interface CollectionRules<F extends Fields> extends RowRules<F>, RowRulesOptions, SchemaRuleOptions {
-  /** Also allows and judges `definition.under(prefix)`, for every prefix that ends with a slash. Default: false. */
+  /** Also allows and validates `definition.under(prefix)`, for every prefix that ends with a slash. Default: false. */
   readonly isUnderAnyPrefix?: boolean | undefined;
 }
 
@@ -111,10 +111,10 @@ export function defineRules<E extends SchemaEntries>(
   checkFlags('defineRules()', { ...options });
   const unknown = Object.keys(rules).find((name) => !Object.hasOwn(schema.entries, name));
   if (unknown !== undefined) throw invalidOption(`There are rules for ${unknown}, but the schema has no such entry.`);
-  return [new SchemaJudge(schema, rules, options.allowsOtherSpaces ?? false)];
+  return [new SchemaChecker(schema, rules, options.allowsOtherSpaces ?? false)];
 }
 
-interface JudgedCollection {
+interface ValidatedCollection {
   readonly definition: Definition;
   readonly isUnderAnyPrefix: boolean;
   readonly isStrict: boolean | undefined;
@@ -122,27 +122,27 @@ interface JudgedCollection {
   readonly rows: BatchRule;
 }
 
-interface JudgedKeys extends Area {
+interface ValidatedKeys extends Area {
   readonly rule: KeyRule;
 }
 
 const NO_CLAIMS: AppClaims = Object.freeze({});
 
-class SchemaJudge implements BatchRule {
+class SchemaChecker implements BatchRule {
   readonly needsRestores: boolean;
   readonly definitions: readonly object[];
   readonly keepIndexes = keepIndexes;
-  /** The judges of other schemas read this. */
+  /** The checkers of other schemas read this. */
   readonly scope: { readonly spaces: string | undefined; readonly allowsOtherSpaces: boolean };
-  readonly #collections: JudgedCollection[] = [];
-  readonly #keys: JudgedKeys[] = [];
+  readonly #collections: ValidatedCollection[] = [];
+  readonly #keys: ValidatedKeys[] = [];
 
   constructor(schema: Schema, rules: Readonly<Record<string, unknown>>, allowsOtherSpaces: boolean) {
     const documents = Object.values(schema.entries).flatMap((entry) => (isDefinition(entry) ? entry.documents : []));
     for (const area of schema.areas) {
       const { name } = area;
       const [entry, given] = [schema.entries[name], Object.hasOwn(rules, name) ? rules[name] : undefined];
-      if (isDefinition(entry)) this.#collections.push(judgedCollection(name, entry, given, documents));
+      if (isDefinition(entry)) this.#collections.push(validatedCollection(name, entry, given, documents));
       else if (typeof given === 'function') this.#keys.push({ ...area, rule: given as KeyRule });
       else
         throw invalidOption(`The entry ${name} needs a function as its rule. To refuse all writes, pass () => false.`);
@@ -211,7 +211,7 @@ class SchemaJudge implements BatchRule {
     return true;
   }
 
-  #keysAt(key: string): JudgedKeys | undefined {
+  #keysAt(key: string): ValidatedKeys | undefined {
     return this.#keys.find((area) => contains(area, key));
   }
 
@@ -222,12 +222,12 @@ class SchemaJudge implements BatchRule {
   }
 }
 
-function judgedCollection(
+function validatedCollection(
   name: string,
   definition: Definition,
   given: unknown,
   documents: readonly string[],
-): JudgedCollection {
+): ValidatedCollection {
   if (!isRecord(given))
     throw invalidOption(
       `The collection ${name} needs rules: { insert, update, delete }. To refuse all writes, pass {}.`,
@@ -290,10 +290,10 @@ function checkFlags(owner: string, flags: Readonly<Record<string, unknown>>): vo
 }
 
 /** The rule may come from another copy of the package. */
-const scopeOf = (rule: AnyRule): SchemaJudge['scope'][] => ('scope' in rule ? [(rule as SchemaJudge).scope] : []);
+const scopeOf = (rule: AnyRule): SchemaChecker['scope'][] => ('scope' in rule ? [(rule as SchemaChecker).scope] : []);
 
-/** Returns the collections that the rules judge in a space. */
-export function judgedIn(rules: readonly AnyRule[], space: string | undefined): Definition[] {
+/** Returns the collections that the rules validate in a space. */
+export function validatedIn(rules: readonly AnyRule[], space: string | undefined): Definition[] {
   const best = Math.max(0, ...rules.flatMap(scopeOf).map(({ spaces }) => matchLength(spaces, space)));
   const applying = rules.filter((rule) => scopeOf(rule).every(({ spaces }) => matchLength(spaces, space) === best));
   return applying.flatMap((rule) => ('definitions' in rule && (rule.definitions as Definition[])) || []);

@@ -15,12 +15,12 @@ import { stockRecordAt } from '../../../../crdts/stocks/stock-path.ts';
 import { isUndoTombstone } from '../../../../crdts/types/counter-undo.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
 import { except } from '../../../core/replica/rules/correcting/values.ts';
-import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/judging/rule.ts';
+import { type Change, isCounter, type ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
 import type { AnyRow } from '../reading/rows.ts';
 import { mapOf } from '../relations/relations.ts';
 import type { ProposedRow } from './proposed-row.ts';
 
-/** Returns true if the batch is a later seed of the row, and has been dealt with. Otherwise the usual rules judge it. */
+/** Returns true if the batch is a later seed of the row, and has been dealt with. Otherwise the usual rules validate it. */
 export function acceptsLateSeed(row: ProposedRow, batch: ProposedBatch, mayInsert: (row: AnyRow) => boolean): boolean {
   const { before, changes, existsAfter, idChange } = row;
   if (batch.discard === undefined || (before === null && existsAfter)) return false;

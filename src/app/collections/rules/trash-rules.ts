@@ -1,12 +1,12 @@
 /**
- * What a trash adds to the rules of a row (row-rules.ts). The function `delete` judges each change of the mark, so whoever may
+ * What a trash adds to the rules of a row (row-rules.ts). The function `delete` validates each change of the mark, so whoever may
  * delete a row may also restore it. Its `action` tells the two apart, and both from a purge.
  */
 import { type Entry, ofKind } from '../../../../crdts/records/record.ts';
 import { closuresIn, isClosure } from '../../../../crdts/rows/closed-mark.ts';
 import { EDITED_SUFFIX, isTrashMark, PURGED_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
 import { decodeValue } from '../../../../crdts/types/register.ts';
-import type { Change, ProposedBatch } from '../../../core/replica/rules/judging/rule.ts';
+import type { Change, ProposedBatch } from '../../../core/replica/rules/validation/rule.ts';
 import { except } from '../../../core/replica/rules/correcting/values.ts';
 import { isRemoval, type ProposedRow } from './proposed-row.ts';
 import { isEdited, onlyAdds } from './relation-rules.ts';
@@ -41,7 +41,7 @@ export const onlyMarks = (row: ProposedRow): boolean =>
 
 /**
  * True for a change that a row without `id` may get although it stores a value: the flag of a purge, and a move to the trash that
- * has met a purge. `checkPurge` judges both.
+ * has met a purge. `checkPurge` validates both.
  */
 export function isTrashRemains(row: ProposedRow, change: Change): boolean {
   if (row.definition.trash === undefined || isRemoval(change)) return false;
@@ -81,7 +81,7 @@ function removesMark(row: ProposedRow): boolean {
   return change !== undefined && hasMark(except(change.before, change.after));
 }
 
-/** The row is gone already, so a further delete or purge has nothing to do. No function can judge it, and it leaves nothing. */
+/** The row is gone already, so a further delete or purge has nothing to do. No function can validate it, and it leaves nothing. */
 function checkTooLate(row: ProposedRow, { discard }: ProposedBatch): true | string {
   const remains = row.changes.filter((change) => isTrashRemains(row, change));
   if (remains.length === 0) return true;

@@ -8,7 +8,7 @@
  * A tombstone loses against any concurrent value, and is collected within seconds. So a field can be filled only if
  * emptying it stores a value: its default, or the null of `clearable`.
  *
- * It runs only on members. A leaf may hold part of the rows, and rules would judge its writes as those of its user.
+ * It runs only on members. A leaf may hold part of the rows, and rules would validate its writes as those of its user.
  */
 import { hasCode, HearsayError } from '../../../../crdts/errors/error.ts';
 import { endOfName, endOfPrefix, type Path } from '../../../../crdts/encoding/path.ts';

@@ -2,7 +2,7 @@
  * Deletes a row, with what belongs to it. src/core/schema/cascade.ts plans that.
  *
  * On a leaf, a member may yet refuse this device's earlier removal of a tag or an optional value, and would then put
- * that value back into the deleted row. So the delete repeats those removals, and rules judge them with it.
+ * that value back into the deleted row. So the delete repeats those removals, and rules validate them with it.
  * It also depends on the device's earlier moves out of the row, and on those of the children that it erases (unsent-moves.ts).
  */
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -63,7 +63,7 @@ export function eraseRow(host: WritingHost, table: Table, id: string, dependsOn:
   for (const prefix of belongings) void host.removeUnder(prefix);
 }
 
-/** Returns the events of this leaf's unjudged moves out of a row, and out of the rows that cascade from it. */
+/** Returns the events of this leaf's unvalidated moves out of a row, and out of the rows that cascade from it. */
 export function movesOutOf({ table: { definition, hub } }: Parts, id: string): Dot[] {
   if (!hub.source.isLeaf) return [];
   const isDeleted = isBelow(parentsOf(hub).records, `${definition.name}/${id}`);

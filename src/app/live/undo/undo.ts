@@ -3,14 +3,14 @@
  * The history is in memory and ends with the page. Edits inside documents are not recorded: editors undo those.
  *
  * A *batch* is one write of this tab. A *step* is what one undo reverts: one batch, or several that continue typing. A
- * leaf's batch is *unjudged* until a member has accepted or refused it, which may be long after it was undone. Three
+ * leaf's batch is *unvalidated* until a member has accepted or refused it, which may be long after it was undone. Three
  * rules hold:
  *
  * 1. Undo reverts the newest unrefused step in one batch. It restores the unrefused values that the step replaced, or
  *    subtracts its amount.
  * 2. It skips a record that another writer has since replaced. It skips a whole row that another writer has since
  *    deleted or inserted, or has changed if the step created it. Its result lists the skipped keys.
- * 3. It depends on the step, and on this history's unjudged writes to the same keys. If one of them is refused, the
+ * 3. It depends on the step, and on this history's unvalidated writes to the same keys. If one of them is refused, the
  *    undo is refused too. So an undo never has to be corrected afterwards. `#trashMarksIn` has an exception.
  *
  * This file records each write as a batch, passes refusals on, and writes the undo. Read the others in this order:

@@ -1,7 +1,7 @@
 /**
  * How write rules see a batch under keys with deadlines (crdts/deadlines/deadline.ts).
  *
- * An expired key stays stored until a member deletes it, which can take as long as another member is off. Rules must not judge a
+ * An expired key stays stored until a member deletes it, which can take as long as another member is off. Rules must not validate a
  * write against those values: a balance that has expired would still cover a withdrawal.
  *
  *     under an expired key, the change      the rules see
@@ -29,9 +29,9 @@ import { replaceChunks } from '../../../../crdts/types/chunks.ts';
 import { resetCounter } from '../../../../crdts/types/counter.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { ShownRecords } from '../data/shown-records.ts';
-import { chainNameOf } from '../rules/judging/forwarded.ts';
-import type { BatchView } from '../rules/judging/features.ts';
-import { type Change, isCounter, type Refusal } from '../rules/judging/rule.ts';
+import { chainNameOf } from '../rules/validation/forwarded.ts';
+import type { BatchView } from '../rules/validation/features.ts';
+import { type Change, isCounter, type Refusal } from '../rules/validation/rule.ts';
 import { except } from '../rules/correcting/values.ts';
 
 /** The reason for refusing a write whose revivals the member does not remove. */

@@ -80,7 +80,7 @@ export interface HelloExchangeParts {
   readonly name: string;
   /** 8 bytes that identify this process, to distinguish a connection to itself from one to a copy. */
   readonly nonce: string;
-  /** Whether this node would judge the writes of a leaf on this link. */
+  /** Whether this node would validate the writes of a leaf on this link. */
   readonly appliesRules: (link: Link) => boolean;
   /** Whether this node is a member that takes uploads on this link. */
   readonly offersUploads: (link: Link) => boolean;

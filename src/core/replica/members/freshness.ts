@@ -3,7 +3,7 @@
  * the commands all use this one answer.
  *
  * A member accepts writes while it is alone, so only that member can vouch for its own writes. Two members that have
- * missed the same writes agree with each other, and are both stale. Each other member is therefore judged by itself:
+ * missed the same writes agree with each other, and are both stale. Each other member is therefore assessed separately:
  *
  *     connected, and what it had is here                                  nothing is missing
  *     heard just now through another member                               nothing is missing

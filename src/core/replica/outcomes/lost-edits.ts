@@ -244,7 +244,7 @@ export class LostEdits {
     if (!dots.isEmpty) this.#copied.set(map, { dots, isDue: this.#watch(dots) });
   }
 
-  /** Returns a test of whether these events have a verdict, and a member's data is here. It may have the row again. */
+  /** Returns a test of whether these events have a validation result, and a member's data is here. It may have the row again. */
   #watch(dots: Clock): () => boolean {
     const [outcome, isDelivered] = [this.#outcomes.watch(dots), this.#watchDelivery()];
     return () => [isDelivered(), outcome() !== 'pending'].every(Boolean);

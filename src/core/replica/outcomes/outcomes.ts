@@ -8,7 +8,7 @@
  *
  * A member's clock alone does not tell, because it also contains the events that are *handed back*: refused or withheld.
  * Those are stored, and outlast a dismissal. Only the latest are kept, so an older batch may be `forgotten`. So is one
- * that was overwritten and sent without its history (src/core/sync/upload/unjudged.ts).
+ * that was overwritten and sent without its history (src/core/sync/upload/unvalidated.ts).
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Dot } from '../../../../crdts/causality/dot.ts';
@@ -28,7 +28,7 @@ const SEARCHED_DOTS = 16;
 export interface OutcomesParts {
   readonly core: Core;
   readonly refusals: RefusalInbox;
-  readonly history: Pick<History, 'runs' | 'unjudged'> | null;
+  readonly history: Pick<History, 'runs' | 'unvalidated'> | null;
   /** The number of the last commit that is on disk. */
   readonly durable: () => number;
 }
@@ -105,7 +105,7 @@ export class Outcomes {
   /** Returns those of these events on which no state rests, although members have them in their clocks. */
   withoutEffectAmong(dots: Clock): Clock {
     const found = this.#handedBackAmong(dots);
-    if (this.#parts.history !== null) found.addAll(this.#parts.history.unjudged.among(dots));
+    if (this.#parts.history !== null) found.addAll(this.#parts.history.unvalidated.among(dots));
     return found;
   }
 
@@ -121,8 +121,8 @@ export class Outcomes {
     const { refused, withheld, horizons } = this.#stored;
     if (dots.overlaps(refused)) return { type: 'refused', ...this.#parts.refusals.causeOf(dots) };
     if (dots.overlaps(withheld)) return { type: 'withheld' };
-    const { runs, unjudged } = this.#parts.history ?? {};
-    if (unjudged?.among(dots).isEmpty === false) return { type: 'forgotten' };
+    const { runs, unvalidated } = this.#parts.history ?? {};
+    if (unvalidated?.among(dots).isEmpty === false) return { type: 'forgotten' };
     const isBefore = (horizon: Dot): boolean =>
       [...dots.actors()].every((actor) => runs?.has(actor) && runs.isBefore({ actor, n: dots.max(actor) }, horizon));
     return !dots.isEmpty && horizons.some(isBefore) && !this.#isHeld(dots) ? { type: 'forgotten' } : undefined;
@@ -146,7 +146,7 @@ export class Outcomes {
     return !refusals.mark(member)(durable()) || (peer !== undefined && !refusals.unsettledAt(peer).isEmpty);
   }
 
-  /** The ids of the members that must answer before the next batch can be judged. */
+  /** The ids of the members that must answer before the next batch can be validated. */
   get awaitedMembers(): string[] {
     const { memberLinks, holders } = this.#core;
     const awaited = [...memberLinks].flatMap(({ postponed, peer, deferred }) =>

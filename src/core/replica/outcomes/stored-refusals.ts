@@ -1,7 +1,7 @@
 /**
  * The keys under which a leaf keeps its refused writes. refusal-inbox.ts writes them, and every tab reads them.
  *
- *     h r <id>    one refused record, with the verdict on its batch
+ *     h r <id>    one refused record, with the validation result on its batch
  *     h r ~<id>   an item of the leaf's local state, in the same format (src/api/store/space/local-state.ts)
  *     h s         the `RefusalState`
  *     h s w       the latest events that were withheld for good (withholding.ts)
@@ -51,7 +51,7 @@ export interface RefusalState {
   version: number;
   /** The size of the stored refusals. */
   bytes: number;
-  /** The timestamp of the latest refused batch. See rules/judging/document-barriers.ts. */
+  /** The timestamp of the latest refused batch. See rules/validation/document-barriers.ts. */
   time: number;
   /** The latest refused dots, oldest first. Dismissing does not remove them. */
   readonly runs: DotRun[];

@@ -1,7 +1,7 @@
 /**
  * Protects devices from a member that has lost its data and was started anyway, as by a service at boot.
  *
- * Such a member would judge all that its devices hold as new writes, against an empty store. They would revert what it refuses,
+ * Such a member would validate all that its devices hold as new writes, against an empty store. They would revert what it refuses,
  * and a later restore would take those reverts for saved work. So it turns a leaf away if all of these hold:
  *
  *   - it has rules, and no recovery window admits the leaf

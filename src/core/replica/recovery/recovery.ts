@@ -7,8 +7,8 @@
  *
  * A leaf of an earlier release cannot leave out its pending writes, and neither can one whose confirmed state is inexact. Such
  * a leaf *forwards* instead: until it completes a round, what it has from other writers is joined without rules, and so are its
- * removals. Its own writes are judged. If one would be refused while the member lacks what the leaf forwards, the leaf is asked
- * to reconnect and send records instead of batches. The member then judges them last.
+ * removals. Its own writes are validated. If one would be refused while the member lacks what the leaf forwards, the leaf is asked
+ * to reconnect and send records instead of batches. The member then validates them last.
  */
 import { Clock } from '../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../crdts/causality/dot.ts';
@@ -186,9 +186,9 @@ export class Recovery {
       pending: readClock(link, returned.pending),
       // A record without a new event could only remove values. The lists of live dots do that when the round completes.
       select: (records) => {
-        const unjudged = this.#admit(link, records.filter(isNew));
-        recordCount += unjudged.length;
-        return { unjudged, judged: [] };
+        const unvalidated = this.#admit(link, records.filter(isNew));
+        recordCount += unvalidated.length;
+        return { unvalidated, validated: [] };
       },
       completed: (removedCount) => {
         const { clock } = this.#core.engine;
@@ -209,9 +209,9 @@ export class Recovery {
     return {
       pending: null,
       select: (records) => {
-        const judged = records.filter((record) => !isOfOthers(record));
+        const validated = records.filter((record) => !isOfOthers(record));
         recordCount += records.length;
-        return { unjudged: this.#admit(link, records.filter(isOfOthers)), judged };
+        return { unvalidated: this.#admit(link, records.filter(isOfOthers)), validated };
       },
       completed: (removedCount) => {
         this.#log(link, recordCount, removedCount);

@@ -5,7 +5,7 @@
  *     1. The member names the window in `recovery`, before the link is ready.
  *     2. The leaf sends one full round over its confirmed state, and nothing else. The member joins it without rules.
  *     3. The leaf forgets the lost events that it could not send, notes the window, and reconnects.
- *     4. It uploads its pending batches, which are judged as on any day.
+ *     4. It uploads its pending batches, which are validated as on any day.
  *
  * ⚑ return-forgets: step 3. The leaf's clock has lost events that it does not hold, because they were replaced or lie outside
  * its prefixes. No member may ever get them. If they stayed, each later write would carry them as causal context for ever, and

@@ -7,21 +7,21 @@
  * write must write *corrections*: events of its own that give every replica the old values again.
  *
  *     receiving/    collects a leaf's records into whole batches, in the order of writing     start with gate.ts
- *     judging/      decides whether a batch is allowed, and whether that must wait            start with judge.ts
+ *     validation/   decides whether a batch is allowed, and whether that must wait            start with batch-validator.ts
  *     correcting/   reverts a refused batch, without undoing concurrent writes                start with corrections.ts
  *     notifying/    tells the leaf what was refused                                           start with notices.ts
  *
  * The path of one batch:
  *
- * 1. Ann's leaf changes a title from "a" to "b", and uploads that. receiving/gate.ts passes the batch to the judge.
- * 2. judging/judge.ts computes each record before and after the join, and stores nothing. judging/evaluator.ts checks
- *    those changes, and has judging/rule-runner.ts ask the app's rules. The result is a *verdict*.
- * 3. If the verdict needs something that this member lacks, the batch is *postponed*: the leaf sends it again later.
+ * 1. Ann's leaf changes a title from "a" to "b", and uploads that. receiving/gate.ts passes the batch to the validator.
+ * 2. validation/batch-validator.ts computes each record before and after the join, and stores nothing. validation/evaluator.ts checks
+ *    those changes, and has validation/rule-runner.ts ask the app's rules. That gives a *validation result*.
+ * 3. If the validation result needs something that this member lacks, the batch is *postponed*: the leaf sends it again later.
  * 4. An allowed batch is joined. If it was concurrent with an earlier correction, it is applied to that too.
  * 5. For a refused batch, correcting/corrections.ts adds the dot of "b" to the clock without storing the value, and
  *    writes "a" again under a new dot. In the same commit, notifying/notices.ts writes a *notice* for Ann's leaf.
  *
- * The edits of an HTTP or Redis client are not applied yet, and so need no correction. judging/client-edits.ts passes
+ * The edits of an HTTP or Redis client are not applied yet, and so need no correction. validation/client-edits.ts passes
  * them to the evaluator, and a refusal throws before anything is written.
  *
  * A member without rules has this component too. It enforces quotas, and completes the corrections of other members.
@@ -35,23 +35,23 @@ import type { Gate, ReceiveHooks } from '../../sync/receiver.ts';
 import { encodeClock } from '../../sync/clocks/wire-clock.ts';
 import type { ShownRecords } from '../data/shown-records.ts';
 import type { Links } from '../links/links.ts';
-import { ClientEdits } from './judging/client-edits.ts';
+import { ClientEdits } from './validation/client-edits.ts';
 import { Corrections } from './correcting/corrections.ts';
 import { CounterCorrections } from './correcting/counters.ts';
-import { Digests } from './judging/digests.ts';
-import { DocumentBarriers } from './judging/document-barriers.ts';
-import { Evaluator } from './judging/evaluator.ts';
-import type { Features } from './judging/features.ts';
+import { Digests } from './validation/digests.ts';
+import { DocumentBarriers } from './validation/document-barriers.ts';
+import { Evaluator } from './validation/evaluator.ts';
+import type { Features } from './validation/features.ts';
 import { LinkGate } from './receiving/gate.ts';
 import type { HeldRecords } from './receiving/held-records.ts';
-import { Inquiries } from './judging/inquiries.ts';
+import { Inquiries } from './validation/inquiries.ts';
 import { isNote, Notes, type Write } from './correcting/correction-notes.ts';
 import { Notices } from './notifying/notices.ts';
-import { Usage } from './judging/quota.ts';
-import type { RecordSource } from './judging/reader.ts';
-import { Restores } from './judging/restores.ts';
-import type { AnyRule } from './judging/rule.ts';
-import { RuleRunner } from './judging/rule-runner.ts';
+import { Usage } from './validation/quota.ts';
+import type { RecordSource } from './validation/reader.ts';
+import { Restores } from './validation/restores.ts';
+import type { AnyRule } from './validation/rule.ts';
+import { RuleRunner } from './validation/rule-runner.ts';
 import { Unsettled } from './notifying/unsettled.ts';
 import { type AddAll, ValueCorrections } from './correcting/values.ts';
 
@@ -75,7 +75,7 @@ export class Rules {
   readonly evaluator: Evaluator;
   /** Runs the app's rules for the evaluator. */
   readonly runner: RuleRunner;
-  /** Judges what this member writes for an HTTP or Redis client. */
+  /** Validates what this member writes for an HTTP or Redis client. */
   readonly clientEdits: ClientEdits;
   /** Reverts the refused batches of leaves. */
   readonly corrections: Corrections;

@@ -49,7 +49,7 @@ export interface StockAddition {
   readonly wasInRow: boolean;
 }
 
-/** Returns a test of whether these events are *saved*: they have a verdict, and what that member had is here. */
+/** Returns a test of whether these events are *saved*: they have a validation result, and what that member had is here. */
 type WatchSaved = (dots: Clock) => () => boolean;
 
 export class StockAdditions {

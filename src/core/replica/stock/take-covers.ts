@@ -4,27 +4,27 @@
  *
  *     written: add 3 │ take 2 │ add 5          sent: take 2 │ add 8
  *
- * So a batch that lacks its cover is judged again, together with the later batches that may have that cover. The batches
+ * So a batch that lacks its cover is validated again, together with the later batches that may have that cover. The batches
  * are joined only if all of them are allowed. Otherwise the take is postponed, and the leaf sends it again after the later
- * batches have their own verdicts. The take is also postponed while its cover may be among records that have not arrived.
+ * batches have their own validation results. The take is also postponed while its cover may be among records that have not arrived.
  * It is refused if no cover can come, or if the leaf's rounds have failed for `COVER_WAIT_MS`.
  *
  * A postponed take is neither joined nor held, so a device gains nothing from the wait.
  */
 import type { Path } from '../../../../crdts/encoding/path.ts';
-import type { Judge, JudgeParts } from '../rules/judging/judge.ts';
-import type { Arrival, Verdict } from '../rules/judging/verdict.ts';
-import { stockCoveredBy, stockLackingCover } from './stock-judging.ts';
+import type { BatchValidator, BatchValidatorParts } from '../rules/validation/batch-validator.ts';
+import type { Arrival, ValidationResult } from '../rules/validation/result.ts';
+import { stockCoveredBy, stockLackingCover } from './stock-validation.ts';
 
 /** How long takes wait while the leaf's rounds keep failing. One record that is never valid fails all of those rounds. */
 const COVER_WAIT_MS = 30_000;
-/** How often each held record may be judged again, on average. Beyond that, takes are postponed instead. */
+/** How often each held record may be validated again, on average. Beyond that, takes are postponed instead. */
 const REPEATS_MAX = 8;
 
 type Batch = readonly Arrival[];
 
-/** Judges one batch, like `Judge.reachVerdict`. The verdict may include later batches. Returns null if it is postponed. */
-export type VerdictOn = (batch: Batch) => Verdict | null;
+/** Validates one batch, like `BatchValidator.computeResult`. The validation result may include later batches. Returns null if it is postponed. */
+export type ResultOf = (batch: Batch) => ValidationResult | null;
 
 /** The batches that held-records.ts releases together. A take's cover is looked for among them. */
 interface Release {
@@ -32,29 +32,29 @@ interface Release {
   readonly batches: readonly Batch[];
   /** Whether a cover may be outside `batches`, for example because it has not arrived. */
   readonly mayLackCover: () => boolean;
-  /** The position of the batch that is being judged. */
+  /** The position of the batch that is being validated. */
   position: number;
   /** By stock: the positions of the batches that may cover a take. Undefined until a take needs a cover. */
   covers: Map<Path, Set<number>> | undefined;
-  /** The work that searches may still do. Judging a record again costs 1, and so does passing over a covering batch. */
+  /** The work that searches may still do. Validating a record again costs 1, and so does passing over a covering batch. */
   budget: number;
 }
 
 /**
  * How the search for a batch's cover has ended.
  *
- * - `covered`: the batch is allowed together with later batches. `verdict` is that on all of them.
- * - `unchecked`: the rules could not judge those batches yet.
+ * - `covered`: the batch is allowed together with later batches. `result` is that on all of them.
+ * - `unchecked`: the rules could not validate those batches yet.
  * - `inconclusive`: later batches may be the cover, but the budget ran out, or they were refused together with the batch.
  * - `noCover`: no later batch of the release can be the cover.
  */
 type Search =
-  | { readonly type: 'covered'; readonly verdict: Verdict }
+  | { readonly type: 'covered'; readonly result: ValidationResult }
   | { readonly type: 'unchecked' | 'inconclusive' | 'noCover' };
 
 export class TakeCovers {
-  readonly #parts: JudgeParts;
-  readonly #judge: Judge;
+  readonly #parts: BatchValidatorParts;
+  readonly #validator: BatchValidator;
   /** Whether a take has been postponed since the leaf's last complete round. */
   #hasPostponed = false;
   /**
@@ -63,12 +63,12 @@ export class TakeCovers {
    */
   #waitingSinceMs = Infinity;
 
-  constructor(parts: JudgeParts, judge: Judge) {
+  constructor(parts: BatchValidatorParts, validator: BatchValidator) {
     this.#parts = parts;
-    this.#judge = judge;
+    this.#validator = validator;
   }
 
-  /** Call when a round ends or the leaf falls silent. With `isComplete`, all that the leaf has sent has a verdict. */
+  /** Call when a round ends or the leaf falls silent. With `isComplete`, all that the leaf has sent has a validation result. */
   roundEnded(isComplete: boolean): void {
     if (isComplete) this.#hasPostponed = false;
     if (this.#hasPostponed) this.#waitingSinceMs = Math.min(this.#waitingSinceMs, this.#parts.now().monoMs);
@@ -76,10 +76,10 @@ export class TakeCovers {
   }
 
   /**
-   * Returns the function that judges each of `batches`. Call it in their order, though batches may be skipped.
+   * Returns the function that validates each of `batches`. Call it in their order, though batches may be skipped.
    * `mayLackCover` tells whether a cover may be outside `batches`.
    */
-  among(batches: readonly Batch[], mayLackCover: () => boolean): VerdictOn {
+  among(batches: readonly Batch[], mayLackCover: () => boolean): ResultOf {
     const recordCount = batches.reduce((sum, { length }) => sum + length, 0);
     const release: Release = {
       batches,
@@ -88,17 +88,17 @@ export class TakeCovers {
       covers: undefined,
       budget: REPEATS_MAX * recordCount,
     };
-    return (batch) => this.#reachVerdict(batch, release);
+    return (batch) => this.#computeResult(batch, release);
   }
 
-  #reachVerdict(batch: Batch, release: Release): Verdict | null {
+  #computeResult(batch: Batch, release: Release): ValidationResult | null {
     release.position = release.batches.indexOf(batch, release.position);
-    const alone = this.#judge.reachVerdict(batch);
+    const alone = this.#validator.computeResult(batch);
     const map = stockLackingCover(alone?.refusal);
     if (map === null) return alone;
 
     const search = this.#searchCover(map, release);
-    if (search.type === 'covered') return search.verdict;
+    if (search.type === 'covered') return search.result;
     if (search.type === 'unchecked') return null;
     const mayBeCoveredLater = search.type === 'inconclusive' || release.mayLackCover();
     if (!mayBeCoveredLater || this.#hasWaitedTooLong) return alone;
@@ -112,7 +112,7 @@ export class TakeCovers {
   }
 
   /**
-   * Judges the current batch together with the later batches that may cover its take from the stock at `firstMap`. One of
+   * Validates the current batch together with the later batches that may cover its take from the stock at `firstMap`. One of
    * those may take from another stock, and need a cover itself. So the group grows until it is allowed or cannot grow.
    */
   #searchCover(firstMap: Path, release: Release): Search {
@@ -131,10 +131,10 @@ export class TakeCovers {
 
       const arrivals = [...group].sort((a, b) => a - b).flatMap((at) => batches[at] ?? []);
       release.budget -= arrivals.length;
-      const verdict = this.#judge.reachVerdict(arrivals);
-      if (verdict === null) return { type: 'unchecked' };
-      if (verdict.refusal === null) return { type: 'covered', verdict };
-      map = stockLackingCover(verdict.refusal);
+      const result = this.#validator.computeResult(arrivals);
+      if (result === null) return { type: 'unchecked' };
+      if (result.refusal === null) return { type: 'covered', result };
+      map = stockLackingCover(result.refusal);
     }
     return { type: group.size > 1 ? 'inconclusive' : 'noCover' };
   }

@@ -5,7 +5,7 @@ import type { UploadFeatures } from '../../sync/upload/batch-reader.ts';
 import type { Shares } from './shares.ts';
 
 export const stockUploadsOf = (shares: Shares): UploadFeatures => ({
-  isAlwaysJudged: isLedgerPath,
+  isAlwaysValidated: isLedgerPath,
   reliedOnBy: (written) => coversOf(shares, written),
 });
 

@@ -1,9 +1,9 @@
-/** Keeps a full quota (rules/judging/quota.ts) from blocking the trash. */
+/** Keeps a full quota (rules/validation/quota.ts) from blocking the trash. */
 import type { Path } from '../../../../crdts/encoding/path.ts';
 import { ofKind } from '../../../../crdts/records/record.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, TRASHED_SUFFIX } from '../../../../crdts/rows/row-layout.ts';
-import type { RecordSource } from '../rules/judging/reader.ts';
-import type { Change } from '../rules/judging/rule.ts';
+import type { RecordSource } from '../rules/validation/reader.ts';
+import type { Change } from '../rules/validation/rule.ts';
 import { markedRowAt } from './trash-notes.ts';
 
 /** The longest encoding of a number. */

@@ -202,7 +202,7 @@ export class Outbox {
     return [...all.values()];
   }
 
-  /** Whether the peer lacks more than these records, judging by its acknowledgements. */
+  /** Whether the peer lacks more than these records, according to its acknowledgements. */
   #isMoreMissing(records: readonly SentRecord[]): boolean {
     let sent = 0;
     for (const { entries } of records) for (const { kind } of entries) if (kind !== 'omitted') sent++;

@@ -339,6 +339,6 @@ export class Tombstones {
   }
 }
 
-/** ⚑ tombstone-known: judged by the advertised clocks. A member of which nothing is known counts as lacking the dot. */
+/** ⚑ tombstone-known: decided by the advertised clocks. A member of which nothing is known counts as lacking the dot. */
 export const isKnownTo = (others: readonly Other[], dot: Dot): boolean =>
   others.every(({ clock, isStable }) => clock?.has(dot.actor, dot.n) === true || isStable?.(dot) === true);

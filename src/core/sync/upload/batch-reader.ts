@@ -45,8 +45,8 @@ interface Event {
 
 /** What an upload asks of the features that give records a meaning of their own. The leaf's role passes in the answers. */
 export interface UploadFeatures {
-  /** Whether a member judges a batch with this record even without rules. Such a batch is not merged with others. */
-  isAlwaysJudged(path: Path): boolean;
+  /** Whether a member validates a batch with this record even without rules. Such a batch is not merged with others. */
+  isAlwaysValidated(path: Path): boolean;
   /** Yields the other records that a member needs in order to allow a batch with these. Throws `RecordDamaged`. */
   reliedOnBy(written: Iterable<Path>): Iterable<Path>;
 }
@@ -105,7 +105,7 @@ export class BatchReader {
     if (
       mergedBytes > 0 &&
       !isSplit &&
-      !this.#isAlwaysJudged(events) &&
+      !this.#isAlwaysValidated(events) &&
       this.#history.dependencies.of(first) === undefined
     )
       this.#merge(events, mergedBytes);
@@ -132,8 +132,8 @@ export class BatchReader {
     return { actor, from, to, isSplit, records };
   }
 
-  #isAlwaysJudged(events: readonly Event[]): boolean {
-    return events.some(({ path }) => this.#features.isAlwaysJudged(path));
+  #isAlwaysValidated(events: readonly Event[]): boolean {
+    return events.some(({ path }) => this.#features.isAlwaysValidated(path));
   }
 
   /** Returns the record, if it has events that the peer lacks and that may be forwarded. */
@@ -264,7 +264,7 @@ export class BatchReader {
       if (
         batch.length === 0 ||
         bytes > limit ||
-        this.#isAlwaysJudged(batch) ||
+        this.#isAlwaysValidated(batch) ||
         !batch.every((event) => this.#maySend(event))
       )
         return;

@@ -1,6 +1,6 @@
 /**
  * Lets a leaf read any record as members have confirmed it, without the leaf's *pending* events: those that have no
- * verdict yet. After a restore, the leaf returns that state (src/core/replica/recovery/returns.ts).
+ * validation result yet. After a restore, the leaf returns that state (src/core/replica/recovery/returns.ts).
  *
  * The leaf has one copy of each record. So it keeps the entries that its pending events have replaced:
  *

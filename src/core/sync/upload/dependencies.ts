@@ -6,7 +6,7 @@
  * The upload sends a dependent batch once the earlier ones have their outcomes, and marks it if one that it depends on
  * was handed back (upload.ts). So members need no memory of refusals, and the two batches may go to different ones.
  *
- * An event that the history has dropped gets no verdict, and nothing tells which batch it was part of. A batch that
+ * An event that the history has dropped gets no validation result, and nothing tells which batch it was part of. A batch that
  * depends on one therefore depends on all unsent events before the overflow.
  *
  *     s d <first dot> → last number, dots      what this batch depends on, stored in the batch's commit
@@ -38,7 +38,7 @@ export class Dependencies {
   /** Null stands for a corrupt entry. */
   readonly #all = new Map<Key, Dependent | null>();
 
-  /** `inDoubt` returns the events whose verdicts stand in for those of `dots` that will get none. */
+  /** `inDoubt` returns the events whose validation results stand in for those of `dots` that will get none. */
   constructor(store: OrderedStore, runs: OwnRuns, inDoubt: (dots: Clock) => Clock) {
     this.#store = store;
     this.#runs = runs;

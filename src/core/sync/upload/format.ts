@@ -17,7 +17,7 @@ import { FRAME_BYTES_MAX } from '../../protocol/messages.ts';
 import { sizeOf } from '../flow/sizes.ts';
 import { diff, patch } from './diff.ts';
 
-/** Batches per message. A member judges them in one step, which takes about 50 ms. */
+/** Batches per message. A member validates them in one step, which takes about 50 ms. */
 export const BATCHES_MAX = 500;
 /** Bytes per message that differences copy from earlier payloads. The last batch may add as much as a batch can hold. */
 const COPIED_BYTES = 4 * 2 ** 20;

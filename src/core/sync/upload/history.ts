@@ -37,7 +37,7 @@ import { Dependencies } from './dependencies.ts';
 import { diff, patch } from './diff.ts';
 import { Overwrites } from './overwrites.ts';
 import { OwnRuns } from './own-runs.ts';
-import { Unjudged } from './unjudged.ts';
+import { Unvalidated } from './unvalidated.ts';
 
 /** About 70,000 keystrokes into rows. A page holds its whole store in memory. */
 export const HISTORY_BYTES_MAX = 16 * 2 ** 20;
@@ -78,7 +78,7 @@ export class History {
   /** Set by the leaf's role: whether this event is known to be refused or withheld. */
   isHandedBack: (dot: Dot) => boolean = () => false;
   readonly dependencies: Dependencies;
-  readonly unjudged: Unjudged;
+  readonly unvalidated: Unvalidated;
   readonly overwrites = new Overwrites();
   readonly #core: Core;
   readonly #bytesMax: number;
@@ -97,7 +97,7 @@ export class History {
     this.#core = core;
     this.#bytesMax = bytesMax;
     this.dependencies = new Dependencies(store, this.runs, (dots) => this.#inDoubt(dots));
-    this.unjudged = new Unjudged(core.engine, this.runs);
+    this.unvalidated = new Unvalidated(core.engine, this.runs);
     [this.#start, this.#overflow] = readChecksummed(store.get(START), readPositions) ?? [null, null];
     this.confirmed = new ConfirmedState(store, this.runs, bytesMax, this.#start);
     for (const [key, value] of store.range(SPARED, endOfKeys(SPARED)))

@@ -84,7 +84,7 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   });
 }
 
-/** Tells a leaf that the batch with these events has no verdict yet, and which members that waits for. */
+/** Tells a leaf that the batch with these events has no validation result yet, and which members that waits for. */
 export function sendPostponed(core: Core, link: Link, events: Clock, members: readonly string[] = []): false {
   const fields = { dots: encodeClock(events), members: writeIds(members, LINKED_MAX) };
   if (link.info?.keepsRefusals) link.send({ type: 'postponed', shard: core.engine.shard, ...fields }, core.batch());

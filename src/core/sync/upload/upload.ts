@@ -1,6 +1,6 @@
 /**
  * Sends a leaf's own writes to one member as whole batches, in the order of writing. Decision 26
- * explains why: a push or a round sends only what has survived, so a member could neither judge an overwritten write nor
+ * explains why: a push or a round sends only what has survived, so a member could neither validate an overwritten write nor
  * keep a batch whole if the device is lost.
  *
  *     sending ──postponed──▶ waits without limit, then starts again at the first batch that the member lacks
@@ -10,7 +10,7 @@
  * differently, so no outage turns it off.
  *
  * ⚑ upload-first: otherwise pushes and rounds wait until all batches are sent, because any record may show a later one.
- * ⚑ upload-one-judge: of the members that judge its writes, the leaf uploads to one. Another would judge a batch against
+ * ⚑ upload-one-judge: of the members that validate its writes, the leaf uploads to one. Another would validate a batch against
  * the later ones that it has from the first. It gets its turn when it has made no progress for `UPLOAD_STALL_MS`.
  */
 import { Clock, clockOf, dotsOf } from '../../../../crdts/causality/clock.ts';
@@ -27,7 +27,7 @@ import { BatchReader, type UploadFeatures } from './batch-reader.ts';
 import { type Batch, BATCHES_MAX, BatchWriter } from './format.ts';
 import { type History, WITHHELD_PATH } from './history.ts';
 
-/** Longer: a write waits longer for a member that has stopped answering. Shorter: two members judge it more often. */
+/** Longer: a write waits longer for a member that has stopped answering. Shorter: two members validate it more often. */
 const UPLOAD_STALL_MS = 2_000;
 /**
  * How long a batch is sent again that the member rejects without waiting for anything. It then exceeds a limit on
@@ -37,7 +37,7 @@ const STALL_MS = 20_000;
 /** The pause after a refusal is half the time without progress, within these bounds. */
 const RETRY_MS_MIN = 50;
 const RETRY_MS_MAX = 2_000;
-/** The time that a member needs to judge a full burst. Bursts that came faster would queue there, and hold up its other users. */
+/** The time that a member needs to validate a full burst. Bursts that came faster would queue there, and hold up its other users. */
 const BURST_MS = 50;
 /** A batch has at most 8 MiB, but its records may forward large values of others. A round sends those in portions. */
 const BYTES_MAX = MESSAGE_BYTES_MAX / 2;
@@ -48,7 +48,7 @@ export interface Uploads {
   readonly features: UploadFeatures;
   /** See src/core/replica/outcomes/outcomes.ts. */
   readonly outcomes: { isHandedBack(dots: Clock): boolean; awaitsRefusal(member: string): boolean };
-  /** The link to the member that judges the leaf's writes. */
+  /** The link to the member that validates the leaf's writes. */
   validatingLink: Link | null;
 }
 
@@ -85,7 +85,7 @@ export class Upload {
   /** The batches of the current *burst*: the messages that follow each other without a pause. */
   #burstCount = 0;
   /** The next burst waits until this time, unless the last one is acknowledged before. */
-  #burstJudgedMs = 0;
+  #burstValidatedMs = 0;
 
   constructor(core: Core, link: Link, outbox: Outbox, uploads: Uploads, onSent: (path: Path) => void) {
     this.#core = core;
@@ -104,7 +104,7 @@ export class Upload {
   advance(nowMs: number): boolean {
     const { peer, info } = this.#link;
     const isDone = this.#advance(nowMs);
-    if (this.#isOff && info?.appliesRules === true) this.#uploads.history.unjudged.add(peer.behind);
+    if (this.#isOff && info?.appliesRules === true) this.#uploads.history.unvalidated.add(peer.behind);
     return isDone;
   }
 
@@ -132,7 +132,7 @@ export class Upload {
     this.dueMs = Math.max(this.#retryMs, this.#turnMs(first, nowMs));
     if (nowMs < this.dueMs) return false;
     // As with pushes, writes are collected while the last ones are in flight.
-    this.dueMs = outbox.hasPush ? Math.max(outbox.pushMs, this.#burstJudgedMs) : outbox.pushMs;
+    this.dueMs = outbox.hasPush ? Math.max(outbox.pushMs, this.#burstValidatedMs) : outbox.pushMs;
     if (nowMs < this.dueMs) return false;
     this.dueMs = Infinity;
     return this.#send(first, nowMs);
@@ -184,7 +184,7 @@ export class Upload {
     const turnMs = (this.#turn = waitFor(first, this.#turn, nowMs)).sinceMs + UPLOAD_STALL_MS;
     if (nowMs < turnMs) return turnMs;
     this.#core.count('upload: turn taken');
-    // If the judge has the batch, the two members cannot reach each other. This one is then only brought up to date.
+    // If the validator has the batch, the two members cannot reach each other. This one is then only brought up to date.
     if (uploads.validatingLink.peer.has(first.actor, first.n)) this.#hasTurn = true;
     else uploads.validatingLink = link;
     return 0;
@@ -214,7 +214,7 @@ export class Upload {
       position = reader.position;
       if (typeof batch === 'string') break;
     }
-    if (!reader.dropped.isEmpty) history.unjudged.add(reader.dropped);
+    if (!reader.dropped.isEmpty) history.unvalidated.add(reader.dropped);
     this.#position = position;
     const isLast = history.runs.firstFrom(position) === null;
     if (writer.batches.length > 0 && !this.#sendMessage(writer, isLast, nowMs))
@@ -256,11 +256,11 @@ export class Upload {
   #atGap(position: Dot, nowMs: number): boolean {
     const { history, outcomes } = this.#uploads;
     const gap = (this.#gap = waitFor(position, this.#gap, nowMs));
-    const isJudged = this.#link.info?.appliesRules === true;
+    const isValidated = this.#link.info?.appliesRules === true;
     const mayBeSent = history.mayBeSent(position) || outcomes.isHandedBack(clockOf([position]));
-    if (isJudged && (nowMs < gap.sinceMs + UPLOAD_STALL_MS || !this.#outbox.isEmpty))
+    if (isValidated && (nowMs < gap.sinceMs + UPLOAD_STALL_MS || !this.#outbox.isEmpty))
       this.dueMs = this.#retryMs = nowMs + RETRY_MS_MIN;
-    else if (isJudged && mayBeSent && this.#askedGap !== gap) {
+    else if (isValidated && mayBeSent && this.#askedGap !== gap) {
       const { actor } = position;
       // A member of an earlier release closes the link if an actor's first batch lacks the node record.
       const from = Math.max(2, position.n);
@@ -301,9 +301,9 @@ export class Upload {
       ...(this.#core.authorWait()?.awaitsAuthors(this.#link) && { awaitsAuthors: true as const }),
     } as const;
     this.#burstCount = (this.#outbox.isEmpty ? 0 : this.#burstCount) + writer.batches.length;
-    // A member judges all that has arrived before it serves anyone else, and a window holds thousands of keystrokes.
+    // A member validates all that has arrived before it serves anyone else, and a window holds thousands of keystrokes.
     const isEnough = this.#link.info?.appliesRules === true && this.#burstCount >= BATCHES_MAX;
-    if (isEnough) this.#burstJudgedMs = nowMs + BURST_MS;
+    if (isEnough) this.#burstValidatedMs = nowMs + BURST_MS;
     if (isLast || isEnough) this.#burstCount = 0;
     const compressed = this.#mayCompress(writer.batches) ? compressUpload(packed.records) : undefined;
     this.#outbox.sendDots({ ...head, ...packed, compressed }, dots, isLast || isEnough, nowMs);

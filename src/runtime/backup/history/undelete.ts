@@ -1,7 +1,7 @@
 /**
  * Brings back what a backup has under a prefix and a space lacks now. missing.ts decides what that is.
  *
- * A key is judged and written in one turn and one batch, so it is whole or still missing after an interruption. A key that
+ * A key is examined and written in one turn and one batch, so it is whole or still missing after an interruption. A key that
  * is too large for that, or has a file, gets a *mark* until it is complete. It counts as missing while it has the mark.
  *
  * A *note* remembers the backup that was last used for a prefix. Without it, repeating the command would find the
@@ -248,7 +248,7 @@ export class Undelete {
     for (const [path, entries] of rows) {
       const key = keyPrefixOf(path);
       if (this.#current?.key !== key) finish();
-      const current = (this.#current ??= this.#judge(path, live));
+      const current = (this.#current ??= this.#examine(path, live));
       const own = current.state === 'leftover' ? [] : editsFor(path, entries, live, current.state === 'missing');
       if (own.length === 0) continue;
       if (current.state === 'expiring' || (current.state === 'exists' && !withParts)) this.#kept.add(key);
@@ -270,7 +270,7 @@ export class Undelete {
     await this.#write(edits);
   }
 
-  #judge(path: Path, live: RecordReader): Current {
+  #examine(path: Path, live: RecordReader): Current {
     const key = keyPrefixOf(path);
     if (isMarked(live, key, this.#parts.backup)) return { key, state: 'missing', isMarked: true };
     if (kindOf(key, (each) => this.#source.entries(each)) === 'leftover')

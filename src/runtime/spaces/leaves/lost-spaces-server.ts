@@ -112,7 +112,7 @@ async function deletedOf(spaces: MemberSpaces, names: readonly string[]): Promis
   return losses;
 }
 
-/** Returns the deletions that this member knows of, and per holder the names that it cannot judge itself. */
+/** Returns the deletions that this member knows of, and per holder the names that it cannot decide on itself. */
 function lookUp(
   spaces: MemberSpaces,
   names: readonly string[],

@@ -40,7 +40,7 @@ export class Run {
   readonly #leaves: readonly Leaf[];
   /** The devices that were in sync at the loss. */
   readonly #current = new Set<Leaf>();
-  /** The devices whose unsent writes may get other verdicts after a restore. */
+  /** The devices whose unsent writes may get other validation results after a restore. */
   readonly #doubtful = new Set<Leaf>();
   /** No device has returned since the last wait for rest. */
   #isAtRest = true;
@@ -144,7 +144,7 @@ export class Run {
         break;
       case 'offline':
         if (!step.isAbrupt) await this.#settle('serving');
-        // A member may have judged a write whose verdict the device lacks. Nothing else holds that verdict.
+        // A member may have validated a write whose validation result the device lacks. Nothing else holds that validation result.
         if (leaf.line.isUp && !leaf.isSent) this.#doubtful.add(leaf);
         stage.note(`${leaf.user} goes offline${step.isAbrupt ? ' abruptly' : ''}`, 'times offline');
         leaf.line.cut(false);
@@ -310,9 +310,9 @@ export class Run {
     }
     const { app } = this.#stage;
     for (const space of spacesOf(app)) {
-      const verdict = await this.#members.call('`invariant`', space, (member) => app.invariant?.(member));
-      if (verdict !== false && typeof verdict !== 'string') continue;
-      const text = `The invariant does not hold${whereOf(space)} after the ${this.#way}${verdict ? `: ${verdict}` : '.'}`;
+      const result = await this.#members.call('`invariant`', space, (member) => app.invariant?.(member));
+      if (result !== false && typeof result !== 'string') continue;
+      const text = `The invariant does not hold${whereOf(space)} after the ${this.#way}${result ? `: ${result}` : '.'}`;
       throw new SimulationFailure('Invariant', text);
     }
     return { end: new Map(facts), doubtful };

@@ -13,7 +13,7 @@ export type Phase = 'early' | 'late' | 'outage' | 'mistake' | 'return';
 type Event =
   | { readonly type: 'act'; readonly count: number }
   | { readonly type: 'script' | 'undo' | 'redo' | 'online' | 'mistake' }
-  /** Without `isAbrupt`, the device first waits for the verdicts on its writes. */
+  /** Without `isAbrupt`, the device first waits for the validation results on its writes. */
   | { readonly type: 'offline'; readonly isAbrupt: boolean }
   | { readonly type: 'restart'; readonly isCrash: boolean }
   | Return;

@@ -6,8 +6,8 @@
  *
  * Law 16 compares two restarts in the same way. In the second, users also delete rows and undo that (mistake.ts).
  *
- * Known limit of law 15: a device may return before the others have brought back what its unsent writes are judged on. If those writes
- * then get other verdicts, that is excused as F138, and the ends are not compared. Each run must still converge.
+ * Known limit of law 15: a device may return before the others have brought back what its unsent writes are validated on. If those writes
+ * then get other validation results, that is excused as F138, and the ends are not compared. Each run must still converge.
  */
 import { excuseOf } from '../../kit/excuses.ts';
 import { SimulationFailure } from '../../kit/failure.ts';

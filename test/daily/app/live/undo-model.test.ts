@@ -20,7 +20,7 @@ import { afterEachTidy, later } from '../../../support/stores.ts';
 import {
   type Action,
   FIRST_ROW,
-  isJudgedBefore,
+  isValidatedBefore,
   stories,
   textOf,
   UndoModel,
@@ -92,21 +92,21 @@ function* play(
     compareRow(user);
     return hasWritten;
   };
-  function* judge(): Generator<void> {
+  function* validate(): Generator<void> {
     yield;
-    model.judge();
+    model.validate();
     for (const { show } of histories) show();
     for (const user of [0, 1] as const) compareRow(user);
   }
   for (const [index, action] of story.entries()) {
-    if (index > 0 && isJudgedBefore(story, index, isPrompt)) yield* judge();
+    if (index > 0 && isValidatedBefore(story, index, isPrompt)) yield* validate();
     act(action);
   }
   for (const user of [0, 1] as const) {
-    yield* judge();
+    yield* validate();
     while (act({ user, verb: 'undo', isBad: false }));
   }
-  yield* judge();
+  yield* validate();
   for (const history of histories) history.close();
   return difference;
 }
@@ -181,11 +181,11 @@ async function differencesIn(all: readonly Action[][], isPrompt: boolean, inTabs
 const PARTS = 61;
 
 const RUNS = [
-  { where: 'leaves', lengthMax: 5, verdicts: 'late' },
-  { where: 'leaves', lengthMax: 3, verdicts: 'prompt' },
-  { where: 'follower tabs', lengthMax: 3, verdicts: 'late' },
+  { where: 'leaves', lengthMax: 5, results: 'late' },
+  { where: 'leaves', lengthMax: 3, results: 'prompt' },
+  { where: 'follower tabs', lengthMax: 3, results: 'late' },
 ].flatMap((run) => {
-  const all = [...stories(run.lengthMax, run.verdicts === 'prompt')]
+  const all = [...stories(run.lengthMax, run.results === 'prompt')]
     .sort((a, b) => a.length - b.length)
     .filter((story, index) => story.length < 4 || (index + SEED) % PARTS < EFFORT);
   return Array.from({ length: Math.ceil(all.length / CLUSTER_SIZE) }, (_, index) => {
@@ -195,10 +195,10 @@ const RUNS = [
 });
 
 test.each(RUNS)(
-  'undo follows the model on $where with $verdicts verdicts, from story $from of $count',
+  'undo follows the model on $where with $validation results validation results, from story $from of $count',
   { timeout: 240_000 },
-  async ({ part, verdicts, where }) => {
-    const differences = await differencesIn(part, verdicts === 'prompt', where === 'follower tabs');
+  async ({ part, results, where }) => {
+    const differences = await differencesIn(part, results === 'prompt', where === 'follower tabs');
     expect([differences.length, differences.slice(0, 10)]).toEqual([0, []]);
   },
 );

@@ -209,14 +209,14 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     await fc.assert(property, { numRuns: runs(8) });
   });
 
-  test('after any writes, undos and redos that members have not judged yet, undoing everything leaves nothing', async () => {
+  test('after any writes, undos and redos that members have not validated yet, undoing everything leaves nothing', async () => {
     const { store, history, settle } = await setUp(device);
     let value = 0;
     const property = fc.asyncProperty(storyFor(store), async (steps) => {
       history.clear();
       const { shown, write } = dataOf(store, `story${++value}`);
       const empty = shown();
-      // No verdict can arrive within one turn, which saves the wait for a new connection.
+      // No validation result can arrive within one turn, which saves the wait for a new connection.
       for (const { what, pick, isRefused } of steps)
         void (what === 'undo' || what === 'redo' ? history[what]() : write(what, pick, ++value, isRefused));
       await settle();
@@ -349,13 +349,13 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     ['do! undo? reset!', 0],
     ['do! undo? reset! add reset', -7],
   ])(
-    '"%s" changes a counter by %i, even if the device restarts before the writes are judged',
+    '"%s" changes a counter by %i, even if the device restarts before the writes are validated',
     async (story, change) => {
       const steps = story.split(' ');
-      const judged = steps.filter((step) => !step.endsWith('?'));
+      const validated = steps.filter((step) => !step.endsWith('?'));
       // Each batch changes the counter once, so its number tells whether it is marked.
       let batchCount = Number.NEGATIVE_INFINITY;
-      const validate: Rule = ({ type }) => type !== 'counter' || judged[batchCount++]?.endsWith('!') !== true;
+      const validate: Rule = ({ type }) => type !== 'counter' || validated[batchCount++]?.endsWith('!') !== true;
       for (const restarts of [false, true]) {
         pageCount++;
         batchCount = Number.NEGATIVE_INFINITY;
@@ -381,12 +381,12 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
         for (const _ of [1, 2]) await store.synced();
         expect(store.counter('n').get()).toBe(7 + change);
         // No correction was written, which a rule could have refused.
-        expect(batchCount).toBe(judged.length);
+        expect(batchCount).toBe(validated.length);
       }
     },
   );
 
-  // The set tells the rule which step it judges, because it is not asked about the overwritten ones.
+  // The set tells the rule which step it validates, because it is not asked about the overwritten ones.
   test.each([
     ['do! undo', 0],
     ['do! undo redo', 0],
@@ -535,33 +535,36 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     ['1 2 undo', 1],
     ['-! 2 undo 3 -', undefined],
     ['- 1! 2 undo', 2],
-  ])('"%s" leaves the value %s, even if the device restarts before the writes are judged', async (story, expected) => {
-    pageCount++;
-    const validate: Rule = ({ newValue }) => newValue !== 'bad';
-    const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
-    if (device === 'a named space') await member.spaces.enable({ copies: 1 });
-    const place = device === 'a follower tab' ? {} : { storage: undefined, dir: temporaryDir() };
-    const options = { ...place, join: [proxy.url], token: tokenOf('ann') };
-    const first = await DEVICES[device](options);
-    const value = first.register('value');
-    await value.set(0);
-    await first.synced();
-    const history = undoHistory(first, { groupMs: 0 });
-    proxy.cut();
-    for (const step of story.split(' ')) {
-      if (step === 'undo' || step === 'redo') await history[step]();
-      else
-        await first.batch(() => [
-          step[0] === '-' ? value.delete() : value.set(Number(step[0])),
-          step[1] === '!' && first.register('mark').set('bad'),
-        ]);
-    }
-    for (const each of [first, ...tabs.splice(0)]) await each.close();
-    const store = await DEVICES[device](options);
-    proxy.mend();
-    for (const _ of [1, 2]) await store.synced();
-    expect(store.register('value').get()).toBe(expected);
-  });
+  ])(
+    '"%s" leaves the value %s, even if the device restarts before the writes are validated',
+    async (story, expected) => {
+      pageCount++;
+      const validate: Rule = ({ newValue }) => newValue !== 'bad';
+      const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+      if (device === 'a named space') await member.spaces.enable({ copies: 1 });
+      const place = device === 'a follower tab' ? {} : { storage: undefined, dir: temporaryDir() };
+      const options = { ...place, join: [proxy.url], token: tokenOf('ann') };
+      const first = await DEVICES[device](options);
+      const value = first.register('value');
+      await value.set(0);
+      await first.synced();
+      const history = undoHistory(first, { groupMs: 0 });
+      proxy.cut();
+      for (const step of story.split(' ')) {
+        if (step === 'undo' || step === 'redo') await history[step]();
+        else
+          await first.batch(() => [
+            step[0] === '-' ? value.delete() : value.set(Number(step[0])),
+            step[1] === '!' && first.register('mark').set('bad'),
+          ]);
+      }
+      for (const each of [first, ...tabs.splice(0)]) await each.close();
+      const store = await DEVICES[device](options);
+      proxy.mend();
+      for (const _ of [1, 2]) await store.synced();
+      expect(store.register('value').get()).toBe(expected);
+    },
+  );
 
   test('an undo that has restored a refused value is refused, and can be repeated', async () => {
     const { store, history, offline } = await setUp(device);
@@ -885,19 +888,22 @@ test('an undo that the store is too busy for keeps its step, and a refusal needs
   expect([store.counter('n').get(), member.counter('n').get()]).toEqual([7, 7]);
 });
 
-test.each(['before', 'after'])("an undo %s the verdict does not restore another tab's refused value", async (when) => {
-  const { store, history, offline, settle } = await setUp('a follower tab');
-  const leader = tabs.at(-2) as Store;
-  await offline(async () => {
-    await leader.batch(() => [leader.register('r').set(1), leader.register('mark').set('bad')]);
-    await until(() => store.has('r'));
-    await store.register('r').set(2);
-    if (when === 'before') await history.undo();
-  });
-  expect(history.undo()).toBeUndefined();
-  await settle();
-  expect(store.register('r').get()).toBe(2);
-});
+test.each(['before', 'after'])(
+  "an undo %s the validation result does not restore another tab's refused value",
+  async (when) => {
+    const { store, history, offline, settle } = await setUp('a follower tab');
+    const leader = tabs.at(-2) as Store;
+    await offline(async () => {
+      await leader.batch(() => [leader.register('r').set(1), leader.register('mark').set('bad')]);
+      await until(() => store.has('r'));
+      await store.register('r').set(2);
+      if (when === 'before') await history.undo();
+    });
+    expect(history.undo()).toBeUndefined();
+    await settle();
+    expect(store.register('r').get()).toBe(2);
+  },
+);
 
 test.each(['a leaf in Node', 'a follower tab'] as const)(
   'on %s, concurrent undos count once and hide no edit',

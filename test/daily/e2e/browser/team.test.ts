@@ -247,7 +247,7 @@ test.skipIf(command === undefined)('two users work in a team, until one is demot
   await go(ann, 'People');
   await go(bob, 'Tasks');
 
-  // A viewer's offline work is judged by the new role.
+  // A viewer's offline work is validated by the new role.
   await hasStatus(bob, /^Saved$/);
   line.cut();
   await enter(bob, 'New task', 'Buy cups');

@@ -214,7 +214,7 @@ describe.skipIf(command === undefined)('a till', { timeout: 300_000 }, () => {
     const alone = await shop.openAlone();
     const holders = Object.keys(ticketsIn(alone).shares());
     await alone.reclaimStock(holders.find((each) => each.startsWith(bensId)) as string);
-    // Otherwise the refill of Ben's reserve may fetch the ticket before his order is judged, and so cover it.
+    // Otherwise the refill of Ben's reserve may fetch the ticket before his order is validated, and so cover it.
     await ticketsIn(alone).take(1);
     await alone.close();
     await shop.restart();

@@ -116,7 +116,7 @@ test('the edits that a deleted row keeps for a device count as read', async () =
   await expect(client.batch(Array(1_000).fill(remove))).rejects.toThrow('records that the batch reads');
 });
 
-test('a token must cover every key, and a rule judges the batch as a whole', async () => {
+test('a token must cover every key, and a rule validates the batch as a whole', async () => {
   const key = generateKey();
   const validate = rowRules(orders, { insert: ({ after }) => after.item !== 'bad' || 'That is bad.' });
   const { store } = await node({ key, validate });

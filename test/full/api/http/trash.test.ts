@@ -223,7 +223,7 @@ test.each(['the client', 'the command'])('%s empties a trash of several batches'
   expect(await rows.count()).toBe(2);
 });
 
-test('the rule delete judges the trash, and not a PUT of a restored row', async () => {
+test('the rule delete validates the trash, and not a PUT of a restored row', async () => {
   const actions: unknown[] = [];
   const { client, put } = await memberWith('rules', ({ action }: { action?: string }) => {
     actions.push(action);

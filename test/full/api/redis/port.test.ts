@@ -225,7 +225,7 @@ describe('access', () => {
     expect(await redis.all('GET log', 'TTL log')).toEqual(['1', -1]);
   });
 
-  test('is judged without the values of an expired key, and so are other writers', async () => {
+  test('is validated without the values of an expired key, and so are other writers', async () => {
     const shiftClock = clockShifter();
     const [redis, store] = await openRedis({
       validate: [

@@ -1,4 +1,4 @@
-/** What a write rule can read: the space that it judges, the store's live values, and the claims of the token. */
+/** What a write rule can read: the space that it validates, the store's live values, and the claims of the token. */
 import { expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';
 import { issueToken, generateKey, type OpenOptions, type ReadingRule, type Store } from '../../../../src/index.ts';
@@ -28,7 +28,7 @@ const outcomeOf = (work: PromiseLike<unknown>): PromiseLike<unknown> => work.the
 const onlyOwner: ReadingRule = ({ token }, reader) =>
   reader.register('owner').get() === token?.user || token?.claims?.['role'] === 'admin' || 'Not yours.';
 
-test('a rule reads the space that it judges, for leaves, HTTP clients and files', async () => {
+test('a rule reads the space that it validates, for leaves, HTTP clients and files', async () => {
   const [member] = (await openCluster(1, { key, validate: onlyOwner })) as [Store];
   await using team = await member.space('team:7');
   await member.register('owner').set('ann');
@@ -52,7 +52,7 @@ test('a rule reads the space that it judges, for leaves, HTTP clients and files'
   expect([await upload('bob'), await upload('ann')]).toEqual(['WriteRefused', 'ok']);
 });
 
-test('the holder of a space judges forwarded requests and relayed leaves with its data and their claims', async () => {
+test('the holder of a space validates forwarded requests and relayed leaves with its data and their claims', async () => {
   const [a, b] = (await openCluster(2, { key, validate: onlyOwner, copies: 1 })) as [Store, Store];
   // One of the two members does not hold the space.
   const admin = tokenOf('eve', { role: 'admin' });
@@ -100,7 +100,7 @@ test('the reader shows the space before the batch, and `after` with it; neither 
   ]);
 });
 
-test('a rule that reads without end fails, and the next batch is judged afresh', async () => {
+test('a rule that reads without end fails, and the next batch is validated afresh', async () => {
   const rule: ReadingRule = ({ key }, reader) => {
     while (reader.register('open').get() === undefined) if (key !== 'endless') break;
     return true;

@@ -131,7 +131,7 @@ test('a refused HTTP write changes nothing, however large a delete is', async ()
   expect([...member.set('t/s').values()]).toHaveLength(1_000);
 });
 
-test('a retry with an idempotency key is not judged again', async () => {
+test('a retry with an idempotency key is not validated again', async () => {
   const member = await openMember({ validate: ({ oldValue }) => oldValue === undefined });
   const once = new Client(member.address as string).register('t/a');
   for (let turn = 0; turn < 2; turn++) await once.set(1, { idempotencyKey: 'first' });

@@ -17,7 +17,7 @@ const HAPPENED = { hasHappened: true };
 const sell = (store: Store, order: string, amount: number) =>
   store.batch(() => [store.stock('teapot').take(amount, HAPPENED), store.register(order).set(amount)]);
 
-const judged = (store: Store, compose: () => unknown) => store.with({ w: 'one' }).batch(compose);
+const validated = (store: Store, compose: () => unknown) => store.with({ w: 'one' }).batch(compose);
 
 async function shop(options: OpenOptions = {}, ofTill: OpenOptions = {}) {
   const { member, proxy } = await openProxied(options);
@@ -133,16 +133,16 @@ test('a stock keeps its guarantee against a device, unless that device creates i
   await until(() => !ticket.allowsShortfall);
   const line = (name: string) => till.map('ticket').field(`~stock:1:${name}`).counter();
   const { holder } = ticket;
-  const forged = judged(till, () => [line(`${holder}-`).add(9), line(`${holder}>${holder}`).add(9)]);
+  const forged = validated(till, () => [line(`${holder}-`).add(9), line(`${holder}>${holder}`).add(9)]);
   await expect(forged).rejects.toThrow('does not allow');
   const beside = (name: string) => till.map('ticket').field(`~stock:2:${name}`).counter();
-  await expect(judged(till, () => beside(`${holder}<${holder}`).add(1))).rejects.toThrow('Only a member can allow');
+  await expect(validated(till, () => beside(`${holder}<${holder}`).add(1))).rejects.toThrow('Only a member can allow');
   const vase = till.stock('vase');
-  await judged(till, () => vase.add(0));
+  await validated(till, () => vase.add(0));
   await till.with({ w: 'one' }).delete('vase');
   const unopened = till.map('vase').field(`~stock:2:${holder}<${holder}`).counter();
-  await expect(judged(till, () => unopened.add(1))).rejects.toThrow('Only a member can allow');
-  await judged(till, () => [vase.add(1), vase.allowShortfall(), vase.take(2, HAPPENED)]);
+  await expect(validated(till, () => unopened.add(1))).rejects.toThrow('Only a member can allow');
+  await validated(till, () => [vase.add(1), vase.allowShortfall(), vase.take(2, HAPPENED)]);
   expect([member.stock('ticket').get(), member.stock('vase').shortfall]).toEqual([5, 1]);
 });
 
@@ -159,11 +159,11 @@ test('rules see the mark, also beside row rules, and a refusal takes the sale ba
   const { member, till } = await shop({ validate });
   const rows = collection(till, products);
   const left = rows.stock('cup', 'left');
-  await judged(till, () => [rows.insert({ id: 'cup', left: 1 }), left.allowShortfall()]);
-  await judged(till, () => left.take(2, HAPPENED));
+  await validated(till, () => [rows.insert({ id: 'cup', left: 1 }), left.allowShortfall()]);
+  await validated(till, () => left.take(2, HAPPENED));
   expect(seen.at(-1)).toMatchObject({ taken: 2, oldValue: 1, newValue: 0, hasHappened: true, allowsShortfall: true });
   expect(marks).toEqual([undefined, ['left']]);
-  await expect(judged(till, () => left.take(9, HAPPENED))).rejects.toMatchObject({ code: 'WriteRefused' });
+  await expect(validated(till, () => left.take(9, HAPPENED))).rejects.toMatchObject({ code: 'WriteRefused' });
   await until(() => left.shortfall === 1);
   expect(collection(member, products).stock('cup', 'left').shortfall).toBe(1);
 });
@@ -174,8 +174,8 @@ test('a device cannot pass a rule by sending the mark before its take', async ()
   const { member, till } = await shop({ validate });
   const { holder } = till.stock('teapot');
   const line = (name: string) => till.map('teapot').field(`~stock:1:${name}`).counter();
-  await judged(till, () => line(`${holder}>${holder}`).add(100));
-  const take = judged(till, () => [line(`${holder}>${holder}`).add(0), line(`${holder}-`).add(100)]);
+  await validated(till, () => line(`${holder}>${holder}`).add(100));
+  const take = validated(till, () => [line(`${holder}>${holder}`).add(0), line(`${holder}-`).add(100)]);
   await expect(take).rejects.toThrow('Too many');
   expect(member.stock('teapot').get()).toBe(5);
 });

@@ -202,7 +202,7 @@ describe.each([true, false])('with rules: %s', { timeout: 90_000 }, (hasRules) =
   });
 });
 
-test('saveAgain throws for a reserved id, is judged by the rules, and takes a file that the members still have', async () => {
+test('saveAgain throws for a reserved id, is validated by the rules, and takes a file that the members still have', async () => {
   let mayInsert = true;
   const { member, proxy, ann, purge } = await setUp({ expiryGraceMs: 600_000, mayInsert: () => mayInsert });
   filesOf(ann);

@@ -68,7 +68,7 @@ const listedOn = (store: Store) =>
     .get()
     .flatMap(({ rows }) => rows.map(({ values }) => values));
 const shownOn = (store: Store) => collection(store, comments).count().get();
-const verdictOn = async (write: Write | undefined): Promise<string> =>
+const resultOf = async (write: Write | undefined): Promise<string> =>
   (await write!).replicated({ copies: 1 }).then(
     () => 'accepted',
     (error: Error) => error.message,
@@ -152,7 +152,7 @@ describe.each([
         .some(({ id }) => id.includes('saved-'));
     await until(() => isSaved() && shownOn(bob) === 1);
     await ann.close();
-    await verdictOn(collection(bob, defineCollection('tasks', { author: '' })).delete('a'));
+    await resultOf(collection(bob, defineCollection('tasks', { author: '' })).delete('a'));
     const again = await openAnn();
     await until(() => shownOn(again) === 0);
     // Once this one is listed, the leaf has examined the first.
@@ -169,7 +169,7 @@ test('an orphan is found after a restart, and leaves the list when its task retu
   await collection(ann, comments).insert(COMMENT);
   await ann.close();
   const history = undoHistory(bob);
-  await verdictOn(collection(bob, tasks).delete('a'));
+  await resultOf(collection(bob, tasks).delete('a'));
   proxy.mend();
   const unaware = await openAnn();
   await unaware.synced();
@@ -188,7 +188,7 @@ test('the comment on an orphan is handed back once that is dismissed, although t
   await collection(ann, comments).insert({ ...COMMENT, task: 'b' });
   await collection(ann, tasks).insert({ id: 'other' });
   await collection(ann, comments).insert({ ...COMMENT, task: 'other' });
-  await verdictOn(collection(bob, tasks).delete('a'));
+  await resultOf(collection(bob, tasks).delete('a'));
   proxy.mend();
   const hasSavedComments = (): boolean =>
     refusalsOf(hostOf(ann).context)
@@ -222,14 +222,14 @@ test('a saved comment is handed back after its task, if an offline delete above 
   expect(listedOn(again)).toEqual([{ ...COMMENT, task: 'b' }]);
 });
 
-test('rules judge a removal from a row with references, also if it is no register', async () => {
+test('rules validate a removal from a row with references, also if it is no register', async () => {
   const { hub, ann } = await setUp(RULES, 'bob');
-  await verdictOn(collection(ann, comments).insert({ ...COMMENT, id: 'c' }));
-  expect(await verdictOn(ann.map('comments/c').field('tags').set().remove('late'))).toBe('accepted');
+  await resultOf(collection(ann, comments).insert({ ...COMMENT, id: 'c' }));
+  expect(await resultOf(ann.map('comments/c').field('tags').set().remove('late'))).toBe('accepted');
   expect(collection(hub, comments).get('c')?.tags).toEqual([]);
 });
 
-test("the task's rules judge a cascade over other users' rows, and its undo", async () => {
+test("the task's rules validate a cascade over other users' rows, and its undo", async () => {
   const { hub, ann, bob } = await setUp(RULES, 'bob');
   await ann.batch(() => {
     void collection(ann, tasks).insert({ id: 'b', author: 'ann', above: 'a' });
@@ -237,16 +237,16 @@ test("the task's rules judge a cascade over other users' rows, and its undo", as
     void collection(ann, pins).insert({ id: 'p', task: 'b', author: 'ann' });
   });
   await until(() => shownOn(bob) === 1);
-  expect(await verdictOn(collection(ann, tasks).delete('a'))).toContain('Not yours.');
+  expect(await resultOf(collection(ann, tasks).delete('a'))).toContain('Not yours.');
   await Promise.all([ann.synced(), bob.synced()]);
-  expect(await verdictOn(collection(bob, comments).delete('c'))).toContain('Not yours.');
-  expect(await verdictOn(collection(bob, pins).update('p', { task: undefined }))).toContain('Not yours.');
+  expect(await resultOf(collection(bob, comments).delete('c'))).toContain('Not yours.');
+  expect(await resultOf(collection(bob, pins).update('p', { task: undefined }))).toContain('Not yours.');
   await bob.synced();
 
   const history = undoHistory(bob);
-  expect(await verdictOn(collection(bob, tasks).delete('a'))).toBe('accepted');
+  expect(await resultOf(collection(bob, tasks).delete('a'))).toBe('accepted');
   expect([[...hub.keys()], hub.map('pins/p').has('task')]).toEqual([['pins/p'], false]);
-  expect(await verdictOn(history.undo())).toBe('accepted');
+  expect(await resultOf(history.undo())).toBe('accepted');
   expect([collection(hub, comments).get('c'), collection(hub, pins).get('p')?.task]).toEqual([
     { ...COMMENT, id: 'c', task: 'b' },
     'b',
@@ -268,10 +268,10 @@ test('the undo of a cascade brings back all but the rows that somebody else had 
   proxy.cut();
   const history = undoHistory(bob);
   await collection(bob, tasks).delete('a');
-  const verdict = verdictOn(history.undo());
-  await verdictOn(ann.batch(() => [collection(ann, comments).delete('gone'), collection(ann, pins).delete('gone')]));
+  const result = resultOf(history.undo());
+  await resultOf(ann.batch(() => [collection(ann, comments).delete('gone'), collection(ann, pins).delete('gone')]));
   proxy.mend();
-  expect(await verdict).toBe('accepted');
+  expect(await result).toBe('accepted');
   await until(() => shownOn(bob) === 1);
   expect([[...hub.keys()], listedOn(bob), seen.includes(true), seen.at(-1)]).toEqual([
     ['comments/kept', 'tasks/a'],
@@ -286,11 +286,11 @@ test('an undo that is refused twice no longer blocks the earlier steps', async (
   const rows = collection(bob, tasks);
   await rows.insert({ id: 'b', author: 'bob', slug: 'tea' });
   const history = undoHistory(bob);
-  for (const id of ['a', 'b']) await verdictOn(rows.delete(id));
+  for (const id of ['a', 'b']) await resultOf(rows.delete(id));
   await until(() => collection(ann, tasks).count().get() === 0);
-  await verdictOn(collection(ann, tasks).insert({ id: 'c', author: 'ann', slug: 'tea' }));
-  for (const verdict of ['another row', 'another row', 'accepted']) {
-    expect(await verdictOn(history.undo())).toContain(verdict);
+  await resultOf(collection(ann, tasks).insert({ id: 'c', author: 'ann', slug: 'tea' }));
+  for (const result of ['another row', 'another row', 'accepted']) {
+    expect(await resultOf(history.undo())).toContain(result);
     await bob.synced();
   }
   expect(collection(hub, tasks).query().ids.get()).toEqual(['a', 'c']);
@@ -317,9 +317,9 @@ test('a move into a cycle is refused, and the rows of a cycle are not deleted wi
   const plain = collection(leaf, defineCollection('tasks', { above: '' }));
   await leaf.batch(() => [insert({ id: 'c' }), insert({ id: 'd', above: 'c' })]);
   expect(() => update('c', { above: 'd' })).toThrow('below itself');
-  expect(await verdictOn(plain.update('c', { above: 'd' }))).toContain('below itself');
+  expect(await resultOf(plain.update('c', { above: 'd' }))).toContain('below itself');
   await leaf.batch(() => [plain.insert({ id: 'a', above: 'b' }), plain.insert({ id: 'b', above: 'a' })]);
-  expect(await verdictOn(remove('a'))).toContain('cannot be deleted');
+  expect(await resultOf(remove('a'))).toContain('cannot be deleted');
 });
 
 test('a device that may not read the tasks shows their comments, and hands none back', async () => {
@@ -327,8 +327,8 @@ test('a device that may not read the tasks shows their comments, and hands none 
   await collection(member, tasks).insert({ id: 'a' });
   const token = issueToken(key, { user: 'ann', write: ['comments/'] });
   const ann = await openLeaf(`ws://127.0.0.1:${member.port}`, { token });
-  expect(await verdictOn(collection(ann, comments).insert(COMMENT))).toBe('accepted');
-  expect(await verdictOn(collection(ann, comments).insert({ ...COMMENT, task: 'none' }))).toContain('was deleted');
+  expect(await resultOf(collection(ann, comments).insert(COMMENT))).toBe('accepted');
+  expect(await resultOf(collection(ann, comments).insert({ ...COMMENT, task: 'none' }))).toContain('was deleted');
   await ann.synced();
   expect([shownOn(ann), listedOn(ann)]).toEqual([1, [{ ...COMMENT, task: 'none' }]]);
 });
@@ -350,7 +350,7 @@ test('a member refuses a unique value that a device could not know to be taken',
   const { hub, ann, bob, proxy } = await setUp(RULES, 'ann');
   proxy.cut();
   await collection(ann, tasks).insert({ author: 'ann', slug: 'tea' });
-  expect(await verdictOn(collection(bob, tasks).update('a', { slug: 'tea' }))).toBe('accepted');
+  expect(await resultOf(collection(bob, tasks).update('a', { slug: 'tea' }))).toBe('accepted');
   proxy.mend();
   await ann.synced();
   expect(refusedOn(ann).get()).toMatchObject([{ reason: 'Invalid row for tasks: slug: another row has this value.' }]);
@@ -383,7 +383,7 @@ test('an orphan is listed anew after an edit, and its dismissal removes its docu
     collection(ann, comments).insert({ ...COMMENT, id: 'c' }),
     ann.register('comments/c/body').set(''),
   ]);
-  await verdictOn(bob.delete('tasks/a'));
+  await resultOf(bob.delete('tasks/a'));
   proxy.mend();
   await until(() => listedOn(ann).length === 1);
   await collection(ann, comments).update('c', { text: 'later' });
@@ -396,7 +396,7 @@ test('an orphan that a full list of refusals drops is not taken for a dismissed 
   const { hub, ann, bob, proxy } = await setUp(undefined, 'ann');
   proxy.cut();
   await collection(ann, comments).insert({ ...COMMENT, id: 'c' });
-  await verdictOn(bob.delete('tasks/a'));
+  await resultOf(bob.delete('tasks/a'));
   proxy.mend();
   await until(() => listedOn(ann).length === 1);
   const refusals = refusalsOf(hostOf(ann).context);
@@ -416,13 +416,13 @@ test('the undo of a delete refills a reference although its row was edited meanw
   await collection(ann, pins).insert({ id: 'empty', author: 'ann' });
   await until(() => collection(bob, pins).count().get() === 2);
   const history = undoHistory(bob);
-  expect(await verdictOn(collection(bob, tasks).delete('a'))).toBe('accepted');
-  expect(await verdictOn(collection(ann, pins).update('p', { note: 'edited' }))).toBe('accepted');
+  expect(await resultOf(collection(bob, tasks).delete('a'))).toBe('accepted');
+  expect(await resultOf(collection(ann, pins).update('p', { note: 'edited' }))).toBe('accepted');
   await bob.synced();
-  expect(await verdictOn(history.undo())).toBe('accepted');
+  expect(await resultOf(history.undo())).toBe('accepted');
   expect(collection(hub, pins).get('p')).toMatchObject({ task: 'a', note: 'edited' });
 
-  expect(await verdictOn(collection(bob, tasks).delete('a'))).toBe('accepted');
+  expect(await resultOf(collection(bob, tasks).delete('a'))).toBe('accepted');
   for (const [id, patch] of [
     ['empty', { task: 'a' }],
     ['p', { other: 'a' }],
@@ -431,7 +431,7 @@ test('the undo of a delete refills a reference although its row was edited meanw
       collection(bob, tasks).insert({ id: 'a', author: 'bob' }),
       collection(bob, pins).update(id, patch),
     ]);
-    expect(await verdictOn(more)).toContain('Not yours.');
+    expect(await resultOf(more)).toContain('Not yours.');
     await until(() => collection(bob, tasks).get('a') === undefined);
   }
 });
@@ -444,10 +444,10 @@ test('a delete that meets the move of a child says so', async () => {
   ]);
   await until(() => shownOn(bob) === 1);
   proxy.cut();
-  const verdict = verdictOn(collection(bob, tasks).delete('a'));
-  expect(await verdictOn(collection(ann, comments).update('c', { task: 'b' }))).toBe('accepted');
+  const result = resultOf(collection(bob, tasks).delete('a'));
+  expect(await resultOf(collection(ann, comments).update('c', { task: 'b' }))).toBe('accepted');
   proxy.mend();
-  expect(await verdict).toContain('moved');
+  expect(await result).toContain('moved');
 });
 
 test('rows that clear each other do not vouch for their return', async () => {
@@ -460,8 +460,8 @@ test('rows that clear each other do not vouch for their return', async () => {
   });
   await leaf.synced();
   const history = undoHistory(leaf);
-  expect(await verdictOn(leaf.batch(() => ['a', 'b'].map(collection(leaf, twins).delete)))).toBe('accepted');
-  expect(await verdictOn(history.undo())).toContain('cannot be inserted');
+  expect(await resultOf(leaf.batch(() => ['a', 'b'].map(collection(leaf, twins).delete)))).toBe('accepted');
+  expect(await resultOf(history.undo())).toContain('cannot be inserted');
 });
 
 test('the delete of a deep tree, and its undo, stay within the reads that rules may make', async () => {
@@ -472,7 +472,7 @@ test('the delete of a deep tree, and its undo, stay within the reads that rules 
   );
   await until(() => collection(bob, tasks).count().get() === 501);
   const history = undoHistory(bob);
-  expect([await verdictOn(collection(bob, tasks).delete('a')), await verdictOn(history.undo())]).toEqual([
+  expect([await resultOf(collection(bob, tasks).delete('a')), await resultOf(history.undo())]).toEqual([
     'accepted',
     'accepted',
   ]);
@@ -482,10 +482,10 @@ test('an orphan keeps its unique value, on the device and on the member', async 
   const { ann, bob } = await setUp(RULES, 'bob');
   await collection(ann, tasks).insert({ id: 'b', author: 'ann', slug: 'tea', above: 'a' });
   await until(() => collection(bob, tasks).get('b') !== undefined);
-  expect(await verdictOn(bob.delete('tasks/a'))).toBe('accepted');
+  expect(await resultOf(bob.delete('tasks/a'))).toBe('accepted');
   expect(() => collection(bob, tasks).insert({ author: 'bob', slug: 'tea' })).toThrow('another row');
   const plain = collection(bob, defineCollection('tasks', { author: '', slug: '' }));
-  expect(await verdictOn(plain.insert({ author: 'bob', slug: 'tea' }))).toContain('another row');
+  expect(await resultOf(plain.insert({ author: 'bob', slug: 'tea' }))).toContain('another row');
 });
 
 test('a row that was moved under a deleted parent survives its dismissal, with its children, and can be moved back', async () => {
@@ -496,7 +496,7 @@ test('a row that was moved under a deleted parent survives its dismissal, with i
   proxy.cut();
   await collection(bob, tasks).delete('a');
   await nextMs();
-  expect(await verdictOn(collection(ann, tasks).update('old', { above: 'a' }))).toBe('accepted');
+  expect(await resultOf(collection(ann, tasks).update('old', { above: 'a' }))).toBe('accepted');
   proxy.mend();
   await until(() => listedOn(ann).length > 0);
   expect(refusedOn(ann).get()).toMatchObject([{ rows: [{ id: 'old', kind: 'update', values: { above: 'a' } }] }]);
@@ -556,7 +556,7 @@ test('the redo of a delete that keeps an edited row keeps its files', async () =
   await collection(member, notes).delete('n');
   await history.undo();
   await leaf.synced();
-  await verdictOn(collection(leaf, notes).update('n', { text: 'edited' }));
+  await resultOf(collection(leaf, notes).update('n', { text: 'edited' }));
   await history.redo();
   expect([...member.keys()]).toEqual(['notes/n', 'notes/n/files/f']);
 });

@@ -124,7 +124,7 @@ test('successive refusals of the same fields are one item, and every refused dot
 
 test('more refusals than members hold, a wide batch and the largest value all come back, and survive a restart', async () => {
   let mostHeld = 0;
-  // Sampled at each verdict. The leaf's status events may all fall where the member holds no notice.
+  // Sampled at each validation result. The leaf's status events may all fall where the member holds no notice.
   const member: Store = await openMember(() => {
     mostHeld = Math.max(mostHeld, noticeCount(member));
     return 'No.';

@@ -1,4 +1,4 @@
-/** Undos of a cascade that members can only accept in steps (src/core/replica/rules/judging/undo-steps.ts). */
+/** Undos of a cascade that members can only accept in steps (src/core/replica/rules/validation/undo-steps.ts). */
 import { cpSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { refusedWrites } from '../../../../src/app/accounts/index.ts';

@@ -610,7 +610,7 @@ describe('with a user token', () => {
     for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'NotPermitted' });
   });
 
-  test('row rules judge each write as a whole', async () => {
+  test('row rules validate each write as a whole', async () => {
     const rule = rowRules(tasks, {
       insert: ({ after }) => !after.done || 'A new task is open.',
       update: ({ changed }) => !changed.includes('price') || 'The price is fixed.',

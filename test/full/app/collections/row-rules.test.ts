@@ -307,7 +307,7 @@ test('writing the id again needs the right to insert', async () => {
   expect(answer).toBe('The rows of todos cannot be inserted.');
 });
 
-test('a value that loses against a concurrent one is judged as if it had won', async () => {
+test('a value that loses against a concurrent one is validated as if it had won', async () => {
   const member = await withRow(rowRules(todos, { update: ({ after }) => after.title !== 'Bad' || 'A bad title.' }));
   const rename = (store: Store, title: string): unknown => collection(store, todos).update('a', { title });
   const ann = await offline(

@@ -62,7 +62,7 @@ const answerTo = (write: PromiseLike<unknown>): PromiseLike<string> =>
   );
 
 /** Returns the reason for the refusal of the leaf's latest work, or 'ok'. */
-async function verdictOn(leaf: Store): Promise<string> {
+async function resultOf(leaf: Store): Promise<string> {
   await leaf.synced();
   const { get, dismiss } = refusedActions(leaf);
   const actions = get();
@@ -101,10 +101,10 @@ test('a write outside the schema is refused with its reason', async () => {
     expect(await answerTo(client.register(key).set({ name: 'x' }))).toBe(reason);
     expect(await answerTo(client.counter(key).add(1))).toBe(reason);
     await type(ann, key);
-    expect(await verdictOn(ann)).toBe(reason);
+    expect(await resultOf(ann)).toBe(reason);
   }
   ann.stock('other').add(1);
-  expect(await verdictOn(ann)).toBe(noEntry('other'));
+  expect(await resultOf(ann)).toBe(noEntry('other'));
   expect(await answerTo(client.register('tasks/a').set('x'))).toMatch('a row is a map, not a register');
   expect(await answerTo(client.map('tasks/a').field('title').register().set(''))).toMatch('Invalid row for tasks');
   await member.register('secret').set(1);
@@ -112,7 +112,7 @@ test('a write outside the schema is refused with its reason', async () => {
   expect([...member.keys('')]).toEqual(['secret', 'tasks/a']);
 });
 
-test('each entry is judged by its own rule', async () => {
+test('each entry is validated by its own rule', async () => {
   const { member, ann } = await setUp(
     rulesWith({
       tasks: { update: ({ changed }) => `Not ${changed.join()}.` },
@@ -129,9 +129,9 @@ test('each entry is judged by its own rule', async () => {
   expect(await answerTo(filesOf(ann).put('logos/1', BYTES))).toBe('Too large.');
   expect(await answerTo(filesOf(ann).put('logos/1', BYTES.subarray(1)))).toBe('ok');
   await type(ann, 'wiki');
-  expect(await verdictOn(ann)).toBe('Not ann, the editor.');
+  expect(await resultOf(ann)).toBe('Not ann, the editor.');
   ann.stock('poll/seats').add(3);
-  expect(await verdictOn(ann)).toBe('Not 3 more.');
+  expect(await resultOf(ann)).toBe('Not 3 more.');
   expect(await answerTo(client.register('name').set('Tea'))).toBe('Not Tea.');
   await client.flag('poll/open').enable();
   expect(await answerTo(client.register('name').set('Tea'))).toBe('ok');
@@ -167,16 +167,16 @@ test('compaction, files, stocks, a delete and its undo pass', async () => {
   await files.put('tasks/a/files/1', BYTES.subarray(1));
   rows.update('a', { left: { add: 3 } });
   await ann.withStock(() => rows.update('a', { left: { take: 1 } }));
-  expect(await verdictOn(ann)).toBe('ok');
+  expect(await resultOf(ann)).toBe('ok');
   const before = [...member.keys('')];
   ann.batch(() => {
     rows.delete('a');
     for (const key of [...ann.keys('tasks/a/'), 'logos/1']) ann.delete(key);
   });
-  expect(await verdictOn(ann)).toBe('ok');
+  expect(await resultOf(ann)).toBe('ok');
   expect([...member.keys('')]).toEqual(['wiki']);
   await history.undo();
-  expect(await verdictOn(ann)).toBe('ok');
+  expect(await resultOf(ann)).toBe('ok');
   expect([...member.keys('')]).toEqual(before);
   expect(collection(member, tasks).get('a')).toMatchObject({ title: 'Tea', left: 2 });
 });
@@ -187,7 +187,7 @@ test("a leaf may remove a deleted row's leftovers", async () => {
   await until(() => [...ann.keys('notes/')].length > 0);
   expect(collection(ann, notes).query().get()).toEqual([]);
   await eventually(() => expect([...member.keys('notes/')]).toEqual([]));
-  expect(await verdictOn(ann)).toBe('ok');
+  expect(await resultOf(ann)).toBe('ok');
 });
 
 test('a space has the schema with the longest prefix, and takes no writes if it has none', async () => {
@@ -226,7 +226,7 @@ test('refused work is described for every entry of a schema', async () => {
     await work();
     await until(() => refused.get().length > 0);
     const [{ rows, documents, files, writes }] = refused.get() as [ReturnType<typeof refused.get>[number]];
-    await verdictOn(ann);
+    await resultOf(ann);
     return [...rows, ...documents, ...files.map((file) => ({ file })), ...writes];
   }
   const task = { collection: 'tasks', prefix: '', id: 'a' };

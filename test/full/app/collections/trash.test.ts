@@ -1,4 +1,4 @@
-/** The trash: what it hides, how rules judge it, and how members purge it. The daily delete-model.test.ts has stories of two users. */
+/** The trash: what it hides, how rules validate it, and how members purge it. The daily delete-model.test.ts has stories of two users. */
 import 'fake-indexeddb/auto';
 import { writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, test, vi } from 'vitest';
@@ -92,7 +92,7 @@ const rulesOf = (schema: Schema, other: object = {}) =>
     rowRules(definition, { insert: yes, update: yes, delete: yes, ...Reflect.get(other, definition.name) }),
   ]);
 const tokenOf = (user: string, quotaBytes?: number) => issueToken(key, { user, write: [''], quotaBytes });
-const verdictOn = async (write: Write | undefined): Promise<string> =>
+const resultOf = async (write: Write | undefined): Promise<string> =>
   (await write!).replicated({ copies: 1 }).then(
     () => 'accepted',
     (error: Error) => error.message,
@@ -287,11 +287,11 @@ describe.each([
     await hers.tasks.update('t0', { title: 'Mate' });
     await hers.comments.insert({ id: 'late', task: 't0' });
     await ann.register('projects/p/body').set('text');
-    await verdictOn(his.projects.delete('p'));
+    await resultOf(his.projects.delete('p'));
     proxy.mend();
     await filesOf(ann).put('tasks/t0/files/a', Uint8Array.of(1));
     await until(() => hers.projects.trashed.get().length === 1 && ann.status().device?.isSaved === true);
-    expect(await verdictOn(hers.projects.restore('p'))).toBe('accepted');
+    expect(await resultOf(hers.projects.restore('p'))).toBe('accepted');
     await until(() => his.comments.get('late') !== undefined && bob.has('tasks/t0/files/a'));
     expect([his.tasks.get('t0')?.title, member.has('projects/p/body'), listedOn(ann)]).toEqual(['Mate', true, []]);
   });
@@ -316,7 +316,7 @@ describe.each([
       }
       return refresh.apply(this, args);
     });
-    await verdictOn(his.projects.delete('p'));
+    await resultOf(his.projects.delete('p'));
     await his.projects.purge('p');
     await until(() => !member.has('projects/p') && [...member.keys('comments/c')].length === 0);
     await until(() => listedOn(ann).length === late.length);
@@ -347,7 +347,7 @@ describe.each([
     await projects.insert({ id: 'r', name: 'r' });
     await projects.delete('r');
     for (const step of ['undo', 'undo', 'redo', 'redo', 'undo', 'undo'] as const)
-      expect(await verdictOn(history[step]())).toBe('accepted');
+      expect(await resultOf(history[step]())).toBe('accepted');
     expect([member.has('projects/r'), history.canUndo.get()]).toEqual([false, false]);
   });
 
@@ -357,7 +357,7 @@ describe.each([
     await tablesOf(ann).projects.insert({ id: 'r', name: 'r' });
     await until(() => bob.has('projects/r'));
     await tablesOf(bob).projects.delete('r');
-    await verdictOn(tablesOf(bob).projects.restore('r'));
+    await resultOf(tablesOf(bob).projects.restore('r'));
     await until(() => ann.map('projects/r').get('~trashed') === false);
     await history.undo();
     await ann.synced();
@@ -369,12 +369,12 @@ describe.each([
     const [hers, his] = [tablesOf(ann), tablesOf(bob)];
     tablesOf(member);
     const history = undoHistory(ann);
-    await verdictOn((how === 'undo' ? hers : his).projects.delete('p'));
+    await resultOf((how === 'undo' ? hers : his).projects.delete('p'));
     await until(() => [hers, his].every(({ projects }) => projects.trashed.get().length === 1));
     proxy.cut();
     await (how === 'undo' ? history.undo() : hers.projects.restore('p'));
     await hers.tasks.delete('t0');
-    await verdictOn(his.projects.purge('p'));
+    await resultOf(his.projects.purge('p'));
     await until(() => isPurged(member));
     const counts: number[] = [];
     hers.tasks.count().subscribe((count) => counts.push(count));
@@ -449,7 +449,7 @@ describe('work that arrives under a purged row stays for its device', () => {
     const dir = await workOffline(proxy);
     const { projects } = tablesOf(await openLeaf(proxy.url, { token: tokenOf('bob') }));
     await projects.delete('p');
-    await verdictOn(projects.purge('p'));
+    await resultOf(projects.purge('p'));
     await upload(dir, member);
     tablesOf(await openMember({ dir: dirs[away === one ? 0 : 1], key, join: [proxy.url] }));
     await expectHandedBack(dir, member);
@@ -488,14 +488,14 @@ describe('work that arrives under a purged row stays for its device', () => {
     const dir = await workOffline(proxy);
     const bob = await openLeaf(proxy.url, { token: tokenOf('bob') });
     const { projects } = tablesOf(bob);
-    await verdictOn(projects.delete('p'));
+    await resultOf(projects.delete('p'));
     proxy.cut();
-    const verdict = verdictOn(projects.purge('p'));
+    const result = resultOf(projects.purge('p'));
     tablesOf(member, define(0));
     await until(() => isPurged(member));
     await upload(dir, member);
     proxy.mend();
-    expect(await verdict).toBe('accepted');
+    expect(await result).toBe('accepted');
     await expectHandedBack(dir, member);
   });
 
@@ -542,12 +542,12 @@ describe('work that arrives under a purged row stays for its device', () => {
   test('a repeated purge does not cut short one that waits', async () => {
     const { member, proxy, ann } = await setUp(undefined);
     const { projects } = tablesOf(ann);
-    await verdictOn(projects.delete('p'));
+    await resultOf(projects.delete('p'));
     proxy.cut();
-    const verdict = verdictOn(projects.purge('p'));
+    const result = resultOf(projects.purge('p'));
     await beginPurge(member);
     proxy.mend();
-    await verdict;
+    await result;
     tablesOf(member);
     await until(() => !hasFlags(member));
     expect([...member.keys()]).toEqual(REST);
@@ -559,9 +559,9 @@ describe('work that arrives under a purged row stays for its device', () => {
     for (let n = 1; n < 10_000; n += 2) gaps.add('somebody' as Actor, n);
     hostOf(member).context!.observed!.engine.complete(gaps);
     const charge = vi.spyOn(RewriteBudget.prototype, 'chargeForPurge');
-    await verdictOn(ann.map('outside').field('~purged').flag().enable());
-    await verdictOn(tablesOf(ann).projects.delete('p'));
-    await verdictOn(tablesOf(ann).projects.purge('p'));
+    await resultOf(ann.map('outside').field('~purged').flag().enable());
+    await resultOf(tablesOf(ann).projects.delete('p'));
+    await resultOf(tablesOf(ann).projects.purge('p'));
     expect(charge.mock.calls.map(([bytes]) => bytes > 10_000)).toEqual([false, true]);
 
     let nowMs = 0;
@@ -608,10 +608,10 @@ describe('work that arrives under a purged row stays for its device', () => {
   test('a reference that a refusal has brought back is not such work', async () => {
     const { member, proxy, ann } = await setUp(() => 'No moves.');
     proxy.cut();
-    const verdict = verdictOn(tablesOf(ann).tasks.update('t0', { project: 'q' }));
+    const result = resultOf(tablesOf(ann).tasks.update('t0', { project: 'q' }));
     await beginPurge(member);
     proxy.mend();
-    expect(await verdict).toContain('No moves.');
+    expect(await result).toContain('No moves.');
     tablesOf(member);
     await until(() => !hasFlags(member));
     expect([...member.keys()]).toEqual(REST);
@@ -628,7 +628,7 @@ describe('work that arrives under a purged row stays for its device', () => {
   });
 });
 
-test('the delete rule judges the whole trash, and the hidden rows keep their own rules', async () => {
+test('the delete rule validates the whole trash, and the hidden rows keep their own rules', async () => {
   const asked: unknown[] = [];
   const projects = {
     update: () => false,
@@ -636,15 +636,15 @@ test('the delete rule judges the whole trash, and the hidden rows keep their own
   };
   const { ann, bob } = await setUp(rulesOf(SCHEMA, { projects, comments: { delete: () => 'Not yours.' } }));
   const [hers, his] = [tablesOf(ann), tablesOf(bob)];
-  expect(await verdictOn(bob.map('projects/p').field('~purged').flag().enable())).toContain('purged');
+  expect(await resultOf(bob.map('projects/p').field('~purged').flag().enable())).toContain('purged');
   await bob.synced();
-  expect(await verdictOn(his.projects.delete('p'))).toBe('accepted');
+  expect(await resultOf(his.projects.delete('p'))).toBe('accepted');
   for (const act of [() => his.projects.restore('p'), () => his.projects.purge('p'), () => his.comments.delete('c0')]) {
-    expect(await verdictOn(act())).not.toBe('accepted');
+    expect(await resultOf(act())).not.toBe('accepted');
     await until(() => his.projects.trashed.get().length === 1);
   }
   await until(() => hers.projects.trashed.get().length === 1);
-  expect(await verdictOn(hers.projects.restore('p'))).toBe('accepted');
+  expect(await resultOf(hers.projects.restore('p'))).toBe('accepted');
   expect(asked).toEqual(['trash', 'restore', 'erase', 'restore']);
 });
 
@@ -657,13 +657,13 @@ test('a refused purge is listed as one, with the documents of its row', async ()
   provider.destroy();
   await until(() => ann.has('projects/p/body'));
   const { projects } = tablesOf(ann);
-  await verdictOn(projects.delete('p'));
-  await verdictOn(projects.purge('p'));
+  await resultOf(projects.delete('p'));
+  await resultOf(projects.purge('p'));
   await ann.synced();
   expect(refusedActions(ann, Object.values(SCHEMA)).get()).toMatchObject([
     { rows: [{ id: 'p', kind: 'purge', values: {} }], documents: [], writes: [] },
   ]);
-  await verdictOn(ann.delete('projects/q'));
+  await resultOf(ann.delete('projects/q'));
   await ann.synced();
   expect(listedOn(ann)).toEqual(['purge p', 'delete q']);
 });
@@ -678,26 +678,26 @@ test('a rule sees what the trash hides only if it asks for that', async () => {
     ) > 0;
   const { ann } = await setUp(rulesOf(SCHEMA, { pins: { insert } }));
   await tablesOf(ann).projects.delete('p');
-  await verdictOn(tablesOf(ann).pins.insert({}));
+  await resultOf(tablesOf(ann).pins.insert({}));
   expect(seen).toEqual([[0, 2]]);
 });
 
 test('a purge that meets a saved restore is refused, and two purges are both accepted', async () => {
   const { member, proxy, ann, bob } = await setUp(rulesOf(SCHEMA));
   const [hers, his] = [tablesOf(ann), tablesOf(bob)];
-  for (const [concurrent, verdict] of [
+  for (const [concurrent, result] of [
     [his.projects.restore, 'restored it'],
     [(id: string) => (void his.projects.restore(id), his.projects.delete(id)), 'restored it'],
     [his.projects.purge, 'accepted'],
   ] as const) {
-    await verdictOn(his.projects.delete('p'));
+    await resultOf(his.projects.delete('p'));
     await until(() => hers.projects.trashed.get().length === 1);
     proxy.cut();
-    const late = verdictOn(hers.projects.purge('p'));
-    await verdictOn(concurrent('p'));
+    const late = resultOf(hers.projects.purge('p'));
+    await resultOf(concurrent('p'));
     proxy.mend();
-    expect(await late).toContain(verdict);
-    if (verdict === 'accepted') continue;
+    expect(await late).toContain(result);
+    if (result === 'accepted') continue;
     await his.projects.restore('p');
     await until(() => hers.tasks.count().get() === 3);
   }
@@ -713,7 +713,7 @@ test('a stale purge of a row without dependents is refused too', async () => {
   const ann = await openLeaf(proxy.url, { token: tokenOf('ann') });
   const hers = collection(ann, todos);
   proxy.cut();
-  const late = verdictOn(hers.purge('t'));
+  const late = resultOf(hers.purge('t'));
   await theirs.restore('t');
   await theirs.delete('t');
   proxy.mend();
@@ -727,13 +727,13 @@ test('a delete of a row whose insert is refused leaves no mark, so the row can b
   const hers = tablesOf(ann).projects;
   proxy.cut();
   await hers.insert({ id: 'new', name: 'taken' });
-  const verdict = verdictOn(hers.delete('new'));
-  await verdictOn(tablesOf(bob).projects.insert({ id: 'his', name: 'taken' }));
+  const result = resultOf(hers.delete('new'));
+  await resultOf(tablesOf(bob).projects.insert({ id: 'his', name: 'taken' }));
   proxy.mend();
-  expect(await verdict).toBe('accepted');
+  expect(await result).toBe('accepted');
   await until(() => listedOn(ann).length > 0 && !ann.has('projects/new'));
   expect([listedOn(ann), hers.trashed.get(), member.has('projects/new')]).toEqual([['insert new'], [], false]);
-  expect(await verdictOn(hers.insert({ id: 'new', name: 'free' }))).toBe('accepted');
+  expect(await resultOf(hers.insert({ id: 'new', name: 'free' }))).toBe('accepted');
   expect(tablesOf(member).projects.get('new')?.name).toBe('free');
 });
 
@@ -754,11 +754,11 @@ test('a delete that reaches a member before its row waits for that row', async (
   line.cut();
   await ann.close();
   ann = await openAt(`ws://127.0.0.1:${other.port}`);
-  const verdict = verdictOn(tablesOf(ann).projects.delete('p'));
+  const result = resultOf(tablesOf(ann).projects.delete('p'));
   await until(() => ann.status().links.length > 0);
   await ann.refresh('other', { r: 1 });
   proxy.mend();
-  expect(await verdict).toBe('accepted');
+  expect(await result).toBe('accepted');
   await until(() => other.has('projects/p'));
   expect(tablesOf(other).projects.trashed.get()).toHaveLength(1);
 });
@@ -774,8 +774,8 @@ test('a device cannot end a purge that waits for a member', async () => {
   const ann = await openLeaf(url, { token: tokenOf('ann') });
   const { projects } = tablesOf(ann);
   await projects.delete('p');
-  expect(await verdictOn(projects.purge('p'))).toBe('accepted');
-  expect(await verdictOn(ann.delete('projects/p'))).toContain('still being purged');
+  expect(await resultOf(projects.purge('p'))).toBe('accepted');
+  expect(await resultOf(ann.delete('projects/p'))).toContain('still being purged');
   expect(member.map('projects/p').has('~purged')).toBe(true);
 });
 
@@ -796,7 +796,7 @@ test('at a full quota, a user can delete, restore and purge', async () => {
   await fill(member);
   const { projects } = tablesOf(await openLeaf(`ws://127.0.0.1:${member.port}`, { token: tokenOf('ann', 1) }));
   for (const call of [projects.delete, projects.restore, projects.delete, projects.purge])
-    expect(await verdictOn(call('p'))).toBe('accepted');
+    expect(await resultOf(call('p'))).toBe('accepted');
   await until(() => isPurged(member));
 });
 
@@ -819,11 +819,11 @@ test.each(['a follower tab', 'a leaf that has restarted'])(
     proxy.cut();
     void tablesOf(ann).tasks.update('t0', { project: 'q' });
     if (where !== 'a follower tab') ann = await ann.close().then(open);
-    const verdict = verdictOn(tablesOf(ann).projects.delete('p'));
+    const result = resultOf(tablesOf(ann).projects.delete('p'));
     proxy.mend();
-    expect(await verdict).toContain('depends on an earlier change');
+    expect(await result).toContain('depends on an earlier change');
     await until(() => tablesOf(ann).tasks.get('t0')?.project === 'p');
-    expect(await verdictOn(tablesOf(ann).projects.delete('p'))).toBe('accepted');
+    expect(await resultOf(tablesOf(ann).projects.delete('p'))).toBe('accepted');
   },
 );
 

@@ -95,7 +95,7 @@ test('unfinished uploads are limited in size and number, until they are freed', 
   expect(codeThrown(() => admit('more', 'b'))).toBe('Overloaded');
 });
 
-test('a write rule judges the description of an upload', async () => {
+test('a write rule validates the description of an upload', async () => {
   const validate: Rule = ({ newValue }) => (newValue as { size: number }).size < 10 || 'Too large.';
   const { member, leaf } = await setUp({ validate });
   expect([await put(leaf, 'a/1', 10), await put(leaf, 'a/2', 9)]).toEqual(['WriteRefused', 'ok']);

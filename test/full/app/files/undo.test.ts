@@ -423,7 +423,7 @@ test('a file that an undo has written back without contents is removed, although
   expect([await files.list(), noticesOf(store)]).toEqual([[], [LOST]]);
 });
 
-test('the rules still judge the removal of any other description', async () => {
+test('the rules still validate the removal of any other description', async () => {
   let isLocked = false;
   const { member, store, files, history, goOffline, proxy } = await setUp('a leaf in Node', {
     validate: ({ newValue }) => !isLocked || newValue !== undefined,

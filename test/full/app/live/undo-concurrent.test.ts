@@ -150,17 +150,17 @@ describe.each(['a leaf', 'a follower tab'])('on %s', (device) => {
       await expectAll(countOf, 4);
     });
 
-    test.each(['accepted', 'refused', 'refused later'])('loses it once beside a reset that is %s', async (verdict) => {
+    test.each(['accepted', 'refused', 'refused later'])('loses it once beside a reset that is %s', async (result) => {
       const { member, ann, bob, anns, bobs, settle, apart, expectAll } = await setUp(splitMin);
-      const [adder, { undo }, resetter] = verdict === 'refused later' ? [bob, bobs, ann] : [ann, anns, bob];
+      const [adder, { undo }, resetter] = result === 'refused later' ? [bob, bobs, ann] : [ann, anns, bob];
       await member.counter('n').add(10);
       await settle();
       for (const amount of [1, 3]) await adder.counter('n').add(amount);
       const reset = () => resetter.counter('n').reset();
-      await apart(() => Promise.all([undo(), verdict === 'accepted' ? reset() : refused(resetter, reset)]));
-      await expectAll(countOf, verdict === 'accepted' ? 0 : 11);
+      await apart(() => Promise.all([undo(), result === 'accepted' ? reset() : refused(resetter, reset)]));
+      await expectAll(countOf, result === 'accepted' ? 0 : 11);
       await refused(resetter, reset);
-      await expectAll(countOf, verdict === 'accepted' ? 0 : 11);
+      await expectAll(countOf, result === 'accepted' ? 0 : 11);
       await reset();
       await expectAll(countOf, 0);
     });

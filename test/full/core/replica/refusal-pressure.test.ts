@@ -4,7 +4,7 @@ import { corruptRecordError } from '../../../../crdts/errors/corruption.ts';
 import { keyPrefix, typed } from '../../../../crdts/encoding/path.ts';
 import { setRegister } from '../../../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
-import type { ReadingRule, Rule } from '../../../../src/core/replica/rules/judging/rule.ts';
+import type { ReadingRule, Rule } from '../../../../src/core/replica/rules/validation/rule.ts';
 import { refusalsIn } from '../../../../src/core/replica/outcomes/stored-refusals.ts';
 import { World } from '../../../support/wire.ts';
 
@@ -52,7 +52,7 @@ test('an upload waits for a large notice on a slow link', () => {
   expect([leaf.count('upload: stalled'), leaf.data.register('title').get()]).toEqual([0, 'good']);
 }, 60_000);
 
-/** A leaf writes a parent and its children. The rules cannot judge the parent until `repair` is called. */
+/** A leaf writes a parent and its children. The rules cannot validate the parent until `repair` is called. */
 function withWaitingParent(childCount: number, isOneBatch = false) {
   const world = new World();
   let isCorrupt = true;
@@ -80,11 +80,14 @@ function withWaitingParent(childCount: number, isOneBatch = false) {
 }
 
 // A member holds about 20 children at once.
-test.each([1, 23, 60])('a round does not judge %i batches while an earlier one waits for the rules', (childCount) => {
-  const { member, repair, missing } = withWaitingParent(childCount);
-  repair();
-  expect([member.count('rules: refused'), missing()]).toEqual([0, []]);
-});
+test.each([1, 23, 60])(
+  'a round does not validate %i batches while an earlier one waits for the rules',
+  (childCount) => {
+    const { member, repair, missing } = withWaitingParent(childCount);
+    repair();
+    expect([member.count('rules: refused'), missing()]).toEqual([0, []]);
+  },
+);
 
 test('batches do not wait for ever for one that the leaf has overwritten', () => {
   const { member, leaf, repair } = withWaitingParent(23);

@@ -123,7 +123,7 @@ const SCENARIOS: Record<string, (count: number) => void> = {
       ...record(typed(keyPrefix(`${i}`), 'counter'), [live(0, n, chain(n))]),
       isPartial: true,
     })),
-  'writes that a rule judges, from a leaf that is as many intervals ahead': (count) =>
+  'writes that a rule validates, from a leaf that is as many intervals ahead': (count) =>
     sendFarAhead(count, (i, n) => record(registerAt(`${i}`), [live(0, n)]), true),
   'resets of one counter': (count) =>
     sendAndRest(
@@ -153,7 +153,7 @@ const SCENARIOS: Record<string, (count: number) => void> = {
     flood.peer.say({ type: 'complete', shard: 0, floors: NO_BYTES });
     expect(flood.a.replica.engine.read(REGISTER).entries).toEqual([]);
   },
-  'values that a rule judges'(count) {
+  'values that a rule validates'(count) {
     const flood = new Flood({ makeRole: roleInNodeWith([() => true]) });
     flood.send([record(REGISTER, values(count))]);
     flood.send([

@@ -50,8 +50,8 @@ function writeTasks(store: Store, count: number): void {
 
 describe.each([false, true])('typing (with rules: %s)', (hasRules) => {
   test('reaches another device in about one round trip, in order and in whole batches', async () => {
-    const judged: unknown[] = [];
-    const validate: OpenOptions['validate'] = ({ key, newValue }) => key !== 'left' || judged.push(newValue) > 0;
+    const validated: unknown[] = [];
+    const validate: OpenOptions['validate'] = ({ key, newValue }) => key !== 'left' || validated.push(newValue) > 0;
     const { hub, leaf, newLeaf } = await hubAndLeaf({ ...DISTANT, ...(hasRules && { validate }) });
     const reader = await newLeaf();
     for (const each of [leaf, reader]) await connect(hub, each);
@@ -68,7 +68,7 @@ describe.each([false, true])('typing (with rules: %s)', (hasRules) => {
     const meanMs = typedMs.reduce((sum, atMs, i) => sum + (shownMs[i] as number) - atMs, 0) / 100;
     expect(meanMs / ROUND_TRIP_MS).toBeLessThan(1.25);
     expect(halves).toEqual([]);
-    expect(judged).toEqual(hasRules ? Array.from({ length: 100 }, (_, i) => i + 1) : []);
+    expect(validated).toEqual(hasRules ? Array.from({ length: 100 }, (_, i) => i + 1) : []);
   });
 });
 

@@ -11,8 +11,8 @@ import { encodeValue, setRegister } from '../../../../crdts/types/register.ts';
 import { decodeFrame, encodeMessage } from '../../../../src/core/protocol/codec.ts';
 import type { ReplicaOptions } from '../../../../src/core/replica/contract.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
-import { READS_MAX } from '../../../../src/core/replica/rules/judging/reader.ts';
-import type { ReadingRule, Rule } from '../../../../src/core/replica/rules/judging/rule.ts';
+import { READS_MAX } from '../../../../src/core/replica/rules/validation/reader.ts';
+import type { ReadingRule, Rule } from '../../../../src/core/replica/rules/validation/rule.ts';
 import { diff, patch } from '../../../../src/core/sync/upload/diff.ts';
 import { type Batch, BatchWriter, readBatches } from '../../../../src/core/sync/upload/format.ts';
 import { encodeClock } from '../../../../src/core/sync/clocks/wire-clock.ts';
@@ -60,7 +60,7 @@ describe('offline typing', () => {
     expect(member.data.register('note').get()).toBe(texts.at(-1));
   });
 
-  test('is judged key by key, and each takes a few bytes on the disk and on the wire', () => {
+  test('is validated key by key, and each takes a few bytes on the disk and on the wire', () => {
     const { world, member, leaf, seen, upload } = offline(() => true);
     const texts = type(leaf, 1_000);
     world.settle();

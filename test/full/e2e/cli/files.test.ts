@@ -93,7 +93,7 @@ test('spaces move names what stays, and says what happens to later writes', asyn
   expect([[...store.keys()], space.register('a').get(), space.register('b').get()]).toEqual([[], 1, 2]);
 });
 
-test('spaces move warns that write rules do not judge its records, and stops only on request', async () => {
+test('spaces move warns that write rules do not validate its records, and stops only on request', async () => {
   const stores = await openCluster(2, { copies: 1, validate: () => false });
   const [store] = holdersOf(stores, 't').others as [Store];
   const line = 'spaces move --prefix t/ --to t';

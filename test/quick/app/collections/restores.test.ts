@@ -10,7 +10,7 @@ import { addToCounter } from '../../../../crdts/types/counter.ts';
 import { addValue, encodeValue, setRegister } from '../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../crdts/types/toggle.ts';
 import { defineCollection, rowRules } from '../../../../src/app/collections/index.ts';
-import type { AnyRule, Rule } from '../../../../src/core/replica/rules/judging/rule.ts';
+import type { AnyRule, Rule } from '../../../../src/core/replica/rules/validation/rule.ts';
 import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.ts';
 import { engineOf, RuledCluster } from '../../../support/rules/simulate.ts';
 
@@ -211,7 +211,7 @@ test.each([
   ],
   ['without the right to delete', NO_DELETES, REWRITE, false],
   ['without the right to restore', NO_RESTORES, REWRITE, false],
-] as const)('an undo whose delete the member has missed is judged in steps (%s)', (_, rule, edits, isAccepted) => {
+] as const)('an undo whose delete the member has missed is validated in steps (%s)', (_, rule, edits, isAccepted) => {
   const { a, leaf, write, read } = start(rule);
   write(leaf, edits);
   expect(read(TEXT)).toContain('tea');

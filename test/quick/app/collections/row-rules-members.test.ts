@@ -9,27 +9,30 @@ import type { SimulatedNode } from '../../../../src/testing/core/simulated-node.
 
 const ID = typed(keyPrefix('todos/a'), 'map') + ID_SUFFIX;
 
-test.each([false, true])('a delete that reaches a member before its row does is judged (allowed: %s)', (isAllowed) => {
-  const rule = rowRules(defineCollection('todos', {}), { delete: () => isAllowed });
-  const stage = new RuledCluster(1, [rule, rule]);
-  const { cluster } = stage;
-  const [a, b] = stage.members as [SimulatedNode, SimulatedNode];
-  const leaf = cluster.processes.add('leaf');
-  stage.connect(leaf, b);
-  cluster.run(2_000);
-  stage.disconnect(a);
-  stage.write(b, [setRegister(ID, 'a', 0)]);
-  cluster.run(2_000);
-  stage.disconnect(leaf);
-  stage.write(leaf, [removeRecord(ID)]);
-  stage.connect(leaf, a);
-  cluster.run(2_000);
-  stage.connectMembers();
-  cluster.run(45_000);
-  stage.checkConverged();
-  expect(
-    engineOf(b)
-      .read(ID)
-      .entries.some(({ kind }) => kind === 'live'),
-  ).toBe(!isAllowed);
-});
+test.each([false, true])(
+  'a delete that reaches a member before its row does is validated (allowed: %s)',
+  (isAllowed) => {
+    const rule = rowRules(defineCollection('todos', {}), { delete: () => isAllowed });
+    const stage = new RuledCluster(1, [rule, rule]);
+    const { cluster } = stage;
+    const [a, b] = stage.members as [SimulatedNode, SimulatedNode];
+    const leaf = cluster.processes.add('leaf');
+    stage.connect(leaf, b);
+    cluster.run(2_000);
+    stage.disconnect(a);
+    stage.write(b, [setRegister(ID, 'a', 0)]);
+    cluster.run(2_000);
+    stage.disconnect(leaf);
+    stage.write(leaf, [removeRecord(ID)]);
+    stage.connect(leaf, a);
+    cluster.run(2_000);
+    stage.connectMembers();
+    cluster.run(45_000);
+    stage.checkConverged();
+    expect(
+      engineOf(b)
+        .read(ID)
+        .entries.some(({ kind }) => kind === 'live'),
+    ).toBe(!isAllowed);
+  },
+);

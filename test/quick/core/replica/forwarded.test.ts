@@ -1,7 +1,7 @@
 /** A leaf's records also carry the events of others that its member lacks. Those do not change the verdict on its batch. */
 import { describe, expect, test } from 'vitest';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
-import type { ReadingRule } from '../../../../src/core/replica/rules/judging/rule.ts';
+import type { ReadingRule } from '../../../../src/core/replica/rules/validation/rule.ts';
 import { type WireNode, World } from '../../../support/wire.ts';
 
 const atMostFive: ReadingRule = ({ type, oldValue = 0, newValue = 0 }, reader) =>

@@ -296,7 +296,7 @@ describe('an outage changes no verdict, and the leaf knows which member it waits
     expect([story.a.count('rules: refused'), valuesOf(story.a, 'row')]).toEqual([0, ['second']]);
   });
 
-  test('if that member has judged the batches, and passed on only a later one', () => {
+  test('if that member has validated the batches, and passed on only a later one', () => {
     const story = new Story();
     for (const member of [story.b, story.a]) story.connect(story.leaf, member);
     story.run(1_000);
@@ -530,7 +530,7 @@ describe('after the history has overflowed', () => {
     }
   });
 
-  test('later batches are judged one by one', () => {
+  test('later batches are validated one by one', () => {
     const story = new Story({ historyBytes: 2_000 });
     overflow(story);
     const ends = ['first', 'second'].map((value) => story.ask(story.write(set('y', value))));

@@ -331,7 +331,7 @@ test('a device returns once to each of two members that name different windows',
 });
 
 describe('a device that cannot leave out its pending writes', () => {
-  test('returns the writes of others, and its own are judged on top of them', () => {
+  test('returns the writes of others, and its own are validated on top of them', () => {
     const cluster = new LostCluster();
     const ann = cluster.device('ann', {}, { historyBytes: 200 });
     cluster.member.data.register('large').set('x'.repeat(300));

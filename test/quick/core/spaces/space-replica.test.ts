@@ -7,7 +7,7 @@ import type { Grant } from '../../../../src/core/cluster/grants.ts';
 import type { HolderState } from '../../../../src/core/protocol/spaces.ts';
 import type { Level, Outcome } from '../../../../src/core/protocol/terms.ts';
 import { roleInNodeWith } from '../../../../src/core/replica/roles.ts';
-import type { ProposedWrite } from '../../../../src/core/replica/rules/judging/rule.ts';
+import type { ProposedWrite } from '../../../../src/core/replica/rules/validation/rule.ts';
 import { idOf, TestCopies, type TestCopy } from '../../../support/space-copies.ts';
 
 const X = typed(keyPrefix('x'), 'register');
@@ -313,7 +313,7 @@ describe('a leaf', () => {
     expect(leaf.tombstoneCount).toBe(0);
   });
 
-  test('is judged by rules that see the name of the space, and closed when its token is revoked', () => {
+  test('is validated by rules that see the name of the space, and closed when its token is revoked', () => {
     const all = new TestCopies();
     const rule = ({ space, newValue }: ProposedWrite): boolean => space === 'team' && newValue === 1;
     const [a, leaf] = [all.add('a', { makeRole: roleInNodeWith([rule]) }), all.add('1', { role: 'leaf' })];

@@ -12,7 +12,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { hasCode } from '../../../../../crdts/errors/error.ts';
 import { ID, isId, isTrashMark, TRASHED } from '../../../../../crdts/rows/row-layout.ts';
 import type { Value } from '../../../../../crdts/encoding/value.ts';
-import { indexNotReady } from '../../../../core/replica/rules/judging/reader.ts';
+import { indexNotReady } from '../../../../core/replica/rules/validation/reader.ts';
 import type { Catalog, DescribedCollection } from '../../../../core/schema/catalog.ts';
 import type { DescribedField } from '../../../../core/schema/described-field.ts';
 import type { RowIssue } from '../../../../core/schema/row-input.ts';

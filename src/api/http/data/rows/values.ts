@@ -53,7 +53,7 @@ export function describedObject(target: RowTarget, given: Fields, options: Objec
   if (!hasTrash) return describedFields(target, given, options);
   if (!taken && !isWrittenBack && isTrashMark(mark))
     row.issues.push({ field: TRASHED, message: 'it would put the row in the trash. Omit it' });
-  // A PUT never changes the mark of a row, not even false, because the rule `delete` judges that. A new row drops an old mark.
+  // A PUT never changes the mark of a row, not even false, because the rule `delete` validates that. A new row drops an old mark.
   const isStale = mayCreate && !row.exists && row.read(TRASHED) !== undefined;
   if (isStale) row.registers.set(TRASHED, undefined);
   const described = describedFields(target, others, options);

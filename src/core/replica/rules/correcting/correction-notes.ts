@@ -7,7 +7,7 @@
  *     Ew <leaf>          the paths at which this leaf was refused *blindly*
  *
  * A refusal is blind if the leaf had events of other leaves that all members have lost. The member then cannot know
- * which values the refused write has replaced. See `judgeRemovals` in ../receiving/held-records.ts.
+ * which values the refused write has replaced. See `validateRemovals` in ../receiving/held-records.ts.
  */
 import { type Actor, type Dot, formatActor } from '../../../../../crdts/causality/dot.ts';
 import type { Edit, Engine } from '../../../../../crdts/engine/engine.ts';

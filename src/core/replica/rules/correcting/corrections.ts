@@ -1,5 +1,5 @@
 /**
- * What a member writes because of a verdict on a leaf's batch (judge.ts).
+ * What a member writes because of a validation result on a leaf's batch (batch-validator.ts).
  *
  * The leaf has applied its batch already, and no join takes that back. So the member *corrects* a refused batch with events
  * of its own. values.ts and counters.ts decide which events, and this file applies them to the records of a batch.
@@ -23,11 +23,11 @@ import type { Core } from '../../../sync/core.ts';
 import type { Link, PeerInfo } from '../../../sync/link.ts';
 import type { ShownRecords } from '../../data/shown-records.ts';
 import type { CounterCorrections } from './counters.ts';
-import type { DocumentBarriers } from '../judging/document-barriers.ts';
+import type { DocumentBarriers } from '../validation/document-barriers.ts';
 import { repeatedRemoval } from './late-removals.ts';
 import { isSameDot, type Notes, type Write } from './correction-notes.ts';
 import type { Notices } from '../notifying/notices.ts';
-import { type Change, isCounter, type Refusal } from '../judging/rule.ts';
+import { type Change, isCounter, type Refusal } from '../validation/rule.ts';
 import { except, type PreJoinState, type ValueCorrections } from './values.ts';
 
 /** Restoring a value takes a note and an event, which cost as much as storing this many dots again. */

@@ -43,7 +43,7 @@ import {
 } from '../../../../../crdts/types/counter-undo.ts';
 import type { Identity } from '../../../cluster/identity.ts';
 import { type Reissue, isSameDot, type Notes, type ChainSegment, type Write } from './correction-notes.ts';
-import type { Change } from '../judging/rule.ts';
+import type { Change } from '../validation/rule.ts';
 import { byDot, CORRECTION_TIME, except } from './values.ts';
 
 /** A refused reset of more chains is corrected by one reissue of their sum. */
@@ -257,7 +257,7 @@ export class CounterCorrections {
   }
 
   /**
-   * Returns the change as it will be after `settle`, for the rules to judge. Writes nothing.
+   * Returns the change as it will be after `settle`, for the rules to validate. Writes nothing.
    *
    * 1. A reset of Ann's 7 is refused, and the member reissues 7.
    * 2. Bob, offline, has reset the counter too. His tombstone lists only Ann's chain, which is gone already.
@@ -279,7 +279,7 @@ export class CounterCorrections {
    * with the new totals, and the dots of the reissues that are cancelled completely.
    *
    * The reset whose refusal has caused a reissue does not cancel it, although a member with other rules may have stored
-   * that reset. It does count if it is among `evaluated`, the events that the rules are judging now.
+   * that reset. It does count if it is among `evaluated`, the events that the rules are validating now.
    */
   #settlementOf(entries: readonly Entry[], evaluated: readonly Entry[]): { raised: Chain[]; dropped: Entry[] } {
     const resets = ofKind(entries, TOMBSTONE).filter(

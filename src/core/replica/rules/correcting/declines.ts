@@ -3,15 +3,15 @@
  *
  * 1. Ann resets a counter, as only she may. Bob's leaf receives the reset, and Bob adds 1.
  * 2. The cluster is restored from a backup that has neither write.
- * 3. Bob reconnects first. His record carries both writes, and the rules judge it with his token. They refuse the
+ * 3. Bob reconnects first. His record carries both writes, and the rules validate it with his token. They refuse the
  *    reset.
  * 4. A correction would now undo Ann's valid reset, on her own device too.
  *
  * ⚑ decline-others: the member cannot tell a forwarded write from a forged one, so it must not accept it in Ann's name.
  * But it need not refuse it either. Bob's leaf says that it *awaits authors*: it has writes of other leaves that the
  * member lacks (src/core/sync/author-wait.ts). The member then *declines* Ann's reset. It neither stores nor corrects
- * it, and does not add it to the clock. It judges Bob's +1 again on its own. Ann's leaf can send the reset later, and
- * is judged with her token.
+ * it, and does not add it to the clock. It validates Bob's +1 again on its own. Ann's leaf can send the reset later, and
+ * is validated with her token.
  */
 import { Clock, clockOf } from '../../../../../crdts/causality/clock.ts';
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
@@ -22,9 +22,9 @@ import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 import { omitted } from '../../../sync/flow/outbox.ts';
 import { encodeClock } from '../../../sync/clocks/wire-clock.ts';
-import { lacksCause } from '../judging/forwarded.ts';
-import type { Arrival, Verdict } from '../judging/verdict.ts';
-import { type Change, isCounter } from '../judging/rule.ts';
+import { lacksCause } from '../validation/forwarded.ts';
+import type { Arrival, ValidationResult } from '../validation/result.ts';
+import { type Change, isCounter } from '../validation/rule.ts';
 import { except } from './values.ts';
 
 const NOTHING = new Clock();
@@ -48,11 +48,11 @@ export class Declines {
   }
 
   /**
-   * If the verdict is a refusal that may undo writes of others, declines those and returns the rest of the batch, which
-   * needs a verdict of its own. Otherwise the verdict 'stands'. Returns 'postpone', and declines nothing, if the leaf's
+   * If the validation result is a refusal that may undo writes of others, declines those and returns the rest of the batch, which
+   * needs a validation result of its own. Otherwise the validation result 'stands'. Returns 'postpone', and declines nothing, if the leaf's
    * budget cannot pay for a copy of the causal context now.
    */
-  declineOthers({ all, changed, refusal }: Verdict): Arrival[] | 'stands' | 'postpone' {
+  declineOthers({ all, changed, refusal }: ValidationResult): Arrival[] | 'stands' | 'postpone' {
     if (refusal === null || !this.#link.awaitsAuthors) return 'stands';
     const dots = new Clock();
     const forwardedPaths = new Set<Path>();
@@ -86,7 +86,7 @@ export class Declines {
 
   /**
    * Takes out of `dead` the values that a declined event has replaced on the leaf. `dead` are the dots that the leaf's
-   * full round has seen and does not list as live. Call it before they are judged as deletes.
+   * full round has seen and does not list as live. Call it before they are validated as deletes.
    *
    * 1. The member has the title "a". Bob's leaf forwards Ann's lost overwrite "b", which is declined.
    * 2. Bob's full round does not list "a", because "b" has replaced it on his leaf.

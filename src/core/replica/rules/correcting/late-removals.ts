@@ -20,7 +20,7 @@ import { EDITED_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import { restoredTime } from '../../../../../crdts/causality/timestamp.ts';
 import type { Core } from '../../../sync/core.ts';
 import { isSameDot } from './correction-notes.ts';
-import type { Change } from '../judging/rule.ts';
+import type { Change } from '../validation/rule.ts';
 import { except } from './values.ts';
 
 /** Returns the edit that is due after this record of `leaf` was joined or refused, if there is one. */
@@ -45,7 +45,7 @@ export function addRepeatedRemovals(
   }
 }
 
-/** Returns the restored values that the record's removal applies to. `read` shows the records after the verdict. */
+/** Returns the restored values that the record's removal applies to. `read` shows the records after the validation result. */
 function restoredIn(
   { identity }: Core,
   leaf: string,

@@ -40,8 +40,8 @@ import type { Link } from '../../../sync/link.ts';
 import { noticeAt, noticeIn, outlineOf, refusedAt } from '../../outcomes/notice-reading.ts';
 import { NOTE_MS, type Write } from '../correcting/correction-notes.ts';
 import { reportedChanges, surplusOf, writeRecordNotice } from './record-notices.ts';
-import type { Features } from '../judging/features.ts';
-import { type Change, type Refusal, writesOf } from '../judging/rule.ts';
+import type { Features } from '../validation/features.ts';
+import { type Change, type Refusal, writesOf } from '../validation/rule.ts';
 
 /** Bytes of notices for all leaves. Each counts at least `NOTICE_BYTES_MIN`, which also limits their number. */
 const ALL_BYTES_MAX = 160 * 2 ** 20;

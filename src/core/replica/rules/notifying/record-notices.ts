@@ -8,7 +8,7 @@ import type { Value } from '../../../../../crdts/encoding/value.ts';
 import { noticesOf, type RefusedRecord, type StoredNotice } from '../../../cluster/notices.ts';
 import { BATCH_NOTICES_MAX } from '../../outcomes/notice-reading.ts';
 import { NOTE_MS, type Write } from '../correcting/correction-notes.ts';
-import type { Change, Refusal } from '../judging/rule.ts';
+import type { Change, Refusal } from '../validation/rule.ts';
 
 /** The number of a leaf's notices, and the size above which one loses its value. */
 const LEAF_NOTICES_MAX = 100;

@@ -1,5 +1,5 @@
 /**
- * Keeps a leaf from taking a refused addition for accepted, at a member that did not judge it.
+ * Keeps a leaf from taking a refused addition for accepted, at a member that did not validate it.
  *
  * 1. Member A refuses Ann's addition to a counter. It writes a correction, and then a notice for Ann.
  * 2. A counter keeps the refused dot (../correcting/counters.ts). Member B receives that record, but not yet the
@@ -24,7 +24,7 @@ import { readChecksummed, withChecksum } from '../../../sync/checksummed.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 import { encodeClock } from '../../../sync/clocks/wire-clock.ts';
-import { isCounter } from '../judging/rule.ts';
+import { isCounter } from '../validation/rule.ts';
 import { CORRECTION_TIME } from '../correcting/values.ts';
 
 const UNSETTLED: Key = 'h\0\0su';

@@ -1,14 +1,14 @@
 /**
- * Stands between one link's receiver and the engine. If the peer is a leaf whose writes must be judged, it joins or
+ * Stands between one link's receiver and the engine. If the peer is a leaf whose writes must be validated, it joins or
  * reverts one batch after the other. For every peer, it reports joined records to the corrections.
  *
- *     an upload (src/core/sync/upload/): whole batches, in order ─▶ judge.ts
- *     pushes and rounds: records in any order ─▶ held-records.ts ─▶ judge.ts
+ *     an upload (src/core/sync/upload/): whole batches, in order ─▶ batch-validator.ts
+ *     pushes and rounds: records in any order ─▶ held-records.ts ─▶ batch-validator.ts
  *
- * A write to the ledger of a stock is judged even without rules (../../stock/stock-judging.ts).
+ * A write to the ledger of a stock is validated even without rules (../../stock/stock-validation.ts).
  *
  * Each of the two paths postpones batches in its own `#decide`, and held-records.ts also in `#release`, `#releaseRound` and
- * `judgeRemovals`. The steps of judge.ts do not return the cause. "Postponed verdicts" in
+ * `validateRemovals`. The steps of batch-validator.ts do not return the cause. "Postponed validation results" in
  * docs/internals/WRITE-RULES-PROTOCOL.md explains the main ones. test/quick/core/replica/outcomes.test.ts and
  * test/full/core/replica/refusal-pressure.test.ts test postponed uploads.
  */
@@ -23,9 +23,9 @@ import type { Apply, Gate } from '../../../sync/receiver.ts';
 import type { Seen } from '../../../sync/validation/trust.ts';
 import type { Batch } from '../../../sync/upload/format.ts';
 import { sendPostponed } from '../../../sync/upload/receive.ts';
-import { DEPENDS_ON_REFUSED } from '../judging/evaluator.ts';
+import { DEPENDS_ON_REFUSED } from '../validation/evaluator.ts';
 import { HeldRecords, type HeldRecordsParts } from './held-records.ts';
-import { either, Judge } from '../judging/judge.ts';
+import { either, BatchValidator } from '../validation/batch-validator.ts';
 import { isNote } from '../correcting/correction-notes.ts';
 import { PreJoinStates } from './pre-join.ts';
 import type { Unsettled } from '../notifying/unsettled.ts';
@@ -46,26 +46,26 @@ export class LinkGate implements Gate {
   readonly #parts: GateParts;
   readonly #link: Link;
   readonly #preJoinStates: PreJoinStates;
-  readonly #judge: Judge;
+  readonly #validator: BatchValidator;
   readonly #held: HeldRecords;
   /**
    * The latest inquiry about the leaf's own events, and the events that it covers. Its answers serve all their batches.
    */
   #asked: { readonly events: Clock; readonly inquiry: number } | null = null;
-  /** The leaf has sent a record that is always judged, outside an upload. To find its batch, this link holds all later records. */
-  #hasAlwaysJudged = false;
+  /** The leaf has sent a record that is always validated, outside an upload. To find its batch, this link holds all later records. */
+  #hasAlwaysValidated = false;
 
   constructor(parts: GateParts) {
     const { core, link, notes } = parts;
     this.#parts = parts;
     this.#link = link;
     this.#preJoinStates = new PreJoinStates(core, link, (entry) => notes.originalOf(entry));
-    this.#judge = new Judge(parts, this.#preJoinStates);
-    this.#held = new HeldRecords(parts, this.#judge);
+    this.#validator = new BatchValidator(parts, this.#preJoinStates);
+    this.#held = new HeldRecords(parts, this.#validator);
   }
 
   get hasRules(): boolean {
-    return this.#judge.hasRules || this.#hasAlwaysJudged;
+    return this.#validator.hasRules || this.#hasAlwaysValidated;
   }
 
   compared(): void {
@@ -85,7 +85,7 @@ export class LinkGate implements Gate {
    *
    * 1. Ann uploads two batches to member A, which accepts both.
    * 2. This member gets only the second from A so far. Ann's leaf turns to it, and uploads the first again.
-   * 3. The rules would judge the first batch against the result of the second, and might refuse what A has accepted.
+   * 3. The rules would validate the first batch against the result of the second, and might refuse what A has accepted.
    *
    * So such a refusal waits until the other members have delivered the batch, or are found to lack it.
    */
@@ -103,7 +103,7 @@ export class LinkGate implements Gate {
     );
   }
 
-  /** Returns the other members that may have judged this batch already, and asks them (../judging/inquiries.ts). */
+  /** Returns the other members that may have validated this batch already, and asks them (../validation/inquiries.ts). */
   #possibleHolders({ actor, from, to, records }: Batch): string[] {
     const { inquiries } = this.#parts;
     const events = new Clock();
@@ -128,12 +128,12 @@ export class LinkGate implements Gate {
       this.#parts.core.count('refused: split batch that another member may have');
       return holders;
     }
-    if (!this.hasRules && !isSplit && !dependsOnRefused && !this.#isAlwaysJudged(records)) {
+    if (!this.hasRules && !isSplit && !dependsOnRefused && !this.#isAlwaysValidated(records)) {
       this.joinAll(records, apply, covered);
       return null;
     }
     this.#parts.wake(this.#link);
-    // Records that were pushed before this upload are judged first.
+    // Records that were pushed before this upload are validated first.
     this.#held.releaseAll();
     apply(
       records.filter(({ path }) => path[0] === SYSTEM),
@@ -146,23 +146,23 @@ export class LinkGate implements Gate {
         ? []
         : { record, ahead, wide, covered: record.isPartial ? own : either(covered, own) };
     });
-    const judge = this.#judge;
+    const validator = this.#validator;
     const reason = isSplit ? SPLIT : dependsOnRefused ? DEPENDS_ON_REFUSED : undefined;
-    if (reason === undefined && judge.admitToRules() === 'postpone') return [];
-    const verdict = judge.reachVerdict(arrivals, reason);
-    if (verdict === null) return [];
-    if (verdict.refusal !== null && reason === undefined && this.#parts.postponesRefusal()) return [];
-    const possibleJudges =
-      verdict.refusal !== null && this.#isOvertaken(batch, later) ? this.#possibleHolders(batch) : [];
-    const step = judge.scheduleVerdict(verdict, ahead);
-    if (step === 'postpone' || possibleJudges.length > 0) {
+    if (reason === undefined && validator.admitToRules() === 'postpone') return [];
+    const result = validator.computeResult(arrivals, reason);
+    if (result === null) return [];
+    if (result.refusal !== null && reason === undefined && this.#parts.postponesRefusal()) return [];
+    const possibleValidators =
+      result.refusal !== null && this.#isOvertaken(batch, later) ? this.#possibleHolders(batch) : [];
+    const step = validator.scheduleResult(result, ahead);
+    if (step === 'postpone' || possibleValidators.length > 0) {
       this.#parts.core.count('rules: postponed');
-      const awaitedMembers = judge.missingEvents.takeAwaitedMembers();
-      return [...possibleJudges, ...awaitedMembers];
+      const awaitedMembers = validator.missingEvents.takeAwaitedMembers();
+      return [...possibleValidators, ...awaitedMembers];
     }
-    const own = judge.spareOthers(verdict, reason);
+    const own = validator.spareOthers(result, reason);
     if (own === null) return [];
-    judge.carryOut(own);
+    validator.carryOut(own);
     return null;
   }
 
@@ -171,7 +171,7 @@ export class LinkGate implements Gate {
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void {
     const join = (): void => this.joinAll(records, apply, this.#link.peer);
     if (this.#link.rights === null) return this.#parts.unsettled.around(this.#link, records, join);
-    this.#hasAlwaysJudged ||= this.#isAlwaysJudged(records);
+    this.#hasAlwaysValidated ||= this.#isAlwaysValidated(records);
     if (!this.hasRules) return join();
     // The clock of a parked leaf is out of date.
     this.#parts.wake(this.#link);
@@ -190,15 +190,15 @@ export class LinkGate implements Gate {
   endRound(target: Clock, acked: number, hasFailed: boolean): boolean {
     if (!this.hasRules) return true;
     const isDecided = this.#held.endRound(target, acked, hasFailed);
-    const isSettled = this.#judge.declines.settleRound(target);
+    const isSettled = this.#validator.declines.settleRound(target);
     return isDecided && isSettled;
   }
 
-  judgeRemovals(dead: Clock, isOwn: boolean): boolean {
+  validateRemovals(dead: Clock, isOwn: boolean): boolean {
     this.#preJoinStates.forgetStart();
     for (const rest = dead.clone(); this.#link.rights !== null && !this.hasRules && !rest.isEmpty; )
-      this.#hasAlwaysJudged = this.#isAlwaysJudged(this.#parts.core.engine.walk(rest, 2_000));
-    return !this.hasRules || this.#held.judgeRemovals(dead, isOwn);
+      this.#hasAlwaysValidated = this.#isAlwaysValidated(this.#parts.core.engine.walk(rest, 2_000));
+    return !this.hasRules || this.#held.validateRemovals(dead, isOwn);
   }
 
   acknowledge(number: number, isRefused: boolean): void {
@@ -208,7 +208,7 @@ export class LinkGate implements Gate {
   // ---------------------------------------------------------------- corrections
 
   /**
-   * Joins records without a verdict, as those of another member. If there are corrections, it applies to them the
+   * Joins records without a validation result, as those of another member. If there are corrections, it applies to them the
    * concurrent writes among these records (`Corrections.follow`).
    */
   joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void {
@@ -228,7 +228,7 @@ export class LinkGate implements Gate {
     corrections.noted(notes.map(({ path }) => path));
   }
 
-  #isAlwaysJudged(records: readonly { readonly path: Path }[]): boolean {
-    return records.some(({ path }) => this.#parts.features.isAlwaysJudged(path));
+  #isAlwaysValidated(records: readonly { readonly path: Path }[]): boolean {
+    return records.some(({ path }) => this.#parts.features.isAlwaysValidated(path));
   }
 }

@@ -25,9 +25,9 @@ import type { Path } from '../../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../../crdts/ordered/groups.ts';
 import type { Entry, SentRecord } from '../../../../../crdts/records/record.ts';
 import { ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
-import { unitOf } from '../judging/delete-notes.ts';
-import { isCounter } from '../judging/rule.ts';
-import { isEditedMark, isRestored } from '../judging/undo-steps.ts';
+import { unitOf } from '../validation/delete-notes.ts';
+import { isCounter } from '../validation/rule.ts';
+import { isEditedMark, isRestored } from '../validation/undo-steps.ts';
 import { byDot } from '../correcting/values.ts';
 
 export interface RecordWithEvent {

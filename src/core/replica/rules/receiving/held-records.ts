@@ -6,10 +6,10 @@
  * ⚑ refusal-whole: a batch is accepted or refused whole.
  *
  * 1. Ann writes an order and its line in one batch. The two records arrive in different messages.
- * 2. If the member judged each on arrival, it could accept the order and refuse the line.
+ * 2. If the member validated each on arrival, it could accept the order and refuse the line.
  * 3. So it *holds* records, and does not acknowledge them, until all of Ann's events have arrived or her round
  *    completes. It then *releases* them: it groups them into batches by actor and timestamp (held-batches.ts), and
- *    judges each.
+ *    validates each.
  *
  *     add ─▶ held ──release──┬─▶ decided: joined or reverted
  *                            └─▶ postponed: dropped here, and sent again by the leaf
@@ -18,12 +18,12 @@
  * which only asks the leaf to send it again. So a refused *message* is not a refused *batch*, which is reverted.
  *
  * ⚑ refusal-removals: a leaf can remove a value without any event, by covering its dot or by leaving it out of an
- * `alive` list. That is judged as a delete.
+ * `alive` list. That is validated as a delete.
  *
  * ⚑ refusal-once: a leaf pushes a write to all of its members, and would add up their reissues of a counter. So they
  * take turns to refuse a reset (refusal-turns.ts). An upload goes to one member.
  *
- * If the rules cannot judge a batch, the batches after it are postponed too (waiting-batches.ts). A take from a stock
+ * If the rules cannot validate a batch, the batches after it are postponed too (waiting-batches.ts). A take from a stock
  * may depend on a later batch (take-covers.ts), and so may a batch that was partly overwritten (torn-batches.ts).
  */
 import { Clock, clockOf } from '../../../../../crdts/causality/clock.ts';
@@ -35,15 +35,15 @@ import { WideContext } from '../../../../../crdts/engine/wide-context.ts';
 import type { Core, Now } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
 import { sendPostponed } from '../../../sync/upload/receive.ts';
-import { DEPENDS_ON_REFUSED } from '../judging/evaluator.ts';
-import { endsChain } from '../judging/forwarded.ts';
+import { DEPENDS_ON_REFUSED } from '../validation/evaluator.ts';
+import { endsChain } from '../validation/forwarded.ts';
 import { assignBatchTimes, batchesOf, type RecordWithEvent } from './held-batches.ts';
-import type { Judge, JudgeParts } from '../judging/judge.ts';
-import type { Arrival, Verdict } from '../judging/verdict.ts';
-import type { NextStep } from '../judging/missing-events.ts';
-import { READS_MAX } from '../judging/reader.ts';
+import type { BatchValidator, BatchValidatorParts } from '../validation/batch-validator.ts';
+import type { Arrival, ValidationResult } from '../validation/result.ts';
+import type { NextStep } from '../validation/missing-events.ts';
+import { READS_MAX } from '../validation/reader.ts';
 import { RefusalTurns } from './refusal-turns.ts';
-import { TakeCovers, type VerdictOn } from '../../stock/take-covers.ts';
+import { TakeCovers, type ResultOf } from '../../stock/take-covers.ts';
 import { TornBatches } from './torn-batches.ts';
 import { WaitingBatches } from './waiting-batches.ts';
 
@@ -57,7 +57,7 @@ const HELD_MESSAGES_MAX = 1_000;
 /**
  * A round ends without `complete` if the leaf has lost the right to send a part. So the held records are released when
  * none has arrived for this many times `pace.silenceMs`. A stalled connection is closed sooner than that, so half a
- * batch is not judged just because the network is slow.
+ * batch is not validated just because the network is slow.
  */
 const HOLD_SILENCES = 4;
 /** Dots read from the index at a time. */
@@ -67,7 +67,7 @@ const NOTHING = new Clock();
 
 const TOO_MANY_READS = 'The write rules have read too many records for these deletes. Delete it again.';
 
-export interface HeldRecordsParts extends JudgeParts {
+export interface HeldRecordsParts extends BatchValidatorParts {
   /** The `HeldRecords` of all links that hold records now. They share `ALL_HELD_BYTES_MAX`. */
   readonly holding: Set<HeldRecords>;
 }
@@ -109,7 +109,7 @@ export class HeldRecords {
   readonly #parts: HeldRecordsParts;
   readonly #core: Core;
   readonly #link: Link;
-  readonly #judge: Judge;
+  readonly #validator: BatchValidator;
   /** The unacknowledged messages, oldest first. */
   #messages: Message[] = [];
   /** The records that wait for the rest of their batch. */
@@ -122,20 +122,20 @@ export class HeldRecords {
   #arrivedDots: Clock | null = null;
   /** Postpones the refusal of a reset while another member has its turn. */
   readonly #turns: RefusalTurns;
-  /** Postpones the batches that follow a batch that the rules could not judge. */
+  /** Postpones the batches that follow a batch that the rules could not validate. */
   readonly #waiting = new WaitingBatches();
-  /** Judges a take from a stock together with the later batches that cover the take. */
+  /** Validates a take from a stock together with the later batches that cover the take. */
   readonly #covers: TakeCovers;
   /** Whether `#arrivedDots` may have events that were postponed while others stayed held. */
   #hasPostponedDots = false;
 
-  constructor(parts: HeldRecordsParts, judge: Judge) {
+  constructor(parts: HeldRecordsParts, validator: BatchValidator) {
     this.#parts = parts;
     this.#core = parts.core;
     this.#link = parts.link;
-    this.#judge = judge;
+    this.#validator = validator;
     this.#turns = new RefusalTurns(parts);
-    this.#covers = new TakeCovers(parts, judge);
+    this.#covers = new TakeCovers(parts, validator);
   }
 
   /** Returns the number of dots that are held for this path. */
@@ -185,12 +185,12 @@ export class HeldRecords {
     this.#lastArrivalMs = this.#parts.now().monoMs;
     this.#parts.holding.add(this);
     if (this.#outstandingEvents().isEmpty) return this.#release(KEEP_NONE);
-    // The acknowledgement must wait for the verdict. `arrived` lets the leaf go on sending meanwhile.
+    // The acknowledgement must wait for the validation result. `arrived` lets the leaf go on sending meanwhile.
     this.#link.sendNow({ type: 'arrived', upTo: number });
     if (this.#isFull) this.#makeRoom();
   }
 
-  /** Judges what is held. */
+  /** Validates what is held. */
   releaseAll(): void {
     if (this.#held.length > 0) this.#release(KEEP_NONE);
   }
@@ -266,11 +266,11 @@ export class HeldRecords {
   }
 
   /**
-   * Judges the batches that the round has delivered, and postpones those that may be incomplete:
+   * Validates the batches that the round has delivered, and postpones those that may be incomplete:
    *
    * 1. Ann's leaf begins a round with her events up to 10.
    * 2. During the round she writes a batch with the events 11 and 12. Only 11 has arrived when the round ends.
-   * 3. The batches up to 10 are judged. That of 11 is postponed, and the leaf sends it again.
+   * 3. The batches up to 10 are validated. That of 11 is postponed, and the leaf sends it again.
    *
    * `isAllSent` says that no message of the round has failed. An event of `target` that has not arrived was then
    * overwritten on the leaf, and will never come.
@@ -295,24 +295,24 @@ export class HeldRecords {
   }
 
   /**
-   * Judges the held batches in the order of writing. Those that `isKept` selects stay held. `isAllSent` says that none
+   * Validates the held batches in the order of writing. Those that `isKept` selects stay held. `isAllSent` says that none
    * of the leaf's events is still on its way.
    */
   #release(isKept: (batch: readonly Held[]) => boolean, isAllSent = this.#outstandingEvents().isEmpty): void {
     assignBatchTimes(this.#held);
     const batches = batchesOf(this.#held);
     const awaitsRefusalElsewhere = this.#waitForRefusalsElsewhere(isAllSent);
-    const uncheckedCountBefore = this.#judge.uncheckedCount;
-    // Once the rules could not judge a batch, all later batches are postponed, because they may depend on that batch.
-    const hasUncheckedBatch = (): boolean => this.#judge.uncheckedCount > uncheckedCountBefore;
+    const uncheckedCountBefore = this.#validator.uncheckedCount;
+    // Once the rules could not validate a batch, all later batches are postponed, because they may depend on that batch.
+    const hasUncheckedBatch = (): boolean => this.#validator.uncheckedCount > uncheckedCountBefore;
     // The same holds once a batch has to wait behind an earlier batch in `#waiting`.
     let isWaiting = false;
     let firstPostponed: Entry | undefined;
-    const judged = batches.filter((batch) => !isKept(batch) && !awaitsRefusalElsewhere(batch));
-    // A take may be covered by a batch that is not judged here: one that is to come, stays held, or was postponed.
-    const mayLackBatches = !isAllSent || this.#hasPostponedDots || judged.length < batches.length;
-    const withCovers = this.#covers.among(judged, () => mayLackBatches || firstPostponed !== undefined);
-    const verdictOn = this.#withTornRetries(judged, withCovers);
+    const validated = batches.filter((batch) => !isKept(batch) && !awaitsRefusalElsewhere(batch));
+    // A take may be covered by a batch that is not validated here: one that is to come, stays held, or was postponed.
+    const mayLackBatches = !isAllSent || this.#hasPostponedDots || validated.length < batches.length;
+    const withCovers = this.#covers.among(validated, () => mayLackBatches || firstPostponed !== undefined);
+    const resultOf = this.#withTornRetries(validated, withCovers);
 
     this.#held = [];
     for (const batch of batches) {
@@ -323,17 +323,17 @@ export class HeldRecords {
       const events = batch.flatMap(({ event }) => event ?? []);
       const isQueued = this.#waiting.queueIfBlocked(events, this.#core.engine.clock, isWaiting);
       if (isQueued) isWaiting = true;
-      // A batch is postponed without a verdict in three cases. It or an earlier one is queued in `#waiting`, the rules could
-      // not judge an earlier one, or another member may have refused it.
+      // A batch is postponed without a validation result in three cases. It or an earlier one is queued in `#waiting`, the rules could
+      // not validate an earlier one, or another member may have refused it.
       const isBlocked = isWaiting || hasUncheckedBatch() || awaitsRefusalElsewhere(batch);
-      const outcome = isBlocked ? 'postponed' : this.#decide(batch, verdictOn);
+      const outcome = isBlocked ? 'postponed' : this.#decide(batch, resultOf);
       if (!isWaiting && hasUncheckedBatch()) this.#waiting.beginWith(events, lastMessageOf(batch));
       if (outcome === 'postponed') firstPostponed ??= events[0];
       for (const arrival of batch) this.#stopHolding(arrival, outcome);
     }
 
     if (firstPostponed !== undefined) {
-      const awaitedMembers = this.#judge.missingEvents.takeAwaitedMembers();
+      const awaitedMembers = this.#validator.missingEvents.takeAwaitedMembers();
       sendPostponed(this.#core, this.#link, clockOf([firstPostponed]), awaitedMembers);
     }
     if (this.#held.length === 0) this.#arrivedDots = null;
@@ -343,20 +343,20 @@ export class HeldRecords {
   }
 
   /**
-   * Wraps `verdictOn`. If it refuses a batch of the leaf that borders on a missing event, a later write may have
-   * overwritten part of that batch. It is then judged again together with the later ones (torn-batches.ts).
+   * Wraps `resultOf`. If it refuses a batch of the leaf that borders on a missing event, a later write may have
+   * overwritten part of that batch. It is then validated again together with the later ones (torn-batches.ts).
    */
-  #withTornRetries(batches: readonly (readonly Held[])[], verdictOn: VerdictOn): VerdictOn {
+  #withTornRetries(batches: readonly (readonly Held[])[], resultOf: ResultOf): ResultOf {
     const missing = this.#outstandingEvents();
-    if (missing.isEmpty) return verdictOn;
+    if (missing.isEmpty) return resultOf;
     const isOwn = ({ event }: Held): boolean =>
       event !== undefined && this.#core.identity.nodeOf(event.actor) === this.#link.info?.node;
     const own = batches.filter((batch) => batch.every(isOwn));
     const torn = new Set<readonly Arrival[]>(own.filter((batch) => bordersOn(missing, batch)));
-    const tornBatches = new TornBatches(this.#judge, this.#parts.runner, own);
+    const tornBatches = new TornBatches(this.#validator, this.#parts.runner, own);
     return (batch) => {
-      const alone = verdictOn(batch);
-      return alone?.refusal && torn.has(batch) ? tornBatches.judgeWithOverwrites(batch, alone) : alone;
+      const alone = resultOf(batch);
+      return alone?.refusal && torn.has(batch) ? tornBatches.validateWithOverwrites(batch, alone) : alone;
     };
   }
 
@@ -378,10 +378,10 @@ export class HeldRecords {
     const missing = isAllSent ? (this.#link.rights?.ownOf(outstanding) ?? outstanding) : outstanding;
     const isCorrection = ({ record: { path, entries } }: Held): boolean => {
       const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
-      return this.#judge.mayBeCorrection({ before: engine.read(path).entries, added });
+      return this.#validator.mayBeCorrection({ before: engine.read(path).entries, added });
     };
     if (missing.isEmpty || !this.#held.some(isCorrection)) return () => false;
-    const step = this.#judge.missingEvents.advance([], this.#link.peer.ahead);
+    const step = this.#validator.missingEvents.advance([], this.#link.peer.ahead);
     if (step !== 'postpone') return () => false;
     return (batch) => bordersOn(missing, batch);
   }
@@ -395,27 +395,27 @@ export class HeldRecords {
   }
 
   /** Joins or reverts one batch, unless one of the steps postpones the batch. */
-  #decide(batch: readonly Held[], verdictOn: VerdictOn): Outcome {
-    if (this.#judge.admitToRules() === 'postpone') return 'postponed';
-    const verdict = verdictOn(batch);
-    if (verdict === null) return 'postponed';
-    if (this.#scheduleVerdict(verdict) === 'postpone') return 'postponed';
-    const own = this.#judge.spareOthers(verdict);
+  #decide(batch: readonly Held[], resultOf: ResultOf): Outcome {
+    if (this.#validator.admitToRules() === 'postpone') return 'postponed';
+    const result = resultOf(batch);
+    if (result === null) return 'postponed';
+    if (this.#scheduleResult(result) === 'postpone') return 'postponed';
+    const own = this.#validator.spareOthers(result);
     if (own === null) return 'postponed';
     if (own.refusal !== null) {
       const hasContext = this.#addSkippedToContext(own.batch);
       if (!hasContext) return 'postponed';
     }
-    this.#judge.carryOut(own);
+    this.#validator.carryOut(own);
     return 'decided';
   }
 
   /** Advances the wait for this member's turn and the wait for missing events. The two waits run at the same time. */
-  #scheduleVerdict(verdict: Verdict): NextStep {
-    const refusesReset = verdict.refusal !== null && verdict.changed.some(endsChain);
+  #scheduleResult(result: ValidationResult): NextStep {
+    const refusesReset = result.refusal !== null && result.changed.some(endsChain);
     const turnStep = refusesReset ? this.#turns.advance() : 'proceed';
-    const judgeStep = this.#judge.scheduleVerdict(verdict, this.#link.peer.ahead);
-    if (judgeStep === 'proceed' && turnStep === 'proceed') return 'proceed';
+    const validateStep = this.#validator.scheduleResult(result, this.#link.peer.ahead);
+    if (validateStep === 'proceed' && turnStep === 'proceed') return 'proceed';
     this.#core.count('rules: postponed');
     return 'postpone';
   }
@@ -449,22 +449,22 @@ export class HeldRecords {
   }
 
   /**
-   * Judges the removals in a leaf's full round. `dead` are the dots that the leaf has seen and does not list as live.
-   * They are judged as deletes, one whole key at a time. Returns false if a key is postponed.
+   * Validates the removals in a leaf's full round. `dead` are the dots that the leaf has seen and does not list as live.
+   * They are validated as deletes, one whole key at a time. Returns false if a key is postponed.
    *
    * - An allowed delete is not applied here. ⚑ dead-last: the round may still fail, so it removes the dots itself.
    * - A refused delete is reverted. Without `isOwn`, other nodes made it, so the leaf gets no notice.
    * - While the leaf awaits authors, the delete may be theirs. It is then declined instead of refused, and its dots are
    *   taken out of `dead` (../correcting/declines.ts).
    */
-  judgeRemovals(dead: Clock, isOwn: boolean): boolean {
+  validateRemovals(dead: Clock, isOwn: boolean): boolean {
     const { engine } = this.#core;
     const { corrections, notes, runner } = this.#parts;
-    this.#judge.declines.spareReplaced(dead);
+    this.#validator.declines.spareReplaced(dead);
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
-    if (paths.size > 0 && this.#judge.admitToRules() === 'postpone') return false;
+    if (paths.size > 0 && this.#validator.admitToRules() === 'postpone') return false;
     // All keys share the limit on reads of one batch, and those beyond it are refused. Postponing them would not help:
     // the next round would begin with the same keys, and get no further.
     const readsEnd = runner.chargedReadCount + READS_MAX;
@@ -480,15 +480,15 @@ export class HeldRecords {
       return runner.chargedReadCount < readsEnd ? undefined : TOO_MANY_READS;
     };
     for (const ofKey of byKey.values()) {
-      const verdict = this.#judge.reachVerdict(
+      const result = this.#validator.computeResult(
         ofKey.map((path) => ({ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead })),
         reasonAgainst(ofKey),
       );
-      if (verdict === null) return false;
-      if (this.#scheduleVerdict(verdict) === 'postpone') return false;
-      if (verdict.refusal === null) corrections.preventRevivals(verdict.revivals);
-      else if (this.#link.awaitsAuthors) this.#judge.declines.declineRemovals(ofKey, dead);
-      else this.#judge.carryOut({ ...verdict, refusal: { ...verdict.refusal, isForeign: !isOwn } });
+      if (result === null) return false;
+      if (this.#scheduleResult(result) === 'postpone') return false;
+      if (result.refusal === null) corrections.preventRevivals(result.revivals);
+      else if (this.#link.awaitsAuthors) this.#validator.declines.declineRemovals(ofKey, dead);
+      else this.#validator.carryOut({ ...result, refusal: { ...result.refusal, isForeign: !isOwn } });
     }
     return true;
   }

@@ -8,7 +8,7 @@ import { type Entry, ofKind, type SentRecord, TOMBSTONE } from '../../../../../c
 import { ID_SUFFIX } from '../../../../../crdts/rows/row-layout.ts';
 import type { Core } from '../../../sync/core.ts';
 import type { Link } from '../../../sync/link.ts';
-import { unitOf } from '../judging/delete-notes.ts';
+import { unitOf } from '../validation/delete-notes.ts';
 import type { PreJoinState } from '../correcting/values.ts';
 
 export class PreJoinStates {

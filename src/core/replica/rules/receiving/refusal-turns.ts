@@ -6,8 +6,8 @@
  * answered, the leaf has events that B lacks, and B waits for those events (missing-events.ts).
  */
 import { Clock } from '../../../../../crdts/causality/clock.ts';
-import type { JudgeParts } from '../judging/judge.ts';
-import type { NextStep } from '../judging/missing-events.ts';
+import type { BatchValidatorParts } from '../validation/batch-validator.ts';
+import type { NextStep } from '../validation/missing-events.ts';
 
 /** How long a member leaves the refusal of a reset to each member before it. */
 const REFUSAL_WAIT_MS = 5_000;
@@ -17,11 +17,11 @@ const TURNS_MAX = 2;
 const NOTHING = new Clock();
 
 export class RefusalTurns {
-  readonly #parts: JudgeParts;
+  readonly #parts: BatchValidatorParts;
   /** When this member began to wait for its turn, and the leaf's own events that it lacked then. */
   #wait: { readonly leafEvents: Clock; readonly sinceMs: number } | null = null;
 
-  constructor(parts: JudgeParts) {
+  constructor(parts: BatchValidatorParts) {
     this.#parts = parts;
   }
 

@@ -5,47 +5,47 @@
  *
  *     written: insert { author, title } │ set title          sent: insert { author } │ set title
  *
- * So a torn batch that is refused is judged again with the leaf's later batches for the refused key, adding one at a time.
+ * So a torn batch that is refused is validated again with the leaf's later batches for the refused key, adding one at a time.
  * They are joined together as soon as the rules allow that. The leaf could have written them as one batch, so this allows
- * nothing new. Otherwise the first verdict stands.
+ * nothing new. Otherwise the first validation result stands.
  */
 import { nameAt } from '../../../../../crdts/encoding/path.ts';
 import { addToGroup } from '../../../../../crdts/ordered/groups.ts';
-import type { Judge } from '../judging/judge.ts';
-import type { Arrival, Verdict } from '../judging/verdict.ts';
-import { READS_MAX } from '../judging/reader.ts';
-import type { RuleRunner } from '../judging/rule-runner.ts';
+import type { BatchValidator } from '../validation/batch-validator.ts';
+import type { Arrival, ValidationResult } from '../validation/result.ts';
+import { READS_MAX } from '../validation/reader.ts';
+import type { RuleRunner } from '../validation/rule-runner.ts';
 
-/** How often each record may be judged again, on average. */
+/** How often each record may be validated again, on average. */
 const REPEATS_MAX = 16;
 
 type Batch = readonly Arrival[];
 
 /** Serves the batches that held-records.ts releases together. */
 export class TornBatches {
-  readonly #judge: Judge;
+  readonly #validator: BatchValidator;
   readonly #runner: RuleRunner;
   /** The leaf's own batches, in the order of writing. A *position* is an index into this list. */
   readonly #batches: readonly Batch[];
-  /** The position of the batch that was last judged again. */
+  /** The position of the batch that was last validated again. */
   #position = 0;
   /** By key: the positions of the batches that write it, ascending. Undefined until it is needed. */
   #writers: Map<string, number[]> | undefined;
-  /** The work that is left. Each record that is judged again costs 1, and so does each batch that a search passes over. */
+  /** The work that is left. Each record that is validated again costs 1, and so does each batch that a search passes over. */
   #budget: number;
 
-  constructor(judge: Judge, runner: RuleRunner, batches: readonly Batch[]) {
-    this.#judge = judge;
+  constructor(validator: BatchValidator, runner: RuleRunner, batches: readonly Batch[]) {
+    this.#validator = validator;
     this.#runner = runner;
     this.#batches = batches;
     this.#budget = REPEATS_MAX * batches.reduce((sum, { length }) => sum + length, 0);
   }
 
   /**
-   * Returns a verdict that allows the torn batch together with later ones, or else its verdict `alone`. Returns null if the
-   * rules cannot judge them yet. Call it in the order of the batches.
+   * Returns a validation result that allows the torn batch together with later ones, or else its validation result `alone`. Returns null if the
+   * rules cannot validate them yet. Call it in the order of the batches.
    */
-  judgeWithOverwrites(torn: Batch, alone: Verdict): Verdict | null {
+  validateWithOverwrites(torn: Batch, alone: ValidationResult): ValidationResult | null {
     this.#position = this.#batches.indexOf(torn, this.#position);
     const group = new Set([this.#position]);
     // The leaf's budget is checked only between batches, so the attempts share the limit of one.
@@ -57,7 +57,7 @@ export class TornBatches {
       group.add(next);
       const arrivals = [...group].sort((a, b) => a - b).flatMap((at) => this.#batches[at] ?? []);
       this.#budget -= arrivals.length;
-      const together = this.#judge.reachVerdict(arrivals);
+      const together = this.#validator.computeResult(arrivals);
       if (together === null || together.refusal === null) return together;
       refusal = together.refusal;
     }

@@ -1,9 +1,9 @@
 /**
- * Keeps one leaf's batches in order after the rules could not judge one.
+ * Keeps one leaf's batches in order after the rules could not validate one.
  *
  * 1. Ann inserts a list, and then an item that refers to it.
- * 2. The rules cannot judge the list yet, for example because an index is being built. That batch is postponed.
- * 3. The item arrives in a later message. Judged now, it would be refused, because its list does not exist.
+ * 2. The rules cannot validate the list yet, for example because an index is being built. That batch is postponed.
+ * 3. The item arrives in a later message. Validated now, it would be refused, because its list does not exist.
  * 4. So it is postponed too, until the earlier batches are in the clock.
  *
  * That wait could last for ever: if Ann overwrites a postponed batch, her leaf never sends it again. But a round sends
@@ -25,7 +25,7 @@ export class WaitingBatches {
   /** The number of the last message with a record of the first batch. */
   #firstMessage = 0;
 
-  /** Call with the events of a batch that the rules could not judge, and the last message that it came in. */
+  /** Call with the events of a batch that the rules could not validate, and the last message that it came in. */
   beginWith([event]: readonly Event[], message: number): void {
     if (event === undefined) return;
     this.#events = [copyOf(event)];

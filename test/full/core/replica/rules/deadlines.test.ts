@@ -5,7 +5,7 @@
  * before or after the deadline, and they arrive after it. Each combination gets a key of its own, and must keep these laws:
  *
  *     unasked   Every value that shows was put to the rules. So nothing shows if they refuse all.
- *     stale     No write that shows was judged against an expired value.
+ *     stale     No write that shows was validated against an expired value.
  *     fresh     No expired value shows, and no counter includes an expired amount.
  *     dated     A write that ends with the key was put to the rules with that time.
  *     refused   Only a rule refuses.
@@ -19,7 +19,7 @@ import { isPresent } from '../../../../../crdts/handles/host.ts';
 import { counterValue } from '../../../../../crdts/types/counter.ts';
 import { registerValue } from '../../../../../crdts/types/register.ts';
 import { turnOn } from '../../../../../crdts/types/toggle.ts';
-import type { ProposedWrite, Rule } from '../../../../../src/core/replica/rules/judging/rule.ts';
+import type { ProposedWrite, Rule } from '../../../../../src/core/replica/rules/validation/rule.ts';
 import type { SimulatedNode } from '../../../../../src/testing/core/simulated-node.ts';
 import { SimulatedStore } from '../../../../../src/testing/core/simulated-store.ts';
 import { engineOf, RuledCluster } from '../../../../support/rules/simulate.ts';

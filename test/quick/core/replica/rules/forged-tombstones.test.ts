@@ -5,7 +5,7 @@ import { keyPrefix, typed } from '../../../../../crdts/encoding/path.ts';
 import type { Edit } from '../../../../../crdts/records/records.ts';
 import { addToCounter, type Chain, chainOf, markOf, resetCounter } from '../../../../../crdts/types/counter.ts';
 import { undoTombstoneOf } from '../../../../../crdts/types/counter-undo.ts';
-import type { Rule } from '../../../../../src/core/replica/rules/judging/rule.ts';
+import type { Rule } from '../../../../../src/core/replica/rules/validation/rule.ts';
 import type { SimulatedNode } from '../../../../../src/testing/core/simulated-node.ts';
 import { engineOf, RuledCluster } from '../../../../support/rules/simulate.ts';
 

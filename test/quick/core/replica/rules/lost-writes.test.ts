@@ -4,7 +4,7 @@ import { MemoryStore } from '../../../../../crdts/ordered/memory.ts';
 import type { OrderedStore } from '../../../../../crdts/ordered/store.ts';
 import type { Grant } from '../../../../../src/core/cluster/grants.ts';
 import { roleInNodeWith } from '../../../../../src/core/replica/roles.ts';
-import type { ReadingRule } from '../../../../../src/core/replica/rules/judging/rule.ts';
+import type { ReadingRule } from '../../../../../src/core/replica/rules/validation/rule.ts';
 import { AUTHOR_WAIT_MS } from '../../../../../src/core/sync/author-wait.ts';
 import { Random } from '../../../../../src/testing/kit/random.ts';
 import { runs, SEED } from '../../../../support/effort.ts';
@@ -389,7 +389,7 @@ test.each([
   [100, { 'ann/a#': 91 }],
   // The refusal reverts the member's addition too (F67).
   [5, {}],
-])("a member's lost addition of %i and a forbidden subtraction are judged by their sum", (amount, contents) => {
+])("a member's lost addition of %i and a forbidden subtraction are validated by their sum", (amount, contents) => {
   const team = new Team();
   team.backUp();
   team.member.data.counter('ann/a#').add(amount);

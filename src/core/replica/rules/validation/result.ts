@@ -1,4 +1,4 @@
-/** A leaf's batch as it has arrived, and what judge.ts has decided about it. */
+/** A leaf's batch as it has arrived, and what batch-validator.ts has decided about it. */
 import type { Clock, DotSet } from '../../../../../crdts/causality/clock.ts';
 import type { Edit } from '../../../../../crdts/engine/engine.ts';
 import type { WideContext } from '../../../../../crdts/engine/wide-context.ts';
@@ -16,7 +16,7 @@ export interface Arrival {
   readonly wide?: WideContext | null;
 }
 
-export interface Verdict {
+export interface ValidationResult {
   /** Every record that arrived for the batch. */
   readonly all: readonly Arrival[];
   /** Those of `all` that change a record. */

@@ -1,7 +1,7 @@
 /**
  * Decides one batch of a leaf, however it has arrived (gate.ts).
  *
- *     admitToRules ─▶ reachVerdict ─▶ scheduleVerdict ─▶ spareOthers ─▶ carryOut: joined, or reverted
+ *     admitToRules ─▶ computeResult ─▶ scheduleResult ─▶ spareOthers ─▶ carryOut: joined, or reverted
  *
  * The caller takes these steps in order. Each step but the last may postpone the batch.
  *
@@ -39,7 +39,7 @@ import type { RuleRunner } from './rule-runner.ts';
 import type { Restores } from './restores.ts';
 import { CORRECTION_TIME, except } from '../correcting/values.ts';
 import { restoresRow, undoStepsOf } from './undo-steps.ts';
-import type { Arrival, Verdict } from './verdict.ts';
+import type { Arrival, ValidationResult } from './result.ts';
 
 const UNREAD = 'The write rules have read too many records for this batch.';
 
@@ -59,7 +59,7 @@ const REVIVALS_MAX = 10_000;
 type Scope = 'each part' | 'net effect' | 'undo steps';
 
 /** rules.ts creates these parts, and describes each. */
-export interface JudgeParts extends MissingEventsParts {
+export interface BatchValidatorParts extends MissingEventsParts {
   readonly evaluator: Evaluator;
   readonly runner: RuleRunner;
   readonly corrections: Corrections;
@@ -71,14 +71,14 @@ export interface JudgeParts extends MissingEventsParts {
   readonly receiveHooks: ReceiveHooks;
 }
 
-export class Judge {
-  /** How often a batch was postponed because the rules could not judge it. When it grows, held-records.ts postpones the later ones. */
+export class BatchValidator {
+  /** How often a batch was postponed because the rules could not validate it. When it grows, held-records.ts postpones the later ones. */
   uncheckedCount = 0;
   /** The wait for events of other nodes that the leaf has and this member lacks. */
   readonly missingEvents: MissingEvents;
   /** Leaves the writes of other leaves out of a refusal. */
   readonly declines: Declines;
-  readonly #parts: JudgeParts;
+  readonly #parts: BatchValidatorParts;
   readonly #core: Core;
   readonly #link: Link;
   readonly #evaluator: Evaluator;
@@ -86,10 +86,10 @@ export class Judge {
   readonly #corrections: Corrections;
   /** Captures records before a join, so that corrections can follow what the join removes. */
   readonly #preJoinStates: PreJoinStates;
-  /** Whether the wait for missing events had timed out when the last verdict was scheduled. */
+  /** Whether the wait for missing events had timed out when the last validation result was scheduled. */
   #hasWaitTimedOut = false;
 
-  constructor(parts: JudgeParts, preJoinStates: PreJoinStates) {
+  constructor(parts: BatchValidatorParts, preJoinStates: PreJoinStates) {
     this.#parts = parts;
     this.#core = parts.core;
     this.#link = parts.link;
@@ -119,9 +119,9 @@ export class Judge {
 
   /**
    * Announces the records to the receive hooks, runs the rules, and charges their reads to the leaf. Joins nothing.
-   * With `reason`, the batch is refused without asking the rules. Returns null if the rules cannot judge the batch yet.
+   * With `reason`, the batch is refused without asking the rules. Returns null if the rules cannot validate the batch yet.
    */
-  reachVerdict(all: readonly Arrival[], reason?: string, scope: Scope = 'each part'): Verdict | null {
+  computeResult(all: readonly Arrival[], reason?: string, scope: Scope = 'each part'): ValidationResult | null {
     this.#parts.receiveHooks.arriving(all.map(({ record }) => record));
     const { batch, changes } = this.#previewJoin(all);
     const records = batch.map(({ record }) => record);
@@ -166,10 +166,10 @@ export class Judge {
   }
 
   /**
-   * Decides whether the verdict is carried out now. If missing events could matter to the verdict, this advances the wait
+   * Decides whether the validation result is carried out now. If missing events could matter to the validation result, this advances the wait
    * for them, which may send messages. `lacking` is what the leaf had seen and this member lacked.
    */
-  scheduleVerdict({ changed, refusal, revivals }: Verdict, lacking: Clock): NextStep {
+  scheduleResult({ changed, refusal, revivals }: ValidationResult, lacking: Clock): NextStep {
     const isUnclear = (change: Change): boolean =>
       this.mayBeCorrection(change) || this.#runner.isDiscarded(change) || (!lacking.isEmpty && lacksCause(change));
     // Missing events can matter to an allowed batch too. It may be a correction without its note, or have a part that a
@@ -185,32 +185,32 @@ export class Judge {
   }
 
   /**
-   * Returns the verdict to carry out. A refused batch that may carry a lost correction is accepted if its net effect is
-   * allowed, and an undo if its steps are. If a refusal would undo writes of other leaves, this declines those, and judges
-   * the rest again. `reason` is as for `reachVerdict`. Returns null if the batch is postponed.
+   * Returns the validation result to carry out. A refused batch that may carry a lost correction is accepted if its net effect is
+   * allowed, and an undo if its steps are. If a refusal would undo writes of other leaves, this declines those, and validates
+   * the rest again. `reason` is as for `computeResult`. Returns null if the batch is postponed.
    */
-  spareOthers(verdict: Verdict, reason?: string): Verdict | null {
-    if (reason === undefined && this.#mayCarryLostCorrection(verdict)) {
-      const net = this.reachVerdict(verdict.all, undefined, 'net effect');
+  spareOthers(result: ValidationResult, reason?: string): ValidationResult | null {
+    if (reason === undefined && this.#mayCarryLostCorrection(result)) {
+      const net = this.computeResult(result.all, undefined, 'net effect');
       if (net === null || net.refusal === null) return net;
     }
-    const whole = this.#retryInSteps(verdict, reason);
+    const whole = this.#retryInSteps(result, reason);
     if (whole === null || whole.refusal === null) return whole;
-    const rest = this.declines.declineOthers(verdict);
+    const rest = this.declines.declineOthers(result);
     if (rest === 'postpone') return null;
-    if (rest === 'stands') return verdict;
-    const own = this.reachVerdict(rest, reason);
+    if (rest === 'stands') return result;
+    const own = this.computeResult(rest, reason);
     return own === null ? null : this.#retryInSteps(own, reason);
   }
 
-  /** Judges the refused undo of a delete again, in steps. Returns `verdict` unless those are allowed, and null to postpone. */
-  #retryInSteps(verdict: Verdict, reason: string | undefined): Verdict | null {
-    const { all, changed, refusal } = verdict;
-    if (refusal === null || reason !== undefined || !restoresRow(changed)) return verdict;
+  /** Validates the refused undo of a delete again, in steps. Returns `result` unless those are allowed, and null to postpone. */
+  #retryInSteps(result: ValidationResult, reason: string | undefined): ValidationResult | null {
+    const { all, changed, refusal } = result;
+    if (refusal === null || reason !== undefined || !restoresRow(changed)) return result;
     // The steps would add up the events of several writers, so that one's vote could hide another's.
-    if (this.#partsOf(changed).length > 1) return verdict;
-    const inSteps = this.reachVerdict(all, undefined, 'undo steps');
-    return inSteps === null || inSteps.refusal === null ? inSteps : verdict;
+    if (this.#partsOf(changed).length > 1) return result;
+    const inSteps = this.computeResult(all, undefined, 'undo steps');
+    return inSteps === null || inSteps.refusal === null ? inSteps : result;
   }
 
   /**
@@ -224,7 +224,7 @@ export class Judge {
    * Together the parts only add 7, and Bob gains nothing by forging that: he could add 7 himself. So the rules are
    * asked about this net effect. Nothing tells a reissue from a member's ordinary write, so such a write counts too.
    */
-  #mayCarryLostCorrection({ changed, refusal }: Verdict): boolean {
+  #mayCarryLostCorrection({ changed, refusal }: ValidationResult): boolean {
     if (refusal === null || !this.missingEvents.areLost) return false;
     const { identity } = this.#core;
     const { info, awaitsAuthors } = this.#link;
@@ -238,7 +238,7 @@ export class Judge {
   }
 
   /** Joins or reverts the batch. */
-  carryOut({ all, batch, changed, refusal, revivals }: Verdict): void {
+  carryOut({ all, batch, changed, refusal, revivals }: ValidationResult): void {
     const { engine } = this.#core;
     const { features, notes, receiveHooks, restores } = this.#parts;
     if (refusal !== null) this.#revert(changed, refusal);
@@ -349,7 +349,7 @@ export class Judge {
    *
    * 1. The title "a" was reissued. Bob, offline, has deleted the original.
    * 2. The join alone would leave the reissue, so the rules would not see that the title goes.
-   * 3. With this they judge the delete. If they refuse it, the value is reissued once more.
+   * 3. With this they validate the delete. If they refuse it, the value is reissued once more.
    */
   #withReissues(changes: Change[], batch: readonly Arrival[]): Change[] {
     if (!this.#parts.notes.mayExist) return changes;

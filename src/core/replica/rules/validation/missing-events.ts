@@ -1,17 +1,17 @@
 /**
- * Makes a verdict wait for events of other nodes that the leaf has and this member lacks (judge.ts).
+ * Makes a validation result wait for events of other nodes that the leaf has and this member lacks (batch-validator.ts).
  *
  * 1. Ann writes the title "a" through member A, and Bob's leaf receives it.
  * 2. Bob overwrites it, and sends that write to member B, which does not have "a" yet. The rules refuse it.
  * 3. If B reverted it now, B could not reissue "a". Bob's leaf has dropped that dot, and would never get it back.
- * 4. So B postpones the verdict until Ann's event has arrived.
+ * 4. So B postpones the validation result until Ann's event has arrived.
  *
  * The event may never arrive: after a restore from a backup, all members may have lost it. So B asks the other members
  * whether they have it (inquiries.ts).
  *
  *     no wait ──events are missing──▶ asking ◀──▶ answered: all other members lack them
  *
- * A verdict proceeds when the awaited events have arrived. It also proceeds when the wait is `answered` and has timed
+ * A validation result proceeds when the awaited events have arrived. It also proceeds when the wait is `answered` and has timed
  * out. There is no timer: the leaf sends a postponed batch again, and each attempt calls `advance`.
  */
 import { Clock } from '../../../../../crdts/causality/clock.ts';
@@ -108,7 +108,7 @@ export class MissingEvents {
   }
 
   /**
-   * Call after carrying out a verdict for which `advance` has just returned 'timed out'. Keeps the awaited events that
+   * Call after carrying out a validation result for which `advance` has just returned 'timed out'. Keeps the awaited events that
    * came with that batch from restarting the timeout.
    *
    * 1. After a restore, Bob's leaf resends 30 lost corrections, each in its own batch. All 30 are awaited events.

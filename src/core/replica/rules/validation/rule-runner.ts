@@ -8,7 +8,7 @@
  * The rules are the app's code, and may have bugs. A rule that throws, or gives no valid answer, refuses the batch.
  * Their reads are counted here, because a leaf pays for them (src/core/sync/validation/rewrite-budget.ts).
  *
- * This file joins and reverts nothing (judge.ts). What is special about a stock or a deadline comes from features.ts.
+ * This file joins and reverts nothing (batch-validator.ts). What is special about a stock or a deadline comes from features.ts.
  * test/full/api/store/rules.test.ts tests the answers of rules, and test/full/testing/rules.test.ts runs the races.
  */
 import { nameAt, type Path } from '../../../../../crdts/encoding/path.ts';
@@ -22,7 +22,7 @@ import type { Notes } from '../correcting/correction-notes.ts';
 import type { BatchView, Features } from './features.ts';
 import {
   indexNotReady,
-  type Judging,
+  type ValidationState,
   overlaid,
   type PathEntries,
   readerOf,
@@ -67,15 +67,15 @@ export interface RuleRunnerParts {
   readonly recordsAt: (nowMs: number) => RecordSource;
 }
 
-/** The writer of some changes, and the state that they are judged against. */
-interface JudgingContext {
+/** The writer of some changes, and the state that they are validated against. */
+interface ValidationContext {
   /** Null if the writer has no token. */
   readonly token: Grant | null;
   /** The id of the node that sends the batch. Undefined for a client. */
   readonly leaf: string | undefined;
   /** The parts of the batch that were allowed already (forwarded.ts). They count as stored. */
   readonly earlier: readonly Change[];
-  /** The changes of the whole batch. It is the very array that `check` gets, unless the batch is judged in parts. */
+  /** The changes of the whole batch. It is the very array that `check` gets, unless the batch is validated in parts. */
   readonly whole: readonly Change[];
   /** The wall clock time that decides which values have expired. */
   readonly nowMs: number;
@@ -91,7 +91,7 @@ export class RuleRunner {
   readonly #rules: readonly AnyRule[];
   /**
    * The `added` arrays of the changes that a rule has discarded. The rules may get copies of the changes, but a copy shares
-   * that array with its original. Each verdict computes new arrays, so a mark never affects a later verdict.
+   * that array with its original. Each validation result computes new arrays, so a mark never affects a later validation result.
    */
   readonly #discarded = new WeakSet<Change['added']>();
   #isRunning = false;
@@ -115,7 +115,8 @@ export class RuleRunner {
   }
 
   /** Whether the rules and the quotas are asked about the change. */
-  readonly needsJudging = ({ path, isAllowed }: Change): boolean => !isAllowed && !this.#parts.features.isExempt(path);
+  readonly needsValidation = ({ path, isAllowed }: Change): boolean =>
+    !isAllowed && !this.#parts.features.isExempt(path);
 
   // ---------------------------------------------------------------- running the rules
 
@@ -128,11 +129,11 @@ export class RuleRunner {
    * 2. Ann undoes her delete. That batch also brings back the task, which she may not create.
    * 3. A refusal would revert her whole undo, so a rule discards only the task.
    * 4. In that run, `reader.after` still had the task. So a rule may have allowed its comment.
-   * 5. The next run lacks the task, and judges the comment again.
+   * 5. The next run lacks the task, and validates the comment again.
    */
-  check(submitted: readonly Change[], context: JudgingContext): Refusal | null {
+  check(submitted: readonly Change[], context: ValidationContext): Refusal | null {
     if (!this.hasRules) return null;
-    // A batch with several writers is judged in parts (forwarded.ts). Each part has its own `Change` objects, but the join uses
+    // A batch with several writers is validated in parts (forwarded.ts). Each part has its own `Change` objects, but the join uses
     // the originals. Discarding one would have no effect. Nor would it for a client, whose edits are applied whole or not at all.
     const isWholeBatchOfLeaf = submitted === context.whole && context.leaf !== undefined;
     for (let changes = submitted, run = 0; ; run++) {
@@ -142,13 +143,13 @@ export class RuleRunner {
     }
   }
 
-  #runOnce(submitted: readonly Change[], context: JudgingContext, mayDiscard: boolean): Refusal | null {
-    if (!submitted.some(this.needsJudging)) return null;
+  #runOnce(submitted: readonly Change[], context: ValidationContext, mayDiscard: boolean): Refusal | null {
+    if (!submitted.some(this.needsValidation)) return null;
     const settled = this.#withEffectOnReissues(submitted);
     const view = this.#viewOf(context.whole, context.nowMs);
     const changes = view?.forRules(settled) ?? settled;
-    // The view may have left out all changes that need judging.
-    const first = changes.find(this.needsJudging);
+    // The view may have left out all changes that need validating.
+    const first = changes.find(this.needsValidation);
     if (first === undefined) return null;
 
     const earlier = view?.forRules(context.earlier) ?? context.earlier;
@@ -176,19 +177,19 @@ export class RuleRunner {
     return changes.map((each) => (notes.mayExist && isCounter(each.path) ? counters.settled(each) : each));
   }
 
-  /** Returns what the rules are given. `reader.after` has all `changes`, also those that need no judging. */
-  #propose(changes: readonly Change[], context: JudgingContext, mayDiscard: boolean): ProposedBatch {
+  /** Returns what the rules are given. `reader.after` has all `changes`, also those that need no validating. */
+  #propose(changes: readonly Change[], context: ValidationContext, mayDiscard: boolean): ProposedBatch {
     const { token, leaf, earlier, nowMs } = context;
     const { restores, recordsAt } = this.#parts;
     const records = recordsAt(nowMs);
     const stored = earlier.length === 0 ? records : overlaid(records, recordsAfter(earlier));
     this.indexes?.prepare();
-    const judging: Judging = { indexes: this.indexes, readCount: 0, awaitsIndex: false };
+    const judging: ValidationState = { indexes: this.indexes, readCount: 0, awaitsIndex: false };
     const reader = readerOf(stored, () => recordsAfter(changes), nowMs, judging);
     return {
       token,
       space: this.#core.space?.name,
-      changes: changes.filter(this.needsJudging),
+      changes: changes.filter(this.needsValidation),
       reader,
       isOwn: (entry) => this.#writerOf(entry) === leaf,
       restoreOf: restores?.in(changes, token, reader, earlier),
@@ -261,7 +262,7 @@ export class RuleRunner {
     for (const { added } of changes) this.#discarded.add(added);
   };
 
-  /** Whether a rule has discarded the change. If its batch is accepted, judge.ts joins it and then removes what it has added. */
+  /** Whether a rule has discarded the change. If its batch is accepted, batch-validator.ts joins it and then removes what it has added. */
   isDiscarded({ added }: Change): boolean {
     return this.#discarded.has(added);
   }
@@ -273,7 +274,7 @@ export class RuleRunner {
    *
    * 1. Ann creates a row. It reaches Bob through another member, and has yet to arrive here.
    * 2. Bob deletes the row, and sends that batch here. Its records have no value, before or after.
-   * 3. A rule per row finds no row to judge, so it refuses nothing.
+   * 3. A rule per row finds no row to validate, so it refuses nothing.
    * 4. If the batch were joined now, it would remove Ann's row on arrival, although no rule has allowed that.
    *
    * Only a `BatchRule` has this gap. A rule per record is asked about a delete even if that finds nothing.

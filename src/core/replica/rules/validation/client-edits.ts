@@ -1,7 +1,7 @@
 /**
- * Judges the edits that a member is about to apply for an HTTP or Redis client.
+ * Validates the edits that a member is about to apply for an HTTP or Redis client.
  *
- * A leaf's batch is already written when it is judged, so a refusal needs corrections. A client's edits are not. This
+ * A leaf's batch is already written when it is validated, so a refusal needs corrections. A client's edits are not. This
  * file computes the changes that they would make, and throws if the evaluator (evaluator.ts) refuses those.
  */
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
@@ -57,7 +57,7 @@ export class ClientEdits {
   }
 
   /**
-   * Makes `check` accept this edit of a deadline. The caller has judged it as a delete of its key. The records at `affected` end at
+   * Makes `check` accept this edit of a deadline. The caller has validated it as a delete of its key. The records at `affected` end at
    * another time because of it, so `check` asks the rules about them as if they were written again.
    */
   allowDeadline(edit: Edit, affected: readonly Path[]): void {

@@ -1,5 +1,5 @@
 /**
- * Splits the undo of a delete into *steps* that the rules can recognise. judge.ts asks about them if the batch was
+ * Splits the undo of a delete into *steps* that the rules can recognise. batch-validator.ts asks about them if the batch was
  * refused.
  *
  * Each step is a write that the sender could have made as a batch of its own, and the last one leaves the records

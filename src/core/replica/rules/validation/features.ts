@@ -11,10 +11,10 @@ import type { Grant } from '../../../cluster/grants.ts';
 import type { Change, ProposedBatch, ProposedWrite, Refusal } from './rule.ts';
 
 export interface Features {
-  // ---------------------------------------------------------------- is it judged?
+  // ---------------------------------------------------------------- is it validated?
 
-  /** Whether a leaf's batch with this record gets a verdict even on a member without rules. */
-  isAlwaysJudged(path: Path): boolean;
+  /** Whether a leaf's batch with this record gets a validation result even on a member without rules. */
+  isAlwaysValidated(path: Path): boolean;
   /**
    * Whether the app's rules and the quota check skip the changes of this record. Once stored, its bytes still use up the
    * quota (quota.ts), so other writes may be refused. The other checks of evaluator.ts apply, and the record is reverted
@@ -38,7 +38,7 @@ export interface Features {
   /** Yields what a rule per record is asked about, with the path that a refusal names. Several records may be one write. */
   writesIn(batch: ProposedBatch): Iterable<readonly [Path, ProposedWrite]>;
 
-  // ---------------------------------------------------------------- what follows from the verdict?
+  // ---------------------------------------------------------------- what follows from the validation result?
 
   /** Called before a leaf's allowed batch is joined. It may write. */
   accepting(changes: readonly Change[]): void;
@@ -48,7 +48,7 @@ export interface Features {
   readonly revivalReason: string;
 }
 
-/** One batch, where some stored values are hidden from users. Rules must not judge a write against those values. */
+/** One batch, where some stored values are hidden from users. Rules must not validate a write against those values. */
 export interface BatchView {
   /** Returns a part of the batch as the rules are to see it. It may have fewer changes. */
   forRules(part: readonly Change[]): readonly Change[];

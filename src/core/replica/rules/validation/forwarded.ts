@@ -5,13 +5,13 @@
  * 1. A rule lets a write change a score by at most 5. The score is 10.
  * 2. Ann subtracts 4 through member A, and Cat's leaf receives that.
  * 3. Cat adds 8, and sends the record to member B, which lacks Ann's event. The record carries both.
- * 4. Judged together they are 10 → 14, which is allowed. In parts they are 10 → 6 and 6 → 14, which is refused.
+ * 4. Validated together they are 10 → 14, which is allowed. In parts they are 10 → 6 and 6 → 14, which is refused.
  *
  * In the same way, two valid writes could add up to a forbidden one.
  *
- * The records are still joined or reverted whole. All parts are judged with the sender's token, each after the earlier
+ * The records are still joined or reverted whole. All parts are validated with the sender's token, each after the earlier
  * ones, so forged events achieve no more than several batches would. The lost events of members are an exception
- * (`#mayCarryLostCorrection` in judge.ts).
+ * (`#mayCarryLostCorrection` in batch-validator.ts).
  */
 import type { Actor } from '../../../../../crdts/causality/dot.ts';
 import { type Entry, ofKind, TOMBSTONE } from '../../../../../crdts/records/record.ts';

@@ -1,6 +1,6 @@
 /**
  * Remembers which events a leaf has sent without their history to a member with rules. The overwritten ones among them
- * enter the member's clock without a verdict, so no quorum may confirm them:
+ * enter the member's clock without a validation result, so no quorum may confirm them:
  *
  *     title = "A" (never sent), title = "B" (refused)      the old title returns, and no notice names "A"
  *
@@ -13,9 +13,9 @@ import type { Key } from '../../../../crdts/ordered/store.ts';
 import { readChecksummed, withChecksum } from '../checksummed.ts';
 import type { OwnRuns } from './own-runs.ts';
 
-const UNJUDGED: Key = 'h\0\0sj';
+const UNVALIDATED: Key = 'h\0\0sj';
 
-export class Unjudged {
+export class Unvalidated {
   readonly #engine: Engine;
   readonly #runs: OwnRuns;
   #ranges: Clock;
@@ -23,7 +23,7 @@ export class Unjudged {
   constructor(engine: Engine, runs: OwnRuns) {
     this.#engine = engine;
     this.#runs = runs;
-    this.#ranges = readChecksummed(engine.store.get(UNJUDGED), (reader) => Clock.read(reader)) ?? new Clock();
+    this.#ranges = readChecksummed(engine.store.get(UNVALIDATED), (reader) => Clock.read(reader)) ?? new Clock();
   }
 
   /** Call before these events are sent. Only this leaf's count. */
@@ -37,10 +37,10 @@ export class Unjudged {
     this.#ranges = ranges;
     const writer = new Writer();
     ranges.write(writer);
-    this.#engine.store.put(UNJUDGED, withChecksum(writer.finish()));
+    this.#engine.store.put(UNVALIDATED, withChecksum(writer.finish()));
   }
 
-  /** Returns those of `dots` that may have no verdict. */
+  /** Returns those of `dots` that may have no validation result. */
   among(dots: Clock): Clock {
     const sent = dots.intersect(this.#ranges);
     try {

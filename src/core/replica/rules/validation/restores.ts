@@ -50,7 +50,7 @@ const VALUES_MAX = 10_000;
  */
 const CLEARED_MAX = 16;
 
-/** Names the batch that is being judged, in a note that is not stored. No digest is empty. */
+/** Names the batch that is being validated, in a note that is not stored. No digest is empty. */
 const SAME_BATCH: Digest = '';
 
 export interface RestoresParts extends DeleteNotesParts {

@@ -1,11 +1,11 @@
 /**
- * Laws 1, 2 and 9. Watches how members judge and store batches, and compares that with the ledger.
+ * Laws 1, 2 and 9. Watches how members validate and store batches, and compares that with the ledger.
  *
- * A verdict is a function of the batch and the member's data. So the verdicts equal those of a member that got each batch
- * online, in the same order, if every batch is judged alone, in its device's order, and on the data that the earlier
+ * A validation result is a function of the batch and the member's data. So the validation results equal those of a member that got each batch
+ * online, in the same order, if every batch is validated alone, in its device's order, and on the data that the earlier
  * accepted batches give. That is what is checked, which needs no second copy of the rules or the quota.
  *
- * With several members, each judges on the data that has reached it, so only the final data is compared. They may also
+ * With several members, each validates on the data that has reached it, so only the final data is compared. They may also
  * disagree about a batch. Either outcome is then correct, if it is whole.
  */
 import type { Engine } from '../../../crdts/engine/engine.ts';
@@ -13,7 +13,7 @@ import { type Path, SYSTEM, typeOf } from '../../../crdts/encoding/path.ts';
 import { type Entry, ofKind } from '../../../crdts/records/record.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../../core/protocol/files.ts';
-import type { Change, ReadingRule } from '../../core/replica/rules/judging/rule.ts';
+import type { Change, ReadingRule } from '../../core/replica/rules/validation/rule.ts';
 import type { Rules } from '../../core/replica/rules/rules.ts';
 import { excuseOf, type FaultId } from '../kit/excuses.ts';
 import { violation } from './laws.ts';
@@ -26,7 +26,7 @@ import { dataOf, isCounter, isDocument, nameOf } from './values.ts';
 /** The outcomes of this many disputed batches are tried in all combinations. */
 const DISPUTED_MAX = 10;
 
-export interface VerdictsParts {
+export interface ValidationResultsParts {
   readonly ledger: Ledger;
   readonly hasRules: boolean;
   readonly isOneMember: boolean;
@@ -35,21 +35,21 @@ export interface VerdictsParts {
   readonly fail: (error: Error) => void;
 }
 
-export class Verdicts {
+export class ValidationResults {
   /** Each change of rights, with the key prefixes that the user may certainly write after it. */
   readonly newRights: { readonly user: string; readonly write: readonly string[]; readonly read: readonly string[] }[] =
     [];
-  /** Each is called when a batch gets its first verdict. */
+  /** Each is called when a batch gets its first validation result. */
   readonly listeners: ((batch: Batch) => void)[] = [];
-  readonly #parts: VerdictsParts;
+  readonly #parts: ValidationResultsParts;
   readonly #ledger: Ledger;
   /** The latest replica of each member. */
   readonly #engines = new Map<string, Engine>();
   #count = 0;
   /** The batch that a member is putting to the rules. */
-  #judged: Batch | undefined;
+  #validated: Batch | undefined;
 
-  constructor(parts: VerdictsParts) {
+  constructor(parts: ValidationResultsParts) {
     this.#parts = parts;
     this.#ledger = parts.ledger;
   }
@@ -66,19 +66,19 @@ export class Verdicts {
   /** Observes the calls of one member's replica to its rules. It changes none of their results. */
   watch(member: string, rules: Rules, engine: Engine): void {
     const { evaluator, corrections } = rules;
-    const judge = evaluator.evaluate.bind(evaluator);
+    const evaluate = evaluator.evaluate.bind(evaluator);
     const revert = corrections.revert.bind(corrections);
     const discard = corrections.discard.bind(corrections);
     const changed = rules.changed.bind(rules);
     this.#engines.set(member, engine);
-    /** Whether this member's latest verdict allows the write. */
+    /** Whether this member's latest validation result allows the write. */
     const isAllowed = new Map<Write, boolean>();
     evaluator.evaluate = (changes, ...rest) => {
       const writes = this.#writesOf(changes);
-      this.#judging(member, writes);
-      const refusal = judge(changes, ...rest);
-      this.#judged = undefined;
-      // A verdict counts only when it is carried out. The member may postpone the batch.
+      this.#validating(member, writes);
+      const refusal = evaluate(changes, ...rest);
+      this.#validated = undefined;
+      // A validation result counts only when it is carried out. The member may postpone the batch.
       for (const write of writes) isAllowed.set(write, refusal === null);
       return refusal;
     };
@@ -138,18 +138,23 @@ export class Verdicts {
    * Law 9: the rules have refused the whole batch, or it builds on work of its device that no member has accepted. A delete
    * builds on earlier moves (moves.ts), and a take on the additions to its stock.
    */
-  #checkRefusal(member: string, batch: Batch, judged: readonly Write[], isAllowed: ReadonlyMap<Write, boolean>): void {
+  #checkRefusal(
+    member: string,
+    batch: Batch,
+    validated: readonly Write[],
+    isAllowed: ReadonlyMap<Write, boolean>,
+  ): void {
     if (batch.isRefused || batch.isStored) return;
     const fail = (why: string): void => this.#parts.fail(violation(9, `${member} refuses ${batch.name}, ${why}.`));
     // A device that has lost the right to a part of a batch has the rest refused, without the rules.
-    const unsent = batch.writes.filter((write) => !judged.includes(write));
+    const unsent = batch.writes.filter((write) => !validated.includes(write));
     const isSplit = this.newRights.some(
       ({ user, write }) =>
         `${batch.author} `.startsWith(`${user} `) &&
         unsent.some(({ key }) => !write.some((prefix) => key.startsWith(prefix))),
     );
-    if (isSplit && !judged.some((write) => isAllowed.has(write))) return;
-    const missing = batch.writes.find((write) => write.entry.kind === 'live' && !judged.includes(write));
+    if (isSplit && !validated.some((write) => isAllowed.has(write))) return;
+    const missing = batch.writes.find((write) => write.entry.kind === 'live' && !validated.includes(write));
     if (missing !== undefined) return fail(`without having seen its ${nameOf(missing.path)}`);
     if (batch.writes.some((write) => isAllowed.get(write) === false) || fallsWithMove(batch)) return;
     if (fallsWithAddition(batch, this.#ledger)) return;
@@ -167,18 +172,18 @@ export class Verdicts {
     return changes.flatMap(({ added }) => added.flatMap((entry) => this.#ledger.writeOf(entry) ?? []));
   }
 
-  #decided(batch: Batch, text: string, verdict: string): void {
+  #decided(batch: Batch, text: string, result: string): void {
     this.#number(batch);
-    this.#parts.note(text, `batches ${verdict}`);
+    this.#parts.note(text, `batches ${result}`);
   }
 
   #number(batch: Batch): void {
-    if (batch.verdictNumber === undefined) for (const listener of this.listeners) listener(batch);
-    batch.verdictNumber ??= ++this.#count;
-    batch.verdictMs ??= Date.now();
+    if (batch.resultNumber === undefined) for (const listener of this.listeners) listener(batch);
+    batch.resultNumber ??= ++this.#count;
+    batch.resultMs ??= Date.now();
   }
 
-  #judging(member: string, writes: readonly Write[]): void {
+  #validating(member: string, writes: readonly Write[]): void {
     const { hasRules, isOneMember, fail } = this.#parts;
     const [batch, other] = new Set(writes.map((write) => write.batch));
     if (batch === undefined) return;
@@ -186,16 +191,16 @@ export class Verdicts {
     // their stocks. If it refuses them, `#checkRefusal` asks for the reason of each batch.
     const mayBeMerged = !hasRules && !isOneMember;
     if (other !== undefined && !mayBeMerged)
-      return fail(violation(1, `${member} judges ${batch.name} and ${other.name} as one.`));
+      return fail(violation(1, `${member} validates ${batch.name} and ${other.name} as one.`));
     if (other !== undefined) this.excuse('F106');
-    for (const write of writes) write.isJudged = true;
-    if (isOneMember) this.#judged = batch;
+    for (const write of writes) write.isValidated = true;
+    if (isOneMember) this.#validated = batch;
   }
 
   /** A rule that allows everything. It checks the data that the app's rules are given, once for each batch. */
   readonly rule: ReadingRule = (_, reader) => {
-    const batch = this.#judged;
-    this.#judged = undefined;
+    const batch = this.#validated;
+    this.#validated = undefined;
     if (batch === undefined) return true;
     const before = this.#ledger.difference(dataOf(reader), ({ isStored }) => isStored);
     const after = this.#ledger.difference(dataOf(reader.after), (write) => write.isStored || write.batch === batch);
@@ -231,18 +236,21 @@ export class Verdicts {
     const { hasRules } = this.#parts;
     let previous: Batch | undefined;
     for (const batch of batches) {
-      const { verdictNumber, writes } = batch;
-      const unjudged = writes.find((write) => !write.isJudged && (write.isStored || this.isReplaced(write)));
-      if (hasRules && unjudged !== undefined)
-        throw violation(1, `The rules never judged ${nameOf(unjudged.path)} = ${unjudged.after} of ${batch.name}.`);
-      if (verdictNumber === undefined && writes.every((write) => this.isReplaced(write))) continue;
+      const { resultNumber, writes } = batch;
+      const unvalidated = writes.find((write) => !write.isValidated && (write.isStored || this.isReplaced(write)));
+      if (hasRules && unvalidated !== undefined)
+        throw violation(
+          1,
+          `The rules never validated ${nameOf(unvalidated.path)} = ${unvalidated.after} of ${batch.name}.`,
+        );
+      if (resultNumber === undefined && writes.every((write) => this.isReplaced(write))) continue;
       // Without rules, successive batches may be stored in one step.
       const isLate = hasRules
-        ? (previous?.verdictNumber ?? Infinity) > (verdictNumber ?? Infinity)
-        : previous?.verdictNumber === undefined;
-      if (previous !== undefined && verdictNumber !== undefined && isLate) {
-        const when = previous.verdictNumber === undefined ? 'never got one' : 'got one later';
-        throw violation(1, `There is a verdict on ${batch.name}, but ${previous.name} ${when}.`);
+        ? (previous?.resultNumber ?? Infinity) > (resultNumber ?? Infinity)
+        : previous?.resultNumber === undefined;
+      if (previous !== undefined && resultNumber !== undefined && isLate) {
+        const when = previous.resultNumber === undefined ? 'never got one' : 'got one later';
+        throw violation(1, `There is a validation result on ${batch.name}, but ${previous.name} ${when}.`);
       }
       previous = batch;
     }

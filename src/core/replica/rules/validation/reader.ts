@@ -1,5 +1,5 @@
 /**
- * What a write rule reads: the space that it judges, with the same handles as a store. A reader goes straight to the
+ * What a write rule reads: the space that it validates, with the same handles as a store. A reader goes straight to the
  * replica, so it sees every batch that was accepted before, also in the same step. It cannot write.
  *
  * A permission is checked against the state *before* the batch, or a user could grant it to themselves in that batch. A
@@ -35,7 +35,7 @@ export interface RuleIndexes {
 }
 
 /** What the readers of one batch share. */
-export interface Judging {
+export interface ValidationState {
   readonly indexes: RuleIndexes | undefined;
   readCount: number;
   /** Set if a rule needs an index that is being built. The batch is then postponed, whatever the rule answers. */
@@ -54,13 +54,13 @@ export const awaitsIndex = (error: unknown): boolean =>
 /** Read-only handles of one space. They are valid while the rule runs. A write throws `NotPermitted`. */
 export class SpaceReader extends Handles<never> {
   /** Internal. */
-  readonly judging: Judging;
+  readonly judging: ValidationState;
   readonly #source: RecordSource;
   readonly #createAfter: (() => SpaceReader) | undefined;
   #after: SpaceReader | undefined;
 
   /** Internal. */
-  constructor(records: RecordSource, nowMs: number, judging: Judging, after?: () => SpaceReader) {
+  constructor(records: RecordSource, nowMs: number, judging: ValidationState, after?: () => SpaceReader) {
     super({ ...counted(records, judging), nowMs: () => nowMs, write: refuseWrite });
     this.judging = judging;
     this.#source = records;
@@ -98,13 +98,13 @@ export function readerOf(
   stored: RecordSource,
   changed: () => Iterable<PathEntries>,
   nowMs: number,
-  judging: Judging,
+  judging: ValidationState,
 ): SpaceReader {
   const after = (): SpaceReader => new SpaceReader(overlaid(stored, changed()), nowMs, judging);
   return new SpaceReader(stored, nowMs, judging, after);
 }
 
-function countReads(judging: Judging, count: number): void {
+function countReads(judging: ValidationState, count: number): void {
   judging.readCount += count;
   if (judging.readCount > READS_MAX)
     throw new RangeError(
@@ -116,7 +116,7 @@ function refuseWrite(): never {
   throw new HearsayError('NotPermitted', 'A write rule cannot write.');
 }
 
-function counted(source: RecordSource, judging: Judging): RecordSource {
+function counted(source: RecordSource, judging: ValidationState): RecordSource {
   return {
     entries(path) {
       countReads(judging, 1);

@@ -1,5 +1,5 @@
 /**
- * Decides whether a batch is allowed, for a leaf (judge.ts) or a client (client-edits.ts). It joins and reverts nothing.
+ * Decides whether a batch is allowed, for a leaf (batch-validator.ts) or a client (client-edits.ts). It joins and reverts nothing.
  *
  * The checks run in this order, and the first refusal ends them:
  *
@@ -56,7 +56,7 @@ export class Evaluator {
     this.#runner = parts.runner;
   }
 
-  /** Whether writes with this token must be judged. Undefined stands for the member's own program. */
+  /** Whether writes with this token must be validated. Undefined stands for the member's own program. */
   appliesTo(token: Grant | null | undefined): token is Grant | null {
     return token !== undefined && (this.#runner.hasRules || token?.quotaBytes !== undefined);
   }
@@ -93,7 +93,7 @@ export class Evaluator {
   /**
    * Refuses the undo of a refused addition to a counter.
    *
-   * 1. A counter is at 10. Ann adds 500, and undoes that before she hears of a verdict.
+   * 1. A counter is at 10. Ann adds 500, and undoes that before she hears of a validation result.
    * 2. The member refuses the addition, and its correction subtracts 500.
    * 3. If it accepted the undo, the counter would be at −490.
    *
@@ -115,7 +115,7 @@ export class Evaluator {
     // The earlier changes are not stored yet, so `usage` lacks them.
     const all = changes.concat(earlier);
     let growth = 0;
-    for (const { path, before, after } of features.countedInQuota(all.filter(this.#runner.needsJudging)))
+    for (const { path, before, after } of features.countedInQuota(all.filter(this.#runner.needsValidation)))
       growth += bytesOf(path, after) - bytesOf(path, before);
     if (growth <= 0 || usage.of(token, quota) + growth <= quota) return null;
     const [{ path }] = all as [Change];

@@ -1,5 +1,5 @@
 /**
- * Judges a leaf's writes to stocks (crdts/stocks/stock-ledger.ts), and describes writes to stocks for the write rules.
+ * Validates a leaf's writes to stocks (crdts/stocks/stock-ledger.ts), and describes writes to stocks for the write rules.
  *
  * A member checks a leaf's lines with or without write rules. Otherwise a modified client, or a device whose share was
  * reclaimed, could sell what it does not hold. In the notation of stock-path.ts, the leaf A may raise these lines:
@@ -31,15 +31,15 @@ import {
 import { ledgerIn } from '../../../../crdts/stocks/stock-records.ts';
 import { chainOf, counterValue } from '../../../../crdts/types/counter.ts';
 import type { Core } from '../../sync/core.ts';
-import { endsChain } from '../rules/judging/forwarded.ts';
-import type { SpaceReader } from '../rules/judging/reader.ts';
+import { endsChain } from '../rules/validation/forwarded.ts';
+import type { SpaceReader } from '../rules/validation/reader.ts';
 import {
   type Change,
   type ProposedBatch,
   type ProposedWrite,
   proposedWrites,
   type Refusal,
-} from '../rules/judging/rule.ts';
+} from '../rules/validation/rule.ts';
 import type { Shares } from './shares.ts';
 
 const FOREIGN = "A device can write only its own lines of a stock's ledger.";

@@ -55,7 +55,7 @@ export type Rule = {
   needsRestores?: boolean;
 };
 
-/** A rule that also reads the space that it judges, as it is before the write's batch. */
+/** A rule that also reads the space that it validates, as it is before the write's batch. */
 export type ReadingRule = {
   (write: ProposedWrite, reader: SpaceReader): boolean | string;
   needsRestores?: boolean;
@@ -63,16 +63,16 @@ export type ReadingRule = {
   readonly describe?: BatchRule['describe'];
 };
 
-/** A rule that judges several records together. `rowRules` in `hearsay/collections` returns one. */
+/** A rule that validates several records together. `rowRules` in `hearsay/collections` returns one. */
 export interface BatchRule {
   /** Internal. Yields questions about the batch. The first answer that is not `true` refuses it. */
   judgeBatch(batch: ProposedBatch): Iterable<Question>;
   readonly needsRestores?: boolean;
-  /** Internal: the definitions of the collections that it judges. The member keeps their indexes in every space. */
+  /** Internal: the definitions of the collections that it validates. The member keeps their indexes in every space. */
   readonly definitions?: readonly object[];
   /** Internal: the code that keeps them, so that only a member with such a rule loads it. See rule-options.ts. */
   readonly keepIndexes?: (...parts: never) => RuleIndexes;
-  /** Internal: returns a `KnownCollection` for each collection that it judges. That type is too deep for `OpenOptions`. */
+  /** Internal: returns a `KnownCollection` for each collection that it validates. That type is too deep for `OpenOptions`. */
   readonly describe?: () => readonly object[];
 }
 
@@ -95,7 +95,7 @@ export interface ProposedBatch {
   /**
    * If the batch is accepted, the member removes what these changes have added, in the same commit. They must replace no
    * value, except a row's `~edited`. All rules are then asked again, without these changes.
-   * Undefined for an HTTP client, and for a batch that is judged in parts.
+   * Undefined for an HTTP client, and for a batch that is validated in parts.
    */
   readonly discard?: ((changes: readonly Change[]) => void) | undefined;
   /** All rules of the member. */
@@ -137,7 +137,7 @@ export interface Change {
   readonly added: readonly Entry[];
   /** The deadline that the record's key has after the batch, if that is still to come. */
   readonly keyExpiresMs?: number;
-  /** It changes a deadline, and is the replica's own or has been judged as a delete of that key. Rules are not asked about it. */
+  /** It changes a deadline, and is the replica's own or has been validated as a delete of that key. Rules are not asked about it. */
   readonly isAllowed?: true;
 }
 

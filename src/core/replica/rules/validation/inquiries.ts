@@ -1,5 +1,5 @@
 /**
- * Finds out whether another member has certain events, before a verdict relies on their absence.
+ * Finds out whether another member has certain events, before a validation result relies on their absence.
  *
  * The clock that a member has advertised does not tell, because its messages may be late by any time. So this member
  * asks: it sends a `fetch` for an empty range, whose answer brings the other's current clock.
